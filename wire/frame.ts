@@ -90,18 +90,13 @@ export function writeLogHeader(view: DataView, at: number, header: LogHeader, le
   view.setUint8(at, header.kind)
   view.setUint8(at + 1, LOG_FRAME_VERSION)
   view.setUint16(at + 2, header.group, true)
-  writeLogLength(view, at, length)
+  view.setUint32(at + 4, length, true)
   view.setFloat64(at + 8, header.session, true)
   view.setFloat64(at + 16, header.epoch, true)
   view.setFloat64(at + 24, header.sequence, true)
   view.setFloat64(at + 32, header.seen, true)
   view.setUint32(at + 40, header.count, true)
   view.setUint32(at + 44, header.tableBytes, true)
-}
-
-/** Writes the length of the whole frame into its header at `at`. */
-export function writeLogLength(view: DataView, at: number, length: number): void {
-  view.setUint32(at + 4, length, true)
 }
 
 export function viewOf(bytes: Uint8Array): DataView {

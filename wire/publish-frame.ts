@@ -15,15 +15,7 @@
  */
 import { amqpPartsOf } from './byte-message.ts'
 import { DESTINATION_BYTES_MAX } from './destination.ts'
-import {
-  FrameKind,
-  LOG_FRAME_VERSION,
-  LOG_HEADER_BYTES,
-  logHeader,
-  viewOf,
-  writeLogHeader,
-  writeLogLength,
-} from './frame.ts'
+import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from './frame.ts'
 import { limits } from './limits.ts'
 import {
   ATTRIBUTE_BITS,
@@ -384,40 +376,4 @@ export function readPublishFrame(
     ? frame.isWhole(at + length, limits.nameBytesMax, limits.smallMessageBytesMax)
     : frame.isWhole(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax)
   return isWhole ? frame : undefined
-}
-
-/**
- * Copies the frame at `at` without the bytes of some messages. `kept` names the messages that stay whole, as runs that
- * rise and do not overlap. The others have length 0 in the copy; numbers, topics and sequences stay as they are.
- */
-export function cutPublishFrame(
-  bytes: Uint8Array,
-  view: DataView,
-  at: number,
-  kept: readonly (readonly [first: number, count: number])[],
-): Uint8Array {
-  const count = logHeader.count(view, at)
-  const tableBytes = logHeader.tableBytes(view, at)
-  const { end, columnsEnd } = placesOf(at, count, tableBytes)
-  const attributesEnd = attributesAt(bytes, view, columnsEnd, count, tableBytes)?.end ?? columnsEnd
-  const messages = tableBytes >= TRANSACTION_MARK ? acksEnd(view, attributesEnd) : attributesEnd
-  const endOf = (i: number) => (i < 0 ? 0 : view.getUint32(end + columns.end * i, true))
-  const sizeOf = (first: number, length: number) => endOf(first + length - 1) - endOf(first - 1)
-  const head = messages - at
-  const copy = new Uint8Array(kept.reduce((sum, [first, length]) => sum + sizeOf(first, length), head))
-  const copyView = viewOf(copy)
-  copy.set(bytes.subarray(at, messages))
-  writeLogLength(copyView, 0, copy.length)
-  let size = 0
-  let next = 0
-  const put = (ends: number) => copyView.setUint32(end - at + columns.end * next++, ends, true)
-  for (const [first, length] of kept) {
-    while (next < first) put(size)
-    const from = endOf(first - 1)
-    copy.set(bytes.subarray(messages + from, messages + from + sizeOf(first, length)), head + size)
-    while (next < first + length) put(size + endOf(next) - from)
-    size += sizeOf(first, length)
-  }
-  while (next < count) put(size)
-  return copy
 }

@@ -3,18 +3,10 @@
  * of the log only. The client asks for the rest, so it can stop at any time.
  */
 import { type Clock, type Entry, EntryType } from '../../raft/index.ts'
-import { FrameKind, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
+import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import type { FoundCopy, FoundMessage, SoughtMessage } from '../../wire/session-frames.ts'
 import { type Bodies, MessageReader } from '../group/bodies.ts'
-import {
-  frameCount,
-  frameEnd,
-  frameStart,
-  type Machine,
-  type MessageCopy,
-  messagePosition,
-  mintedAt,
-} from '../queue/index.ts'
+import { type Machine, type MessageCopy, messagePosition, mintedAt, StoredFrame } from '../queue/index.ts'
 import { nextTurn } from '../turns.ts'
 import { readDeaths } from './peek.ts'
 
@@ -110,12 +102,10 @@ function framesOf(entry: Entry, session: number): SentFrame[] {
   const frames: SentFrame[] = []
   if (entry.type !== EntryType.command) return frames
   const view = viewOf(entry.data)
-  for (let frame = 0; frame < frameCount(view); frame++) {
-    const at = frameStart(view, frame)
-    // A frame may be cut out of the entry.
-    if (frameEnd(view, frame) - at < LOG_HEADER_BYTES || logHeader.kind(view, at) !== FrameKind.publish) continue
-    if (logHeader.session(view, at) !== session) continue
-    frames.push({ entry, frame, first: logHeader.sequence(view, at), count: logHeader.count(view, at) })
+  for (const frame of StoredFrame.all(entry.data, view)) {
+    const { at, number } = frame
+    if (logHeader.kind(view, at) !== FrameKind.publish || logHeader.session(view, at) !== session) continue
+    frames.push({ entry, frame: number, first: logHeader.sequence(view, at), count: frame.numbersEnd })
   }
   return frames
 }

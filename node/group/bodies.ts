@@ -7,9 +7,8 @@ import type { Entry } from '../../raft/index.ts'
 import type { OutgoingDelivery } from '../../wire/deliver-frame.ts'
 import { toldDestination } from '../../wire/destination.ts'
 import { logHeader, viewOf } from '../../wire/frame.ts'
-import { PublishFrame } from '../../wire/publish-frame.ts'
 import { settleError } from '../../wire/settle-frame.ts'
-import { entryWallMs, frameEnd, frameStart, isCut, positionFrame, positionMessage } from '../queue/index.ts'
+import { entryWallMs, positionFrame, positionMessage, StoredFrame } from '../queue/index.ts'
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
 /** Most bytes of entries that are kept after they were read back, for the consumers that follow close behind. */
@@ -151,17 +150,13 @@ export class Bodies {
 export class MessageReader {
   #entry: Entry | undefined
   #view: DataView = new DataView(new ArrayBuffer(0))
-  /** Number of the last frame in its entry. */
-  #number = -1
-  #at = 0
-  #frame: PublishFrame | undefined
+  #frame: StoredFrame | undefined
 
   /** Returns the error at `position` of an entry. Undefined if the entry has no such error. */
   readError(entry: Entry, position: number): string | undefined {
     const view = viewOf(entry.data)
-    const number = positionFrame(position)
-    if (isGone(view, number)) return undefined
-    return settleError(entry.data, view, frameStart(view, number), positionMessage(position))
+    const frame = StoredFrame.find(entry.data, view, positionFrame(position))
+    return frame && settleError(entry.data, view, frame.at, positionMessage(position))
   }
 
   /**
@@ -176,31 +171,23 @@ export class MessageReader {
     }
     const view = this.#view
     const number = positionFrame(position)
-    if (this.#frame === undefined || number !== this.#number) {
-      if (isGone(view, number)) return undefined
-      this.#number = number
-      this.#at = frameStart(view, number)
-      this.#frame = new PublishFrame(entry.data, view, this.#at)
-    }
+    if (this.#frame?.number !== number) this.#frame = StoredFrame.find(entry.data, view, number)
+    const frame = this.#frame
     const i = positionMessage(position)
-    const message = this.#frame.message(i)
-    if (message.length === 0 && isCut(view)) return undefined
-    const { topic, exchange } = toldDestination(this.#frame.topic(this.#frame.topicNumber(i)))
+    const row = frame?.rowOf(i)
+    if (row === undefined) return undefined
+    const { at, messages } = frame!
+    const { topic, exchange } = toldDestination(messages.topic(messages.topicNumber(row)))
     return {
-      session: logHeader.session(view, this.#at),
-      sequence: logHeader.sequence(view, this.#at) + i,
+      session: logHeader.session(view, at),
+      sequence: logHeader.sequence(view, at) + i,
       wallMs: entryWallMs(view),
       topic,
       attempt,
-      message,
+      message: messages.message(row),
       exchange,
-      key: this.#frame.keyOf(i),
-      priority: this.#frame.priorityOf(i),
+      key: messages.keyOf(row),
+      priority: messages.priorityOf(row),
     }
   }
-}
-
-/** Whether the whole frame was cut out of the entry. */
-function isGone(view: DataView, frame: number): boolean {
-  return isCut(view) && frameStart(view, frame) === frameEnd(view, frame)
 }

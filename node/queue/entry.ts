@@ -2,11 +2,11 @@
  * The data of one command entry: a header with the leader's time stamps, the ends of the frames, then the frames as
  * they came from their clients (docs/ARCHITECTURE.md, idea 1).
  *
- *     0 u8 version   1 u8 isCut   2 u16 frames   4 u32 bytes of clockMs   8 f64 timeMs   16 f64 wallMs
+ *     0 u8 version   1 u8 cut     2 u16 frames   4 u32 bytes of clockMs   8 f64 timeMs   16 f64 wallMs
  *     24 u32[frames] end of each frame | f64 clockMs, or nothing if it is the same as wallMs | frames
  *
- * `isCut` is 0 in every entry of the log. It is 1 in a copy beside the log that has only some of the messages
- * (cut-entry.ts).
+ * `cut` is 0 in every entry of the log. In a copy beside the log that has only some of the messages, it names the format
+ * of this copy (stored-frame.ts).
  *
  * Ends count from the first byte of the entry. Frames are numbered from 0. The log index and the number of a frame give
  * the ids of everything that the frame makes: sessions, consumers, epochs (`mintId`). Together with the number of a
@@ -107,13 +107,15 @@ export function frameCount(view: DataView): number {
   return view.getUint16(2, true)
 }
 
-/** Whether messages were cut out of the entry. */
-export function isCut(view: DataView): boolean {
-  return view.getUint8(1) !== 0
+/** How an entry says which messages were cut out of it. Never renumber: cut entries are on disk. */
+export const CutFormat = { whole: 0, emptied: 1, numbered: 2 } as const
+
+export function cutFormatOf(view: DataView): number {
+  return view.getUint8(1)
 }
 
 export function markAsCut(view: DataView): void {
-  view.setUint8(1, 1)
+  view.setUint8(1, CutFormat.numbered)
 }
 
 /** Stamps of an entry whose header is whole. */

@@ -11,10 +11,6 @@ export type { Attachment, Effect } from './effect.ts'
 export {
   encodeEntry,
   entryWallMs,
-  frameCount,
-  frameEnd,
-  frameStart,
-  isCut,
   messagePosition,
   mintedAt,
   positionFrame,
@@ -30,3 +26,4 @@ export type { DeadLetterFilter, PeekedMessages } from './peek.ts'
 export { References } from './references.ts'
 export { normalizeRuns, type Run } from './runs.ts'
 export type { QueueFigures } from './stats.ts'
+export { StoredFrame } from './stored-frame.ts'

@@ -72,14 +72,32 @@ export class References {
     const found: Run[] = this.#firsts.has(index) ? [[0, 1]] : []
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
     if (page === undefined) return found
-    const runs = sorted(page)
-    const begin = (index % PAGE_ENTRIES) * POSITIONS * COUNTS
-    for (let row = lowerBound(runs, begin); row < runs.length; row++) {
-      const run = runs[row]! - begin
+    const begin = beginningOf(index)
+    for (let row = firstRow(page, begin); row < page.count; row++) {
+      const run = page.runs[row]! - begin
       if (run >= POSITIONS * COUNTS) break
-      found.push([Math.floor(run / COUNTS), (run % COUNTS) + 1])
+      found.push([Math.floor(run / COUNTS), countOf(run)])
     }
     return found.length > 1 ? normalizeRuns(found) : found
+  }
+
+  /** The number of these messages. Each compaction asks this for each kept entry, so no list is made. */
+  count(index: number): number {
+    let count = Number(this.#firsts.has(index))
+    const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
+    if (page === undefined) return count
+    const begin = beginningOf(index)
+    // Runs overlap if several queues have the same messages. Positions before this one are counted.
+    let counted = count
+    for (let row = firstRow(page, begin); row < page.count; row++) {
+      const run = page.runs[row]! - begin
+      if (run >= POSITIONS * COUNTS) break
+      const position = Math.floor(run / COUNTS)
+      const end = position + countOf(run)
+      count += Math.max(0, end - Math.max(position, counted))
+      counted = Math.max(counted, end)
+    }
+    return count
   }
 
   #pageOf(index: number): Page {
@@ -94,7 +112,7 @@ export class References {
   #addRun(page: Page, entry: number, position: number, count: number): void {
     const run = (entry * POSITIONS + position) * COUNTS + count - 1
     const last = page.count === 0 ? -1 : page.runs[page.count - 1]!
-    const lastCount = (last % COUNTS) + 1
+    const lastCount = countOf(last)
     // Messages mostly come in their order, so this one often continues the run before.
     if (last >= 0 && last + lastCount * (COUNTS - 1) + count === run && lastCount + count <= COUNTS) {
       page.runs[page.count - 1] = last + count
@@ -106,24 +124,30 @@ export class References {
       page.runs = runs
     }
     page.runs[page.count++] = run
-    page.isSorted = false
+    if (run < last) page.isSorted = false
   }
 }
 
-function sorted(page: Page): Float64Array {
-  const runs = page.runs.subarray(0, page.count)
-  if (!page.isSorted) runs.sort()
-  page.isSorted = true
-  return runs
+/** The least number that a run of this entry can be. */
+function beginningOf(index: number): number {
+  return (index - Math.floor(index / PAGE_ENTRIES) * PAGE_ENTRIES) * POSITIONS * COUNTS
 }
 
-/** The first row that is not below `value`. */
-function lowerBound(rows: Float64Array, value: number): number {
+/** The number of messages in a run. `%` is slow for numbers beyond 32 bits. */
+function countOf(run: number): number {
+  return run - Math.floor(run / COUNTS) * COUNTS + 1
+}
+
+/** Sorts the page if necessary, and returns the first row that is not below `value`. */
+function firstRow(page: Page, value: number): number {
+  const { runs } = page
+  if (!page.isSorted) runs.subarray(0, page.count).sort()
+  page.isSorted = true
   let low = 0
-  let high = rows.length
+  let high = page.count
   while (low < high) {
     const middle = (low + high) >>> 1
-    if (rows[middle]! < value) low = middle + 1
+    if (runs[middle]! < value) low = middle + 1
     else high = middle
   }
   return low

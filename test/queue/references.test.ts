@@ -18,7 +18,10 @@ function entryOf(frames: readonly Uint8Array[]): Entry {
 
 function publishFrame(bodies: readonly string[], sequence = 1): Uint8Array {
   const builder = new PublishFrameBuilder()
-  for (const [i, body] of bodies.entries()) builder.add(`topic${i % 3}`, Buffer.from(body))
+  for (const [i, body] of bodies.entries()) {
+    const attributes = body.length % 2 === 0 ? { key: `ü${body}`, priority: i % 5, dedupId: `id-${i}` } : undefined
+    builder.add(`topic${i % 3}`, Buffer.from(body), attributes)
+  }
   return builder.finish({ group: 0, session: 7, epoch: 8, sequence, seen: 0 })
 }
 
@@ -45,6 +48,7 @@ describe('the references of a state', () => {
             .messages(index)
             .flatMap(([at, count]) => Array.from({ length: count }, (_, n) => at + n))
           expect(found).toEqual([...positions].sort((a, b) => a - b))
+          expect(references.count(index)).toBe(positions.size)
         }
       }),
     )
@@ -88,7 +92,7 @@ describe('the references of a state', () => {
 })
 
 describe('an entry from which messages were cut', () => {
-  const bodies = fc.array(fc.string({ minLength: 1, maxLength: 30 }), { minLength: 1, maxLength: 12 })
+  const bodies = fc.array(fc.string({ maxLength: 30 }), { minLength: 1, maxLength: 12 })
 
   it('has the needed messages at their places, and says that the others are gone, however often it is cut', () => {
     const frames = fc.array(bodies, { minLength: 1, maxLength: 5 })
@@ -100,11 +104,13 @@ describe('an entry from which messages were cut', () => {
           const whole = entryOf(frames.map((each, i) => publishFrame(each, 100 * i)))
           const all = frames.flatMap((each, frame) => each.map((_, i) => messagePosition(frame, i)))
           let needed = all
+          let left = all
           let entry = whole
           for (const cut of cuts) {
             needed = needed.filter((position) => cut[all.indexOf(position)])
             const data = cutEntry(entry.data, normalizeRuns(needed.map((position) => [position, 1])))
             expect(data.length).toBeLessThanOrEqual(entry.data.length)
+            if (data !== entry.data) left = needed
             entry = { ...entry, data }
           }
           const reader = new MessageReader()
@@ -112,7 +118,9 @@ describe('an entry from which messages were cut', () => {
           for (const position of all) {
             const found = reader.read(entry, position, 3)
             if (needed.includes(position)) expect(found).toEqual(expected.read(whole, position, 3))
-            else expect(found === undefined || entry.data === whole.data).toBe(true)
+            // An entry stays as it was if a copy would be no smaller.
+            else if (found !== undefined) expect(found).toEqual(expected.read(whole, position, 3))
+            if (!left.includes(position)) expect(found).toBeUndefined()
           }
         },
       ),
@@ -132,9 +140,55 @@ describe('an entry from which messages were cut', () => {
     expect(reader.readError({ ...whole, data }, messagePosition(0, 1))).toBeUndefined()
   })
 
-  it('is left whole when an empty message is needed, since such a message would look like one that is gone', () => {
-    const { data } = entryOf([publishFrame(['a'.repeat(500), '', 'c'])])
-    expect(cutEntry(data, [[1, 1]])).toBe(data)
-    expect(cutEntry(data, [[2, 1]]).length).toBeLessThan(data.length - 400)
+  it('takes the same room for a message, however many neighbours and frames there were', () => {
+    const sizeAmong = (neighbours: number, frames: number) => {
+      const frame = publishFrame(['a'.repeat(128), ...new Array<string>(neighbours).fill('b'.repeat(128))])
+      return cutEntry(entryOf(new Array(frames).fill(frame)).data, [[0, 1]]).length
+    }
+    expect(sizeAmong(1000, 50)).toBe(sizeAmong(1, 1))
+  })
+
+  it('keeps a needed message that is empty, and a message of a transaction', () => {
+    const builder = new PublishFrameBuilder([{ consumer: 1, delivery: 2 }])
+    for (const body of ['a'.repeat(500), '', 'c']) builder.add('topic', Buffer.from(body))
+    const whole = entryOf([builder.finish({ group: 0, session: 7, epoch: 8, sequence: 10, seen: 0 })])
+    const cut = { ...whole, data: cutEntry(whole.data, [[1, 2]]) }
+    expect([0, 1, 2].map((position) => told(cut, position))).toEqual([undefined, '11 topic ', '12 topic c'])
+  })
+
+  it('leaves out a message that is asked for, but was cut before by the node that gave the entry', () => {
+    const whole = entryOf([publishFrame(['a'.repeat(501), 'b', 'c'.repeat(501)]), publishFrame(['d'])])
+    const first = cutEntry(whole.data, [[1, 2]])
+    const data = cutEntry(first, [
+      [0, 2],
+      [messagePosition(1, 0), 1],
+    ])
+    const positions = [0, 1, 2, messagePosition(1, 0)]
+    expect(positions.map((each) => told({ ...whole, data }, each))).toEqual([
+      undefined,
+      '2 topic1 b',
+      undefined,
+      undefined,
+    ])
+  })
+
+  it('is read in the first format too, and can be cut once more', () => {
+    // Commit 97d6b7f wrote these bytes. Frame 0 is gone. Of the messages 'a', 'bb' and 'c' in frame 1, the last two are left.
+    const hex = [
+      '010102000000000000000000000014400000000000001840200000007d000000010100005d0000000000000000001c400000',
+      '0000000020400000000000001440000000000000000003000000180000000600746f706963300600746f706963310600746f',
+      '70696332000001000200000000000200000003000000626263',
+    ].join('')
+    const old = { ...entryOf([]), data: Uint8Array.from(Buffer.from(hex, 'hex')) }
+    const positions = [0, ...[0, 1, 2].map((i) => messagePosition(1, i))]
+    expect(positions.map((each) => told(old, each))).toEqual([undefined, undefined, '6 topic1 bb', '7 topic2 c'])
+    const again = { ...old, data: cutEntry(old.data, [[messagePosition(1, 0), 2]]) }
+    expect(positions.map((each) => told(again, each))).toEqual([undefined, undefined, '6 topic1 bb', undefined])
   })
 })
+
+/** Sequence, topic and body of a message. */
+function told(entry: Entry, position: number): string | undefined {
+  const found = new MessageReader().read(entry, position, 1)
+  return found && `${found.sequence} ${found.topic} ${Buffer.from(found.message)}`
+}

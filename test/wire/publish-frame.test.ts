@@ -3,13 +3,7 @@ import { queueDestination } from '../../wire/destination.ts'
 import { LOG_HEADER_BYTES, logHeader, restampLogFrame, viewOf } from '../../wire/frame.ts'
 import { limits } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message-attributes.ts'
-import {
-  cutPublishFrame,
-  onlyAcknowledges,
-  PublishFrame,
-  PublishFrameBuilder,
-  readPublishFrame,
-} from '../../wire/publish-frame.ts'
+import { onlyAcknowledges, PublishFrame, PublishFrameBuilder, readPublishFrame } from '../../wire/publish-frame.ts'
 import { fc } from '../support/property.ts'
 import { flips, hex, prefixes } from './support.ts'
 
@@ -185,13 +179,6 @@ describe('attributes of messages', () => {
     )
   })
 
-  it('stay when the bytes of other messages are cut out', () => {
-    const frame = frameWith([{ key: 'a', ttlMs: 5 }, {}, { key: 'b' }])
-    const cut = read(cutPublishFrame(frame, viewOf(frame), 0, [[2, 1]]))!
-    expect([0, 1, 2].map((i) => cut.attributesOf(i))).toEqual([{ key: 'a', ttlMs: 5 }, {}, { key: 'b' }])
-    expect([0, 1, 2].map((i) => [...cut.message(i)])).toEqual([[], [], [2]])
-  })
-
   it('never make the reader throw, whichever byte is changed or missing', () => {
     const frame = frameWith([{ key: 'a', ttlMs: 5 }, { dedupId: 'ü' }])
     for (const cut of prefixes(frame)) expect(read(cut)).toBeUndefined()
@@ -221,15 +208,12 @@ describe('a transaction', () => {
     return builder.finish(stamp)
   }
 
-  it('has the deliveries that it acknowledges beside its messages, also when some of these are cut out', () => {
+  it('has the deliveries that it acknowledges beside its messages', () => {
     const frame = transaction()
     const whole = read(frame)!
     expect(whole.acks).toEqual(acks)
     expect([0, 1, 2].map((i) => [...whole.message(i)])).toEqual([[0], [1], [2]])
-    const cut = read(cutPublishFrame(frame, viewOf(frame), 0, [[1, 1]]))!
-    expect(cut.acks).toEqual(acks)
-    expect([0, 1, 2].map((i) => [...cut.message(i)])).toEqual([[], [1], []])
-    expect(cut.attributesOf(1)).toEqual({ key: 'b' })
+    expect(whole.attributesOf(1)).toEqual({ key: 'b' })
     expect(read(frameWith([{}]))!.acks).toBeUndefined()
   })
 
