@@ -70,8 +70,6 @@ async function measure(messages: number, attributesOf: (message: number) => Mess
 
   const checkpointing = new Steps()
   const checkpoint = checkpointing.run(() => machine.checkpoint())
-  const preparation = checkpoint.preparation()
-  while (!checkpointing.run(() => preparation.next()).done) {}
   const chunks = checkpoint.chunks()
   while (!checkpointing.run(() => chunks.next()).done) {}
 

@@ -13,6 +13,7 @@ import { MACHINE_VERSION } from '../wire/machine-version.ts'
 import { Access } from './access.ts'
 import { Admission } from './admission.ts'
 import { BackupSource } from './backup/source.ts'
+import { firstShareOf } from './checkpointing/checkpointer.ts'
 import { Checkpointing } from './checkpointing/checkpointing.ts'
 import type { NodeCoreOptions } from './core-options.ts'
 import { Doubting } from './doubting.ts'
@@ -136,6 +137,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       onFatal: this.#onFatal,
       group: GROUP,
       checkpointBytes: config.checkpointBytes,
+      firstShare: firstShareOf(config.id, [config.id, ...this.#others]),
       trailingLogBytesMax: config.trailingLogBytesMax,
       checkpoints,
       log,

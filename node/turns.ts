@@ -23,3 +23,30 @@ export async function inSlices<T>(
     visit(each)
   }
 }
+
+/** How long work in the background may hold up a node at a time, milliseconds. */
+export const SLICE_MS = 3
+
+/**
+ * Bounds work in the background by time. A number of rows is no bound: code that runs once in some seconds is often not
+ * compiled, and a busy machine is several times slower than an idle one.
+ */
+export class TimeSlice {
+  readonly #clock: Pick<Clock, 'now'>
+  #endMs = 0
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock
+    this.begin()
+  }
+
+  /** Whether the work must pause until a later turn. */
+  get isOver(): boolean {
+    return this.#clock.now() >= this.#endMs
+  }
+
+  /** Begins the next slice, after the pause. */
+  begin(): void {
+    this.#endMs = this.#clock.now() + SLICE_MS
+  }
+}

@@ -189,7 +189,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/queue/message-heap.js',
-        find: 'if (!this.isAfter(parent, spare))\n                break;',
+        find: 'if (!this.#isAfter(parent, spare))\n                break;',
         replace: 'break;',
       },
     ],

@@ -1,6 +1,6 @@
 /**
  * Makes the node's own checkpoints, and drops the log that they make unnecessary. When enough of the log was applied
- * since the last checkpoint, the machine's state is captured. It is encoded one chunk a turn while the machine goes on.
+ * since the last checkpoint, the machine's state is captured. It is encoded in slices of time while the machine goes on.
  * It is written beside the old checkpoint, which it replaces in one synced step (paper §7).
  *
  * Invariants:
@@ -13,6 +13,7 @@
  */
 import { invariant, type RaftStatus } from '../../raft/index.ts'
 import { every } from '../clock.ts'
+import { nextTurn, TimeSlice } from '../turns.ts'
 import { entryCutter } from './entry-cutter.ts'
 import type {
   CheckpointInfo,
@@ -82,6 +83,11 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   readonly pins: { pinned(): LiveEntries[]; logFloor(): LogIndex | undefined }
   /** How much log must be applied at least before the next checkpoint is due, bytes. */
   readonly checkpointBytes: number
+  /**
+   * When traffic begins, the first checkpoint is due after this share of these bytes; by default after all of them. All nodes
+   * apply the same log. With the same share they would all be busy with a checkpoint at once, and so would each majority.
+   */
+  readonly firstShare?: number
   /** How much log is kept at most for followers that lack it, bytes. */
   readonly trailingLogBytesMax: number
   /** Called when another checkpoint of this node's own is in force. */
@@ -102,6 +108,11 @@ export interface CheckpointerStats {
   readonly lastMs: number
 }
 
+/** Gives each member another `firstShare`, with equal distances between them. */
+export function firstShareOf(id: string, members: readonly string[]): number {
+  return members.filter((member) => member <= id).length / members.length
+}
+
 export class Checkpointer {
   readonly #options: CheckpointerOptions
   readonly #trailing: TrailingLog
@@ -111,6 +122,8 @@ export class Checkpointer {
   /** Log bytes applied since the mark of the last checkpoint. */
   #bytes = 0
   #dueBytes: number
+  /** Whether the last checkpoint was made because enough log had come. Then the node keeps its distance from the others. */
+  #isBusy = false
   /** The current checkpoint is damaged, so even one at the same index is better. */
   #isUseless = false
   #running: Promise<void> | undefined
@@ -164,7 +177,9 @@ export class Checkpointer {
     // It is not known yet how much log there is, and which peers lack it.
     if (this.#inForce.mark !== undefined) this.#compact({ keepsLog: true })
     this.#endLooks = every(this.#options.clock, QUIET_MS, () => {
-      if (this.#bytes > 0 && this.#isCheap) this.#start()
+      // The looks of all nodes may come at the same time, so a busy node waits for its own turn.
+      const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
+      if (this.#bytes > 0 && this.#isCheap && !hasRecent) this.#start()
     })
   }
 
@@ -252,7 +267,8 @@ export class Checkpointer {
     if (this.#isUseless) return 0
     // A large state is written again only after as much log has come as the state takes itself. So checkpoints are at
     // most half of all writing.
-    return Math.max(this.#options.checkpointBytes, this.#options.checkpoints.current?.bytes ?? 0)
+    const { checkpointBytes, checkpoints, firstShare = 1 } = this.#options
+    return (this.#isBusy ? 1 : firstShare) * Math.max(checkpointBytes, checkpoints.current?.bytes ?? 0)
   }
 
   #start(): void {
@@ -269,7 +285,7 @@ export class Checkpointer {
    * Resolves in a turn of its own. Between the entries of one turn, the machine and the driver may be one entry apart.
    */
   #turn(): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.defer(resolve))
+    return nextTurn(this.#options.clock)
   }
 
   async #make(): Promise<void> {
@@ -282,6 +298,7 @@ export class Checkpointer {
     this.#startedMs = startedMs
     const mark = driver.mark(appliedIndex)
     const captured = machine.checkpoint()
+    this.#isBusy = this.#bytes >= this.#dueBytes
     this.#bytes = 0
     // Entries that are applied from here on count for the next checkpoint, whatever becomes of this one.
     this.#dueBytes = this.#nextDue()
@@ -301,15 +318,13 @@ export class Checkpointer {
   /** Returns undefined when an install or a stop interrupts the writing. Nothing is left of this checkpoint then. */
   async #write(mark: SnapshotMark, captured: MachineCheckpoint): Promise<CheckpointInfo | undefined> {
     const writer = this.#options.checkpoints.begin(mark, 'local')
-    for (const _ of captured.preparation()) {
+    const slice = new TimeSlice(this.#options.clock)
+    for (const chunk of captured.steps()) {
       if (this.#suspensions > 0) break
+      if (chunk !== undefined) await writer.put(chunk)
+      else if (!slice.isOver) continue
       await this.#turn()
-    }
-    for (const chunk of captured.chunks()) {
-      if (this.#suspensions > 0) break
-      await writer.put(chunk)
-      // One chunk a turn: encoding one takes a few milliseconds, and everything else waits for it.
-      await this.#turn()
+      slice.begin()
     }
     // Invariant 2.
     while (this.#suspensions === 0 && this.#options.driver.status().persistedIndex < mark.index) {

@@ -21,7 +21,7 @@ import type { CheckpointingBasics, CheckpointStore, HeldEntries, InstallOffer, L
 
 export interface CheckpointingOptions
   extends CheckpointingBasics,
-    Pick<CheckpointerOptions, 'group' | 'compact' | 'checkpointBytes' | 'trailingLogBytesMax'> {
+    Pick<CheckpointerOptions, 'group' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'> {
   readonly random: () => number
   readonly checkpoints: CheckpointStore
   readonly log: HeldEntries

@@ -21,10 +21,9 @@ export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefin
   }
   return {
     needed(index) {
-      const runs = messages(index)
-      // The log gave the entry up after these checkpoints were made.
-      if (runs.length === 0) return undefined
-      return runs.reduce((sum, [, count]) => sum + count, 0)
+      const needed = all.length === 1 ? all[0]!.count(index) : messages(index).reduce((sum, run) => sum + run[1], 0)
+      // 0: the log gave the entry up after these checkpoints were made.
+      return needed === 0 ? undefined : needed
     },
     cut(entry) {
       const runs = messages(entry.index)

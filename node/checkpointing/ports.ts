@@ -24,9 +24,8 @@ export interface EntryCutter {
 
 /** A captured state. `references` is complete only after the last chunk was taken. */
 export interface MachineCheckpoint {
-  /** What must be done before the first chunk, in steps. */
-  preparation(): IterableIterator<void>
-  chunks(): IterableIterator<Uint8Array>
+  /** Encodes the state in short steps. A step that completes a chunk returns this chunk. */
+  steps(): IterableIterator<Uint8Array | undefined>
   references(): LiveEntries
 }
 

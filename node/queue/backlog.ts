@@ -19,10 +19,10 @@ import { type History, isSuspect } from './history.ts'
 import type { KeyGroup } from './key-group.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import type { CapturedLine } from './line.ts'
-import { MessageHeap } from './message-heap.ts'
 import { byOrder, type MessageRun } from './order.ts'
 import type { Pace } from './pace.ts'
 import { Rank } from './rank.ts'
+import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
 export interface CapturedBacklog {
@@ -30,12 +30,12 @@ export interface CapturedBacklog {
   readonly lines: readonly CapturedLine[]
   readonly keyed: CapturedKeyed | undefined
   /** Messages that must be handed out alone. */
-  readonly suspects: readonly MessageHeap[]
-  readonly delayed: MessageHeap | undefined
+  readonly suspects: readonly SortedMessages[]
+  readonly delayed: SortedMessages | undefined
   /** Messages that were published with a delay and have not joined. */
-  readonly coming: MessageHeap | undefined
+  readonly coming: SortedMessages | undefined
   /** Messages that were published for a time of the wall clock and have not joined. */
-  readonly scheduled: MessageHeap | undefined
+  readonly scheduled: SortedMessages | undefined
 }
 
 export class Backlog {
@@ -52,11 +52,11 @@ export class Backlog {
   /** Messages that must be handed out alone, since holders have died with them. */
   readonly #suspects = new Rank(defaults.priority)
   /** Messages that came back with a delay. The delay is not over, or the machine has not yet got to this message. */
-  readonly #delayed = new MessageHeap()
+  readonly #delayed = new SortedMessages()
   /** Messages that were published with a delay. They join the end of the queue when it is over. */
-  readonly #coming = new MessageHeap()
+  readonly #coming = new SortedMessages()
   /** Messages that were published for a time of the wall clock. Undefined if the queue never had one, as most queues. */
-  #scheduled: MessageHeap | undefined
+  #scheduled: SortedMessages | undefined
 
   get length(): number {
     return this.ready + this.#suspects.length + this.delayed
@@ -166,7 +166,7 @@ export class Backlog {
 
   /** Keeps messages that were published for a time of the wall clock until they join. */
   schedule(run: MessageRun, atMs: number): void {
-    this.#scheduled ??= new MessageHeap()
+    this.#scheduled ??= new SortedMessages()
     this.#scheduled.push(atMs, run)
   }
 
@@ -375,6 +375,6 @@ export class Backlog {
 }
 
 /** Each run with a key uses a turn when it joins. Such messages join one by one, so that all nodes count the same turns. */
-function takeJoining(heap: MessageHeap, most: number): MessageRun {
-  return heap.take(hasKey(heap.first!.history) ? 1 : most)
+function takeJoining(messages: SortedMessages, most: number): MessageRun {
+  return messages.take(hasKey(messages.first!.history) ? 1 : most)
 }

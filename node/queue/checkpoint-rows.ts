@@ -8,18 +8,15 @@ import { type ChunkWriter, Section } from './checkpoint-format.ts'
 import type { CapturedIds, DedupIds } from './dedup-ids.ts'
 import { InvariantError } from './invariant-error.ts'
 import type { CapturedKeyed } from './keyed-messages.ts'
-import type { MessageHeap } from './message-heap.ts'
 import type { OpenDeliveries } from './open-deliveries.ts'
 import type { CapturedMessages } from './ready-messages.ts'
-import { SortedMessages } from './sorted-messages.ts'
+import type { SortedMessages } from './sorted-messages.ts'
 import type { PlaceWriter } from './stored-places.ts'
 
 /** Rows of one section that can be read without others, such as the open deliveries of one consumer. */
 export interface Rows {
   readonly section: Section
   readonly isDone: boolean
-  /** Does a part of what must be done before the first row, in a few milliseconds. Returns false when nothing long is left. */
-  prepare?(): boolean
   /**
    * Begins a piece: writes the section's head. A row is stored as the difference to the row before, and this starts
    * anew here.
@@ -208,23 +205,19 @@ abstract class MessageRows implements Rows {
 export class HeapRows extends MessageRows {
   readonly #messages: SortedMessages
 
-  /** The heap must be a capture. */
-  constructor(section: Section, queue: number, messages: MessageHeap, places: PlaceWriter) {
+  /** The list must be a capture. */
+  constructor(section: Section, queue: number, messages: SortedMessages, places: PlaceWriter) {
     super(section, queue, places)
-    this.#messages = new SortedMessages(messages)
+    this.#messages = messages
   }
 
   get isDone(): boolean {
     return this.#messages.length === 0
   }
 
-  prepare(): boolean {
-    return this.#messages.prepare()
-  }
-
   write(out: ChunkWriter): void {
-    const { dueMs, run } = this.#messages.next()
-    out.number(dueMs)
+    out.number(this.#messages.dueMs)
+    const run = this.#messages.take()
     this.places.write(out, run, run.count)
     out.number(run.attempts)
     out.count(HEAP_WORK)

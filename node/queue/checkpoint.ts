@@ -9,35 +9,37 @@ import { InvariantError } from './invariant-error.ts'
 import { References } from './references.ts'
 import type { State } from './state.ts'
 
+/** Rows that are written in one step: a fraction of a millisecond. */
+const STEP_ROWS = 256
+
 export class MachineCheckpoint {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
   readonly #references = new References()
-  readonly #rows: readonly Rows[]
-  readonly #chunks: IterableIterator<Uint8Array>
+  readonly #steps: IterableIterator<Uint8Array | undefined>
   #isWritten = false
 
   /** Captures the state. */
   constructor(state: State, group: number) {
     this.index = state.appliedIndex
-    this.#rows = new Capture(state, group, this.#references).rows
-    this.#chunks = this.#encode(this.#rows)
+    this.#steps = this.#encode(new Capture(state, group, this.#references).rows)
   }
 
   /**
-   * Puts long lists in order before the first chunk. Each `next` takes a few milliseconds. Without these steps, the first
-   * chunk of a list does them all at once.
+   * Encodes the checkpoint in short steps, so that the caller decides how long it works in one turn. A step that completes
+   * a chunk returns this chunk, of at most 256 KiB. All calls return the same iterator, so a second caller gets only the
+   * steps that are left.
    */
-  *preparation(): Generator<void> {
-    for (const rows of this.#rows) while (rows.prepare?.()) yield
+  steps(): IterableIterator<Uint8Array | undefined> {
+    return this.#steps
   }
 
-  /**
-   * Returns the checkpoint's chunks, each of at most 256 KiB. Each `next` encodes one chunk, which takes a few
-   * milliseconds. All calls return the same iterator, so a second caller gets only the chunks that are left.
-   */
-  chunks(): IterableIterator<Uint8Array> {
-    return this.#chunks
+  /** Returns the chunks that are left, for callers who need no pauses in between. */
+  *chunks(): IterableIterator<Uint8Array> {
+    // A caller may stop early. `for … of` would end the steps then.
+    for (let step = this.#steps.next(); !step.done; step = this.#steps.next()) {
+      if (step.value !== undefined) yield step.value
+    }
   }
 
   /**
@@ -49,12 +51,19 @@ export class MachineCheckpoint {
     return this.#references
   }
 
-  *#encode(captured: readonly Rows[]): IterableIterator<Uint8Array> {
+  *#encode(captured: readonly Rows[]): IterableIterator<Uint8Array | undefined> {
     const out = new ChunkWriter()
     for (const rows of captured) {
       while (!rows.isDone) {
-        writePiece(out, rows)
-        if (out.isFull) yield out.take()
+        out.begin(rows.section)
+        rows.begin(out)
+        let written = writeStep(out, rows)
+        while (!rows.isDone && !out.isFull) {
+          yield
+          written += writeStep(out, rows)
+        }
+        out.end(written)
+        yield out.isFull ? out.take() : undefined
       }
     }
     const { rows } = out
@@ -67,13 +76,12 @@ export class MachineCheckpoint {
   }
 }
 
-function writePiece(out: ChunkWriter, rows: Rows): void {
-  out.begin(rows.section)
-  rows.begin(out)
+/** Writes some rows of a piece, at least one. Returns their number. */
+function writeStep(out: ChunkWriter, rows: Rows): number {
   let written = 0
   do {
     rows.write(out)
     written++
-  } while (!rows.isDone && !out.isFull)
-  out.end(written)
+  } while (written < STEP_ROWS && !rows.isDone && !out.isFull)
+  return written
 }

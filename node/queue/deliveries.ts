@@ -10,7 +10,7 @@ import { FAILURES_REPORTED } from './constants.ts'
 import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
 import { type ErrorPlace, expiresMs, isExpired, isSuspect, withFailure, withMark } from './history.ts'
 import type { OpenDeliveries } from './open-deliveries.ts'
-import type { MessageRun } from './order.ts'
+import { type MessageRun, partOf, withHistory } from './order.ts'
 import { retryPauseMs } from './retry-pause.ts'
 import { holdsRun, type Runs } from './runs.ts'
 import { type Consumer, type Queue, type State, settingOf } from './state.ts'
@@ -90,7 +90,7 @@ function judge(step: Step, queue: Queue, run: MessageRun, how: Return): void {
   else if (fault === 'failure') fail(step, queue, run, how, how.isByRule ? ruleOf(step.state, queue) : undefined)
   // A suspect was alone with its holder, so it is the cause.
   else if (isSuspect(run.history)) fail(step, queue, run, how, ruleOf(step.state, queue) ?? {})
-  else giveBack(step, queue, { ...run, history: withMark(run.history) }, dueMs, true)
+  else giveBack(step, queue, withHistory(run, withMark(run.history)), dueMs, true)
 }
 
 function fail(step: Step, queue: Queue, run: MessageRun, how: Return, rule: RetryRule | undefined): void {
@@ -111,11 +111,11 @@ function fail(step: Step, queue: Queue, run: MessageRun, how: Return, rule: Retr
     step.effects.push({ type: 'failsOften', queue: queue.name, failures })
   }
   if (rule === undefined) {
-    giveBack(step, queue, { ...run, history }, how.dueMs)
+    giveBack(step, queue, withHistory(run, history), how.dueMs)
     return
   }
   for (let i = 0; i < run.count; i++) {
-    const one = { ...run, position: run.position + i, count: 1, orderNumber: run.orderNumber + i, history }
+    const one = withHistory(partOf(run, i, 1), history)
     const pauseMs = retryPauseMs(rule, failures, one.index, one.position)
     giveBack(step, queue, one, pauseMs === 0 ? 0 : state.timeMs + pauseMs)
   }

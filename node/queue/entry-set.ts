@@ -19,15 +19,18 @@ export class EntrySet {
   }
 
   has(index: number): boolean {
-    const bit = index % PAGE_BITS
-    const word = this.#pages.get((index - bit) / PAGE_BITS)?.[bit >> 5] ?? 0
+    const number = Math.floor(index / PAGE_BITS)
+    const bit = index - number * PAGE_BITS
+    const page = number === this.#pageNumber ? this.#page : this.#pages.get(number)
+    const word = page?.[bit >> 5] ?? 0
     return (word & (1 << (bit & 31))) !== 0
   }
 
   /** `index` is a log index, so it is an integer and not negative. */
   add(index: number): void {
-    const bit = index % PAGE_BITS
-    const page = this.#pageOf((index - bit) / PAGE_BITS)
+    const number = Math.floor(index / PAGE_BITS)
+    const bit = index - number * PAGE_BITS
+    const page = this.#pageOf(number)
     const mask = 1 << (bit & 31)
     const word = page[bit >> 5]!
     if ((word & mask) !== 0) return

@@ -211,7 +211,13 @@ export const MOMENT_MS = 0.5
 
 /** The history of a message that joins a queue in which it may stay for `ttlMs`. */
 export function withTtl(history = none, ttlMs: number, nowMs: number): History {
-  return { ...history, ttlMs, expiresMs: nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs) }
+  return withTimes(history, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs))
+}
+
+/** Field by field, since a spread takes several times as long. */
+export function withTimes(history: History, ttlMs: number, expiresMs: number): History {
+  const { failures, marks, deaths, isDead, bytes, key, priority, given, sent } = history
+  return { failures, marks, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent }
 }
 
 export function isExpired(history: History | undefined, nowMs: number): boolean {
@@ -242,10 +248,15 @@ export function historyOf(history: History): History {
 export function isSameHistory(a: History | undefined, b: History | undefined): boolean {
   if (a === b) return true
   if (a === undefined || b === undefined) return false
+  return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && isSameButForTimes(a, b)
+}
+
+/** Whether the two say the same, apart from `ttlMs` and `expiresMs`. */
+export function isSameButForTimes(a: History, b: History): boolean {
   if (a.failures !== b.failures || a.marks !== b.marks || a.isDead !== b.isDead) return false
-  if (a.ttlMs !== b.ttlMs || a.expiresMs !== b.expiresMs) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority) return false
   if (a.given !== b.given || a.sent !== b.sent) return false
+  if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((death, i) => isSameDeath(death, b.deaths[i]!))
 }
 

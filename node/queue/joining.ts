@@ -5,7 +5,7 @@
 import type { Overflow } from '../../wire/queue-settings.ts'
 import { mark } from './credit.ts'
 import { type History, newlyJoined, withTtl } from './history.ts'
-import type { MessageRun } from './order.ts'
+import { type MessageRun, withHistory } from './order.ts'
 import { type Queue, type State, settingOf } from './state.ts'
 import type { Step } from './step.ts'
 
@@ -17,7 +17,7 @@ export function joinQueue(step: Step, queue: Queue, run: MessageRun, ttlMs = Num
     queue.backlog.append(run)
   } else {
     const history = withTtl(run.history, shortestMs, state.timeMs)
-    queue.backlog.append({ ...run, history })
+    queue.backlog.append(withHistory(run, history))
     state.timers.setNoLater(queue.expiry, history.expiresMs)
     if (shortestMs === 0) {
       step.passed ??= new Set()
@@ -44,7 +44,7 @@ export function postpone(
   ttlMs: number | undefined,
 ): void {
   const dueMs = state.timeMs + delayMs
-  queue.backlog.postpone({ ...run, history: waitingHistory(run.history, ttlMs) }, dueMs)
+  queue.backlog.postpone(withHistory(run, waitingHistory(run.history, ttlMs)), dueMs)
   state.timers.setNoLater(queue.release, dueMs)
 }
 

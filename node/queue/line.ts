@@ -2,18 +2,19 @@
  * Messages that stand in one line: first those that were delivered before and came back, in their old order, then those
  * that nobody has got yet. Messages leave at the front.
  */
-import { MessageHeap } from './message-heap.ts'
+
 import type { MessageRun } from './order.ts'
 import { type CapturedMessages, ReadyMessages } from './ready-messages.ts'
+import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a line, made by `capture`. An undefined list has no messages. The lists can be read only once. */
 export interface CapturedLine {
-  readonly returned: MessageHeap | undefined
+  readonly returned: SortedMessages | undefined
   readonly ready: CapturedMessages | undefined
 }
 
 export class Line {
-  readonly #returned = new MessageHeap()
+  readonly #returned = new SortedMessages()
   readonly #ready = new ReadyMessages()
 
   get length(): number {

@@ -126,12 +126,14 @@ export class Lines {
   #changed(line: KeyedLine, more: number): void {
     this.#length += more
     const { first } = line
-    if (first !== undefined) line.head = first
-    for (const heap of [this.#byAge, this.#byExpiry]) {
-      if (first === undefined) heap.remove(line)
-      else heap.put(line)
+    if (first !== undefined) {
+      line.head = first
+      this.#byAge.put(line)
+      this.#byExpiry.put(line)
+      return
     }
-    if (first !== undefined) return
+    this.#byAge.remove(line)
+    this.#byExpiry.remove(line)
     this.#byKey.delete(line.key)
     this.#keys.splice(this.#placeOf(line.key), 1)
   }

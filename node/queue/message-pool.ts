@@ -107,7 +107,7 @@ export class MessagePool implements PoolView {
     this.link(row, 0)
     const page = this.#writable(row)
     page.next[row & AT_MASK] = this.#free
-    page.rare.forget(row & AT_MASK)
+    page.rare.setHistory(row & AT_MASK, undefined)
     this.#free = row
   }
 

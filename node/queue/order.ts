@@ -51,6 +51,12 @@ export function partOf(run: MessageRun, from: number, count: number): MessageRun
   return { index, position: position + from, count, attempts, orderIndex, orderNumber, history }
 }
 
+/** Returns the same messages with another history. Field by field, as `partOf`. */
+export function withHistory(run: MessageRun, history: History | undefined): MessageRun {
+  const { index, position, count, attempts, orderIndex, orderNumber } = run
+  return { index, position, count, attempts, orderIndex, orderNumber, history }
+}
+
 /** Returns the run without its first `count` messages. */
 export function afterFirst(run: MessageRun, count: number): MessageRun {
   return partOf(run, count, run.count - count)

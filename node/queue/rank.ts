@@ -93,6 +93,9 @@ function lineKey({ history }: MessageRun): string | undefined {
   return history.ttlMs === Number.POSITIVE_INFINITY ? undefined : lifeKey(history.ttlMs)
 }
 
+/** The keys that were made so far: some thousand at most. A new text would have to be hashed for each message. */
+const lifeKeys = new Map<number, string>()
+
 /**
  * Messages that live about equally long share a line, so the oldest one of a line expires first, or only a little later
  * than the next one. The times in a line differ by less than two in a hundred. So there are few lines, whatever times
@@ -102,5 +105,8 @@ function lifeKey(ttlMs: number): string {
   let share = ttlMs
   let halvings = 0
   for (; share >= 128; halvings++) share = Math.floor(share / 2)
-  return `ttl ${halvings} ${share}`
+  const place = halvings * 128 + share
+  const key = lifeKeys.get(place) ?? `ttl ${halvings} ${share}`
+  lifeKeys.set(place, key)
+  return key
 }

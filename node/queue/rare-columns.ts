@@ -46,13 +46,12 @@ export class RareColumns {
       this.#indexes[row] = orderIndex
       this.#numbers[row] = orderNumber + i
     }
-    if (history !== undefined) this.#histories ??= new Array(this.#rows)
-    if (this.#histories !== undefined) this.#histories[row] = history
+    this.setHistory(row, history)
   }
 
-  /** Lets go of the row's history. */
-  forget(row: number): void {
-    if (this.#histories !== undefined) this.#histories[row] = undefined
+  setHistory(row: number, history: History | undefined): void {
+    if (history !== undefined) this.#histories ??= new Array(this.#rows)
+    if (this.#histories !== undefined) this.#histories[row] = history
   }
 
   move(from: number, to: number): void {

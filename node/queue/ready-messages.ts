@@ -11,6 +11,7 @@
  * 1. Order keys rise from head to tail.
  * 2. Two neighbouring runs that follow each other directly are stored as one run. So equal lists have equal runs.
  */
+import { type History, isSameButForTimes, isSameHistory, withTimes } from './history.ts'
 import type { MessageRun } from './order.ts'
 import { isRare, RareColumns } from './rare-columns.ts'
 
@@ -30,6 +31,11 @@ interface Block {
   readonly counts: Uint32Array
   /** Undefined while each message of the block is an ordinary one. */
   rare: RareColumns | undefined
+  /**
+   * Two numbers for each row: `ttlMs` and `expiresMs`. Runs whose histories differ in nothing else share one history, and
+   * have their own times here. So a million of them are no million objects. Undefined, or 0: the history has the times.
+   */
+  times: Float64Array | undefined
   /** The first row that is not written yet. */
   tail: number
   next: Block | undefined
@@ -73,7 +79,7 @@ export class ReadyMessages {
     block.positions[row] = position
     block.counts[row] = count
     if (isRare(run)) block.rare ??= new RareColumns(block.indexes.length)
-    if (block.rare !== undefined) block.rare.set(row, run, 0)
+    if (block.rare !== undefined) setRare(block, row, run)
   }
 
   /** Takes at least one and at most `most` messages of the first run. The list must not be empty. */
@@ -128,6 +134,7 @@ export class ReadyMessages {
       positions: new Uint32Array(rows),
       counts: new Uint32Array(rows),
       rare: undefined,
+      times: undefined,
       tail: 0,
       next: undefined,
       captured: false,
@@ -139,17 +146,38 @@ export class ReadyMessages {
   }
 }
 
+function setRare(block: Block, row: number, run: MessageRun): void {
+  const { history } = run
+  const rare = block.rare!
+  const former = row === 0 ? undefined : rare.historyAt(row - 1)
+  rare.set(row, run, 0)
+  if (block.times !== undefined) block.times[2 * row + 1] = 0
+  if (history === undefined || former === undefined || history.expiresMs === former.expiresMs) return
+  if (!isSameButForTimes(history, former)) return
+  block.times ??= new Float64Array(2 * block.indexes.length)
+  block.times[2 * row] = history.ttlMs
+  block.times[2 * row + 1] = history.expiresMs
+  rare.setHistory(row, former)
+}
+
+function historyAt({ rare, times }: Block, row: number): History | undefined {
+  const history = rare?.historyAt(row)
+  if (times === undefined || times[2 * row + 1] === 0) return history
+  return withTimes(history!, times[2 * row]!, times[2 * row + 1]!)
+}
+
 /** Whether the messages have the same past as the run in `row`, and come directly behind it in the queue. */
-function isAlike({ rare, counts }: Block, row: number, run: MessageRun): boolean {
+function isAlike(block: Block, row: number, run: MessageRun): boolean {
+  const { rare, counts } = block
   if (rare === undefined) return !isRare(run)
   const { orderIndex, orderNumber, history } = run
-  return (
-    rare.isAlike(row, orderIndex, history) && (orderIndex === 0 || rare.numberAt(row) + counts[row]! === orderNumber)
-  )
+  if (rare.indexAt(row) !== orderIndex || !isSameHistory(historyAt(block, row), history)) return false
+  return orderIndex === 0 || rare.numberAt(row) + counts[row]! === orderNumber
 }
 
 /** Returns up to `most` messages of the run in `row`, without the first `taken` ones, which are gone. */
-function runAt({ indexes, positions, counts, rare }: Block, row: number, taken: number, most: number): MessageRun {
+function runAt(block: Block, row: number, taken: number, most: number): MessageRun {
+  const { indexes, positions, counts, rare } = block
   const orderIndex = rare === undefined ? 0 : rare.indexAt(row)
   return {
     index: indexes[row]!,
@@ -158,7 +186,7 @@ function runAt({ indexes, positions, counts, rare }: Block, row: number, taken: 
     attempts: 0,
     orderIndex,
     orderNumber: orderIndex === 0 ? 0 : rare!.numberAt(row) + taken,
-    history: rare?.historyAt(row),
+    history: rare === undefined ? undefined : historyAt(block, row),
   }
 }
 

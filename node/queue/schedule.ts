@@ -7,7 +7,7 @@ import { limits } from '../../wire/limits.ts'
 import type { CommonAttributes } from '../../wire/message-attributes.ts'
 import { mark } from './credit.ts'
 import { joinLate, waitingHistory } from './joining.ts'
-import type { MessageRun } from './order.ts'
+import { type MessageRun, withHistory } from './order.ts'
 import type { Rejection } from './outcomes.ts'
 import type { Queue, State } from './state.ts'
 import type { Step } from './step.ts'
@@ -22,7 +22,7 @@ export function scheduleRefusal({ clockMs }: State, { delayMs, deliverAtMs }: Co
 
 /** The messages join when the clock shows `atMs`. Their time to live counts from then. */
 export function schedule(state: State, queue: Queue, run: MessageRun, atMs: number, ttlMs: number | undefined): void {
-  queue.backlog.schedule({ ...run, history: waitingHistory(run.history, ttlMs) }, atMs)
+  queue.backlog.schedule(withHistory(run, waitingHistory(run.history, ttlMs)), atMs)
   state.clockTimers.setNoLater(queue.schedule, atMs)
 }
 

@@ -1,130 +1,132 @@
 /**
- * Reads the messages of a captured heap in their order. To take millions out of a heap one by one is a wait for the memory at
- * each of its levels. So slices of rows that lie together in memory are sorted and copied, and then all slices are read
- * side by side, each from its first message to its last.
+ * Messages that wait for their time or for a consumer, ordered by due time and then by order key. Messages that came back
+ * have a due time of 0, so they are in their old order (trap 41). For delayed messages the due time is the end of their delay.
+ *
+ * The list is a row of small heaps. In one heap of millions, each level would be a wait for the memory. A small heap fits
+ * into the processor's cache, so a message costs the same in a long list as in a short one. A checkpoint reads one heap
+ * after the other, and has nothing more to sort.
+ *
+ * Invariants:
+ *
+ * 1. All messages of a heap come before all messages of the next heap.
+ * 2. A heap is empty only if it is the only one.
  */
-import { Heap } from './heap.ts'
 import { MessageHeap } from './message-heap.ts'
-import { afterFirst, byOrder, type MessageRun, partOf } from './order.ts'
+import type { MessageRun } from './order.ts'
 
-/** To sort a slice takes about ten milliseconds, and fewer slices are read faster. */
-const SLICE_ROWS = 2 ** 16
-/** A sort key is a number below this one, and the place of the row in its slice. Both together are an exact integer. */
-const KEYS = 2 ** 37
-
-/** Messages in their order. */
-interface Slice {
-  /** Messages that are pushed in their order stand in it. */
-  readonly messages: MessageHeap
-  /** The row of the next message to be read. */
-  row: number
-  dueMs: number
-  run: MessageRun
-  place: number
-}
+/** With the spare row of a heap, this is a power of two. The columns then take 24 KiB. */
+const HEAP_ROWS_MAX = 1023
 
 export class SortedMessages {
-  readonly #heap: MessageHeap
-  readonly #sliceRows: number
-  /** By their next rows. */
-  readonly #slices: Heap<Slice>
-  /** Number of rows that are in slices, or were read. */
-  #sorted = 0
-  #length: number
+  readonly #heapRowsMax: number
+  #heaps: MessageHeap[] = []
+  /**
+   * The first due time of each heap behind the first one, so that a search need not touch the heaps. Messages leave only the
+   * first heap, and go to the last heap that begins before them. So these times never change.
+   */
+  #beginnings: number[] = []
+  #length = 0
 
-  /** The heap must not change any more. */
-  constructor(heap: MessageHeap, sliceRows = SLICE_ROWS) {
-    this.#heap = heap
-    this.#sliceRows = sliceRows
-    this.#length = heap.length
-    const places = {
-      of: ({ place }: Slice) => place,
-      set(slice: Slice, place: number) {
-        slice.place = place
-      },
-    }
-    this.#slices = new Heap(places, (a, b) => (a.dueMs - b.dueMs || byOrder(a.run, b.run)) < 0)
+  constructor(heapRowsMax = HEAP_ROWS_MAX) {
+    this.#heapRowsMax = heapRowsMax
   }
 
-  /** Number of messages that are left to be read. */
+  /** Number of messages. */
   get length(): number {
     return this.#length
   }
 
-  /** Sorts one slice, unless only one is left, which `next` sorts by itself. Returns whether there was something to do. */
-  prepare(): boolean {
-    if (this.#heap.rowCount - this.#sorted <= this.#sliceRows) return false
-    this.#sortSlice()
-    return true
+  /** The time at which the first message is due. The list must not be empty. */
+  get dueMs(): number {
+    return this.#heaps[0]!.dueAt(0)
   }
 
-  /** Returns the next message with its due time. There must be one. */
-  next(): { readonly dueMs: number; readonly run: MessageRun } {
-    while (this.#sorted < this.#heap.rowCount) this.#sortSlice()
-    const slice = this.#slices.first!
-    const { dueMs, run, messages } = slice
-    this.#length--
-    if (run.count > 1) {
-      slice.run = afterFirst(run, 1)
-      return { dueMs, run: partOf(run, 0, 1) }
-    }
-    if (++slice.row === messages.rowCount) this.#slices.remove(slice)
-    else {
-      slice.dueMs = messages.numberAt(slice.row, 0)
-      slice.run = messages.runAt(slice.row)
-      this.#slices.put(slice)
-    }
-    return { dueMs, run }
+  /** The first message. Undefined if the list is empty. */
+  get first(): MessageRun | undefined {
+    return this.#length === 0 ? undefined : this.#heaps[0]!.runAt(0, 1)
   }
 
-  #sortSlice(): void {
-    const first = this.#sorted
-    const rows = new Uint32Array(Math.min(this.#sliceRows, this.#heap.rowCount - first))
-    for (let i = 0; i < rows.length; i++) rows[i] = first + i
-    this.#sort(rows, 0)
-    this.#sorted += rows.length
-    const messages = new MessageHeap()
-    for (const row of rows) messages.push(this.#heap.numberAt(row, 0), this.#heap.runAt(row))
-    this.#slices.put({ messages, row: 0, dueMs: messages.dueMs, run: messages.runAt(0), place: -1 })
+  push(dueMs: number, run: MessageRun): void {
+    this.#length += run.count
+    if (this.#heaps.length === 0) this.#heaps.push(new MessageHeap())
+    const place = this.#placeOf(dueMs, run)
+    const heap = this.#heaps[place]!
+    const target = heap.rowCount < this.#heapRowsMax ? heap : this.#makeRoom(place, dueMs, run)
+    target.push(dueMs, run)
   }
 
   /**
-   * Sorts rows that differ in this number of their order, or in a later one. Typed arrays sort numbers many times faster than
-   * a function that compares two rows. So the number and the place of a row become one sort key. Where the numbers lie too
-   * far apart for that, keys may be equal, and their rows are sorted once more.
+   * Takes the first message, and those of the same run, at most `most` in all. The list must not be empty. A list from a
+   * checkpoint has other runs than the original, so the state must not depend on how many messages come at once.
    */
-  #sort(rows: Uint32Array, which: number): void {
-    const heap = this.#heap
-    let least = Number.POSITIVE_INFINITY
-    let most = Number.NEGATIVE_INFINITY
-    for (const row of rows) {
-      const number = heap.numberAt(row, which)
-      if (number < least) least = number
-      if (number > most) most = number
+  take(most = 1): MessageRun {
+    const heap = this.#heaps[0]!
+    const run = heap.take(most)
+    this.#length -= run.count
+    if (heap.rowCount === 0 && (this.#length > 0 || !heap.isSmall)) {
+      this.#heaps.shift()
+      this.#beginnings.shift()
     }
-    if (least === most) {
-      if (rows.length > 1) this.#sort(rows, which + 1)
-      return
-    }
-    let unit = 1
-    while ((most - least) / unit >= KEYS) unit *= 2
-    while ((most - least) / unit < 1) unit /= 2
-    const keys = new Float64Array(rows.length)
-    for (let i = 0; i < rows.length; i++) {
-      keys[i] = Math.floor((heap.numberAt(rows[i]!, which) - least) / unit) * SLICE_ROWS + i
-    }
-    keys.sort()
-    const former = rows.slice()
-    for (let i = 0; i < rows.length; i++) rows[i] = former[keys[i]! % SLICE_ROWS]!
-    for (let from = 0, end = 0; from < rows.length; from = end) {
-      const key = Math.floor(keys[from]! / SLICE_ROWS)
-      for (end = from + 1; end < rows.length && Math.floor(keys[end]! / SLICE_ROWS) === key; end++);
-      if (!this.#isInOrder(rows, from, end)) this.#sort(rows.subarray(from, end), which)
+    return run
+  }
+
+  clear(): void {
+    this.#heaps = []
+    this.#beginnings = []
+    this.#length = 0
+  }
+
+  /** Returns a list with the same messages, which the caller may empty, or undefined if there are none. No message is copied. */
+  capture(): SortedMessages | undefined {
+    if (this.#length === 0) return undefined
+    const copy = new SortedMessages(this.#heapRowsMax)
+    copy.#heaps = this.#heaps.map((heap) => heap.capture())
+    copy.#beginnings = this.#beginnings.slice()
+    copy.#length = this.#length
+    return copy
+  }
+
+  /** The runs with their due times, in no order. The list must not change meanwhile, so this is for captures. */
+  *rows(): Generator<{ readonly run: MessageRun; readonly dueMs: number }> {
+    for (const heap of this.#heaps) {
+      for (let row = 0; row < heap.rowCount; row++) yield { run: heap.runAt(row), dueMs: heap.dueAt(row) }
     }
   }
 
-  #isInOrder(rows: Uint32Array, from: number, end: number): boolean {
-    for (let i = from + 1; i < end; i++) if (this.#heap.isAfter(rows[i - 1]!, rows[i]!)) return false
-    return true
+  /** Returns the place of the last heap that begins before the run, or 0 if none does. */
+  #placeOf(dueMs: number, run: MessageRun): number {
+    const beginnings = this.#beginnings
+    let low = 0
+    let high = beginnings.length
+    while (low < high) {
+      const middle = (low + high) >> 1
+      const beginningMs = beginnings[middle]!
+      const isBefore = beginningMs === dueMs ? this.#heaps[middle + 1]!.comesBefore(0, dueMs, run) : beginningMs < dueMs
+      if (isBefore) low = middle + 1
+      else high = middle
+    }
+    return low
   }
+
+  /** The heap at this place is full. Returns a heap that has room for the run. */
+  #makeRoom(place: number, dueMs: number, run: MessageRun): MessageHeap {
+    const full = this.#heaps[place]!
+    // Messages mostly come in their order. The last heap then stays full, and a new one begins.
+    if (place === this.#heaps.length - 1 && endsBefore(full, dueMs, run)) {
+      const last = new MessageHeap()
+      this.#heaps.push(last)
+      this.#beginnings.push(dueMs)
+      return last
+    }
+    const front = full.splitOff(Math.floor(this.#heapRowsMax / 2))
+    this.#heaps.splice(place, 0, front)
+    this.#beginnings.splice(place, 0, full.dueAt(0))
+    return full.comesBefore(0, dueMs, run) ? full : front
+  }
+}
+
+/** Whether all messages of the heap come before the run. */
+function endsBefore(heap: MessageHeap, dueMs: number, run: MessageRun): boolean {
+  for (let row = heap.rowCount - 1; row >= 0; row--) if (!heap.comesBefore(row, dueMs, run)) return false
+  return true
 }

@@ -17,7 +17,7 @@
 import type { GroupId, LogIndex } from '../../raft/index.ts'
 import { CompactionPace, type PacedLog } from './compaction-pace.ts'
 import { CutSurvey } from './cut-survey.ts'
-import type { GroupLog } from './group/group-log.ts'
+import type { GroupLog, SharedLog } from './group/group-log.ts'
 import type { EntryCutter, LiveEntries, SegmentUse } from './group/held-entries.ts'
 import { PlacementBuilder } from './log/log-index.ts'
 import type { LogReader } from './log/log-reader.ts'
@@ -31,8 +31,8 @@ const SPARSE_SHARE = 0.4
  * the rewrite.
  */
 const VICTIMS_MAX = 64
-/** Rows of that pass that are looked at in one turn of the event loop: about a millisecond. */
-const ROWS_PER_TURN = 32 * 1024
+/** Rows of that pass that are looked at in one step. */
+const ROWS_PER_STEP = 4 * 1024
 
 export interface CompactionPlan {
   readonly group: GroupId
@@ -78,6 +78,7 @@ export interface CompactedLog extends PacedLog {
   readonly syncedSegment: number
   readonly isEnding: boolean
   now(): number
+  readonly repeat: SharedLog['repeat']
   /** Notes durably that these segments are removed, then removes their files. */
   removeFiles(sequences: readonly number[]): Promise<void>
 }
@@ -131,10 +132,7 @@ export class Compaction {
 
   async #survey(log: GroupLog, cutter: EntryCutter, end: number): Promise<void> {
     const uses = await this.#use()
-    const survey = new CutSurvey(log, cutter, async () => {
-      await this.#log.pause(0, 0)
-      return !this.#log.isEnding
-    })
+    const survey = new CutSurvey(log, cutter, this.#log)
     this.#cutting = { log, cutter, survey }
     await survey.count(
       this.#log.catalog.before(end).filter(({ sequence, bytes }) => {
@@ -203,11 +201,11 @@ export class Compaction {
     const all: Found[] = []
     for (const log of this.#log.logs) {
       const segments = new Map(victims.map((sequence): [number, LogIndex[]] => [sequence, []]))
-      let from: LogIndex | undefined = log.held.findKept(segments, 0, ROWS_PER_TURN)
-      while (from !== undefined) {
-        await this.#log.pause(0, 0)
-        from = log.held.findKept(segments, from, ROWS_PER_TURN)
-      }
+      let from: LogIndex | undefined = 0
+      await this.#log.repeat(() => {
+        from = log.held.findKept(segments, from!, ROWS_PER_STEP)
+        return from !== undefined
+      })
       all.push({ log, segments })
     }
     return all

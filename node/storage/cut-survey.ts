@@ -5,7 +5,8 @@
  * the most room, so segments with few of them are read first, and a pass ends when reading more does not pay.
  */
 import type { LogIndex } from '../../raft/index.ts'
-import type { GroupLog } from './group/group-log.ts'
+import type { PacedLog } from './compaction-pace.ts'
+import type { GroupLog, SharedLog } from './group/group-log.ts'
 import type { EntryCutter } from './group/held-entries.ts'
 import { RECORD_HEADER_BYTES } from './log/record.ts'
 import type { SegmentInfo } from './log/segment-catalog.ts'
@@ -13,8 +14,11 @@ import type { SegmentInfo } from './log/segment-catalog.ts'
 /** Entries that are read in one segment, and segments that are read between two looks at what they promise. */
 const SAMPLES = 4
 const SEGMENTS_AT_ONCE = 64
-/** Rows that are looked at in one turn of the event loop: some milliseconds. */
-const ROWS_PER_TURN = 8 * 1024
+/** Rows that are looked at in one step. */
+const ROWS_PER_STEP = 1024
+
+/** The part of the shared log that lets other work run during a survey. */
+type Turns = Pick<SharedLog, 'repeat' | 'isEnding'> & Pick<PacedLog, 'pause'>
 
 interface Surveyed {
   readonly segment: SegmentInfo
@@ -29,16 +33,15 @@ interface Surveyed {
 export class CutSurvey {
   readonly #log: GroupLog
   readonly #cutter: EntryCutter
-  /** Resolves in a later turn of the event loop. Returns whether to go on. */
-  readonly #turn: () => Promise<boolean>
+  readonly #turns: Turns
   readonly #surveyed = new Map<number, Surveyed>()
   /** Segments of which no entry was read yet, those with the fewest messages last. */
   #unread: Surveyed[] = []
 
-  constructor(log: GroupLog, cutter: EntryCutter, turn: () => Promise<boolean>) {
+  constructor(log: GroupLog, cutter: EntryCutter, turns: Turns) {
     this.#log = log
     this.#cutter = cutter
-    this.#turn = turn
+    this.#turns = turns
   }
 
   /** Counts the needed messages in these segments. */
@@ -48,16 +51,17 @@ export class CutSurvey {
     }
     if (segments.length === 0) return
     let from: LogIndex | undefined = 0
-    while (from !== undefined) {
-      from = this.#log.held.scanKept(from, ROWS_PER_TURN, (index, sequence, offset, bodyBytes) => {
+    await this.#turns.repeat(() => {
+      from = this.#log.held.scanKept(from!, ROWS_PER_STEP, (index, sequence, offset, bodyBytes) => {
         const found = this.#surveyed.get(sequence)
         if (found === undefined) return
         found.bytes += RECORD_HEADER_BYTES + bodyBytes
         found.messages += this.#cutter.needed(index) ?? Number.POSITIVE_INFINITY
         if (offset >= (found.segment.bytes / SAMPLES) * found.samples.length) found.samples.push(index)
       })
-      if (!(await this.#turn())) return
-    }
+      return from !== undefined
+    })
+    if (!(await this.#turn())) return
     this.#unread = [...this.#surveyed.values()]
       .filter(({ segment, messages }) => segment.messageBytes === undefined && Number.isFinite(messages))
       .sort((a, b) => b.messages - a.messages)
@@ -82,6 +86,12 @@ export class CutSurvey {
       if (!(await this.#turn())) break
     }
     return read
+  }
+
+  /** Resolves in a later turn of the event loop. Returns whether to go on. */
+  async #turn(): Promise<boolean> {
+    await this.#turns.pause(0, 0)
+    return !this.#turns.isEnding
   }
 
   /** The mean size of a needed message, its share of what else stays in the entries included. */

@@ -12,6 +12,7 @@
  */
 import { join } from 'node:path'
 import { type GroupId, invariant } from '../../raft/index.ts'
+import { TimeSlice } from '../turns.ts'
 import { Compaction, type CompactionPlan, type CompactionResult } from './compaction.ts'
 import { DamagedLogError, StorageFailedError } from './errors.ts'
 import type { File } from './files/files.ts'
@@ -47,6 +48,9 @@ export interface WalStats {
 
 /** Far above the largest entry. Offsets in a segment have 32 bits, and a start reads a whole segment into memory. */
 const ENTRY_BYTES_MAX = 512 * 1024 * 1024
+
+/** Steps of `repeat` in one turn, even if the clock says that they took no time. */
+const STEPS_PER_TURN = 8
 
 /** One of the groups whose logs are kept here. */
 interface Member {
@@ -192,6 +196,17 @@ export class Wal implements SharedLog {
     return new Promise((resolve) => this.#options.clock.setTimer(0, resolve))
   }
 
+  async repeat(step: () => boolean): Promise<void> {
+    const slice = new TimeSlice(this.#options.clock)
+    for (let steps = 1; step(); steps++) {
+      if (steps < STEPS_PER_TURN && !slice.isOver) continue
+      await this.turn()
+      if (this.isEnding) return
+      slice.begin()
+      steps = 0
+    }
+  }
+
   submit(append: PendingAppend): void {
     this.#builder.add(append)
     this.#start()
@@ -222,6 +237,7 @@ export class Wal implements SharedLog {
         },
         now: () => clock.now(),
         pause: (ms, bytes) => this.#pause(ms, bytes),
+        repeat: (step) => this.repeat(step),
         removeFiles: (sequences) => this.#removeFiles(manifest, sequences, sparesMax),
       }).run(this.group(plan.group), plan)
     })

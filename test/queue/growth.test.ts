@@ -4,6 +4,9 @@
  */
 import { afterEach, expect, it, vi } from 'vitest'
 import { Backlog } from '../../node/queue/backlog.ts'
+import { MessageHeap } from '../../node/queue/message-heap.ts'
+import { References } from '../../node/queue/references.ts'
+import { SortedMessages } from '../../node/queue/sorted-messages.ts'
 import { TopicTrie } from '../../node/queue/topics.ts'
 import { topicProblem } from '../../wire/names.ts'
 import { newestWorld } from './attributed.ts'
@@ -46,19 +49,35 @@ it('looks for a checkpoint once at each queue that has messages, and not at the 
   expect(captures).toHaveBeenCalledTimes(3)
 })
 
-it('puts millions of delayed messages in order in short steps before the first chunk of a checkpoint', () => {
+it('writes a checkpoint in steps of a few hundred messages, however large its chunks are', () => {
   const world = newestWorld()
   const client = world.open()
   client.control({ type: 'declareQueue', queue: 'q' })
   client.control({ type: 'bind', queue: 'q', pattern: 'x' })
-  for (let i = 0; i < 140; i++) {
-    const frame = client.publishFrame(...new Array<string>(1000).fill('x'))
-    // Neighbours with the same delay would be sorted as one.
-    const attributes = frame.topics.map((_, k) => ({ delayMs: 1000 + ((i * 7 + k) % 140) }))
-    world.apply({ ...frame, attributes })
+  for (let i = 0; i < 10; i++) client.publish(...new Array<string[]>(1000).fill(['x', 'nowhere']).flat())
+  const added = vi.spyOn(References.prototype, 'add')
+  const chunks: Uint8Array[] = []
+  let most = 0
+  for (const chunk of world.machine.checkpoint().steps()) {
+    if (chunk !== undefined) chunks.push(chunk)
+    most = Math.max(most, added.mock.calls.length)
+    added.mockClear()
   }
-  const atOnce = world.machine.checkpoint()
-  const inSteps = world.machine.checkpoint()
-  expect([...inSteps.preparation()]).toHaveLength(2)
-  expect(hexOf(bytesOf(inSteps))).toBe(hexOf(bytesOf(atOnce)))
+  expect([chunks.length, most]).toEqual([1, 256])
+  expect(hexOf(chunks)).toBe(hexOf(bytesOf(world.machine.checkpoint())))
+})
+
+it.each([
+  ['rising', (i: number) => i],
+  ['falling', (i: number) => 20_000 - i],
+  ['scattered', (i: number) => (i * 7919) % 20_000],
+])('keeps delayed messages with %s times in heaps that are neither large nor nearly empty', (_, dueOf) => {
+  const messages = new SortedMessages()
+  const run = { count: 1, position: 0, attempts: 0, orderIndex: 0, orderNumber: 0, history: undefined }
+  for (let i = 0; i < 20_000; i++) messages.push(dueOf(i), { ...run, index: i + 1 })
+  const captures = vi.spyOn(MessageHeap.prototype, 'capture')
+  messages.capture()
+  const sizes = captures.mock.contexts.map((heap) => (heap as MessageHeap).rowCount)
+  expect(Math.max(...sizes)).toBeLessThan(1024)
+  expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(500)
 })

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { Fifo } from '../../node/queue/fifo.ts'
-import { MessageHeap } from '../../node/queue/message-heap.ts'
+import { ordered, withTtl } from '../../node/queue/history.ts'
 import { OpenDeliveries } from '../../node/queue/open-deliveries.ts'
-import type { MessageRun } from '../../node/queue/order.ts'
+import { byOrder, type MessageRun, partOf } from '../../node/queue/order.ts'
 import { ReadyMessages } from '../../node/queue/ready-messages.ts'
 import { holdsRun, intersectRuns, normalizeRuns, type Run } from '../../node/queue/runs.ts'
 import { SortedMessages } from '../../node/queue/sorted-messages.ts'
@@ -40,6 +40,27 @@ describe('ready messages', () => {
     )
   })
 
+  it('keep the times of each message, also where histories are shared and a block is used again', () => {
+    const message = fc.record({
+      ttlMs: fc.option(fc.nat({ max: 3 })),
+      nowMs: fc.nat({ max: 2 }),
+      priority: fc.nat({ max: 1 }),
+    })
+    fc.assert(
+      fc.property(fc.array(fc.array(message, { maxLength: 30 }), { maxLength: 4 }), (rounds) => {
+        const messages = new ReadyMessages()
+        for (const [round, each] of rounds.entries()) {
+          const runs = each.map(({ ttlMs, nowMs, priority }, i) => {
+            const history = ordered(undefined, 4 + priority)
+            return { ...published(round + 1, i), history: ttlMs === null ? history : withTtl(history, ttlMs, nowMs) }
+          })
+          for (const run of runs) messages.append(run)
+          expect(runs.map(() => messages.take(1))).toEqual(runs)
+        }
+      }),
+    )
+  })
+
   it('hold positions up to the largest u32 and indexes beyond it', () => {
     const messages = new ReadyMessages()
     messages.append(published(2 ** 40, 2 ** 32 - 2, 2))
@@ -48,77 +69,63 @@ describe('ready messages', () => {
   })
 })
 
-describe('the heap of returned messages', () => {
-  it('gives them in order of time and place, whatever the order of their return', () => {
-    const row = fc.tuple(fc.nat({ max: 3 }), fc.nat({ max: 4 }), fc.nat({ max: 2000 }), fc.integer({ min: 1, max: 9 }))
-    const isBefore = (a: number[], b: number[]) => a[0]! - b[0]! || a[1]! - b[1]! || a[2]! - b[2]!
-    const nextOf = (heap: MessageHeap) => {
-      const { dueMs } = heap
-      const { index, position, attempts } = heap.take()
-      return [dueMs, index, position, attempts]
+describe('sorted messages', () => {
+  type Due = { dueMs: number; run: MessageRun }
+  const takeAll = (messages: SortedMessages | undefined, most = Number.POSITIVE_INFINITY) => {
+    const taken: Due[] = []
+    while (messages !== undefined && messages.length > 0 && taken.length < most) {
+      taken.push({ dueMs: messages.dueMs, run: messages.take() })
     }
+    return taken
+  }
+
+  it('come out by time and place, however many heaps they are in, and a capture keeps what it had', () => {
+    const dueMs = fc.oneof(fc.nat({ max: 3 }), fc.nat({ max: 100 }), fc.constantFrom(0.25, 2 ** 52))
+    const row = fc.record({
+      dueMs,
+      index: fc.integer({ min: 1, max: 4 }),
+      position: fc.nat({ max: 2000 }),
+      take: fc.constantFrom(0, 0, 0, 0, 1, 7),
+      isCaptured: fc.boolean(),
+    })
+    const selector = ({ index, position }: { index: number; position: number }) => `${index}/${position}`
+    const rows = fc.uniqueArray(row, { selector, maxLength: 120, size: 'max' })
     fc.assert(
-      fc.property(
-        fc.uniqueArray(row, { selector: (r) => r.slice(0, 3).join() }),
-        fc.nat({ max: 40 }),
-        (rows, taken) => {
-          const heap = new MessageHeap()
-          for (const [dueMs, index, position, attempts] of rows) {
-            heap.push(dueMs, published(index, position, 1, attempts))
-          }
-          const expected = [...rows].sort(isBefore)
-          for (let i = 0; i < taken && heap.length > 0; i++) expect(nextOf(heap)).toEqual(expected.shift())
-          const seen: number[][] = []
-          const copy = heap.capture()
-          while (copy !== undefined && copy.length > 0) seen.push(nextOf(copy))
-          expect(seen).toEqual(expected)
-        },
-      ),
+      fc.property(rows, fc.integer({ min: 2, max: 40 }), (rows, heapRowsMax) => {
+        const messages = new SortedMessages(heapRowsMax)
+        const expected: Due[] = []
+        const captures: [SortedMessages | undefined, Due[]][] = []
+        for (const { dueMs, index, position, take, isCaptured } of rows) {
+          // Some messages have joined their queue later than they were published.
+          const joined = position % 3 === 0 ? { orderIndex: 9 - index, orderNumber: 2 ** 32 * position } : {}
+          const run = { ...published(index, 4 * position, 1 + (position % 4), position % 9), ...joined }
+          messages.push(dueMs, run)
+          for (let i = 0; i < run.count; i++) expected.push({ dueMs, run: partOf(run, i, 1) })
+          expected.sort((a, b) => a.dueMs - b.dueMs || byOrder(a.run, b.run))
+          if (isCaptured && position % 8 === 0) captures.push([messages.capture(), [...expected]])
+          expect(takeAll(messages, take)).toEqual(expected.splice(0, take))
+        }
+        expect(takeAll(messages)).toEqual(expected)
+        for (const [capture, then] of captures) expect(takeAll(capture)).toEqual(then)
+      }),
     )
   })
-})
 
-describe('a run of messages in a heap', () => {
-  it('takes one row, and comes out in parts while a capture keeps all of it', () => {
-    const heap = new MessageHeap()
+  it('keep a run in one row, and give it out in parts while a capture keeps all of it', () => {
+    const messages = new SortedMessages()
     const part = (from: number, count: number) => ({
       ...published(2 ** 40, 2 ** 32 - 8192 + from, count, 65_535),
       orderIndex: 2 ** 41,
       orderNumber: 7 + from,
     })
-    heap.push(9, published(1, 0, 3))
-    heap.push(5, part(0, 8192))
-    expect([heap.length, heap.rowCount]).toEqual([8195, 2])
-    const captured = heap.capture()!
-    expect([heap.take(), heap.take(100), heap.take(9000)]).toEqual([part(0, 1), part(1, 100), part(101, 8091)])
-    expect([heap.length, heap.dueMs]).toEqual([3, 9])
+    messages.push(9, published(1, 0, 3))
+    messages.push(5, part(0, 8192))
+    expect([messages.length, [...messages.rows()].length]).toEqual([8195, 2])
+    const captured = messages.capture()!
+    const parts = [messages.take(), messages.take(100), messages.take(9000)]
+    expect(parts).toEqual([part(0, 1), part(1, 100), part(101, 8091)])
+    expect([messages.length, messages.dueMs]).toEqual([3, 9])
     expect(captured.take(9000)).toEqual(part(0, 8192))
-  })
-})
-
-describe('messages of a captured heap', () => {
-  it('are read in the order in which the heap gives them out, however many slices they are sorted in', () => {
-    const dueMs = fc.oneof(fc.nat({ max: 3 }), fc.constantFrom(0.25, 0.5, 2 ** 52 - 1, 2 ** 52))
-    const row = fc.record({ dueMs, index: fc.integer({ min: 1, max: 4 }), position: fc.nat({ max: 2000 }) })
-    const selector = ({ index, position }: { index: number; position: number }) => `${index}/${position}`
-    const rows = fc.uniqueArray(row, { selector, maxLength: 60 })
-    fc.assert(
-      fc.property(rows, fc.integer({ min: 1, max: 20 }), fc.nat({ max: 3 }), (rows, sliceRows, steps) => {
-        const heap = new MessageHeap()
-        for (const { dueMs, index, position } of rows) {
-          // Some messages have joined their queue later than they were published.
-          const joined = position % 3 === 0 ? { orderIndex: 9 - index, orderNumber: 2 ** 32 * position } : {}
-          heap.push(dueMs, { ...published(index, 4 * position, 1 + (position % 4)), ...joined })
-        }
-        const sorted = new SortedMessages(heap, sliceRows)
-        for (let step = 0; step < steps; step++) sorted.prepare()
-        const read: unknown[] = []
-        while (sorted.length > 0) read.push(sorted.next())
-        const taken: unknown[] = []
-        while (heap.length > 0) taken.push({ dueMs: heap.dueMs, run: heap.take() })
-        expect(read).toEqual(taken)
-      }),
-    )
   })
 })
 

@@ -113,3 +113,43 @@ test('a segment whose messages are nearly all needed is read a little once, and 
   const bench = await run(needsMost)
   expect(bench.bytesCopied).toBe(0)
 })
+
+test('a compaction of many small entries lets other work run, however slow the processor is', async () => {
+  const world = new World(3)
+  const { scheduler } = world
+  let busyMs = 0
+  let turn = { step: 0, fromMs: 0 }
+  const longestMs = { lookUp: 0, count: 0, cut: 0 }
+  /** Moves the clock on, as if this work took so long. */
+  const work = (what: keyof typeof longestMs, ms: number) => {
+    if (turn.step !== scheduler.steps) turn = { step: scheduler.steps, fromMs: busyMs }
+    busyMs += ms
+    longestMs[what] = Math.max(longestMs[what], busyMs - turn.fromMs)
+  }
+  const clock = { ...world.options().clock, now: () => scheduler.now() + busyMs }
+  const manifest = { value: nothingRemoved, remove: async () => {} }
+  const wal = await world.open({ segmentBytes, manifest, clock })
+  const last = 30_000
+  const data = Buffer.alloc(200)
+  const entries = Array.from({ length: last }, (_, i) => ({ ...entryAt(i + 1, 0), data }))
+  await world.settle(wal.group(group).append({ hardState: { term: 1, vote: 'n1', commit: last }, entries }))
+  const live = Object.assign(new Set<number>(), {
+    has() {
+      work('lookUp', 0.001)
+      return true
+    },
+  })
+  const slow: EntryCutter = {
+    needed() {
+      work('count', 0.004)
+      return 1
+    },
+    cut(entry) {
+      work('cut', 0.05)
+      return { ...entry, data: entry.data.subarray(0, 10) }
+    },
+  }
+  const { rewritten } = await world.settle(wal.compact({ group, firstIndex: last + 1, live, cutter: () => slow }))
+  expect(rewritten).toBeGreaterThan(1)
+  for (const [what, ms] of Object.entries(longestMs)) expect([what, ms > 0 && ms < 10]).toEqual([what, true])
+})

@@ -62,7 +62,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
     watch.turn('lowest segment', () => index.lowestSegmentFrom(first))
     const need = { live: [live], keepFrom: 1_000 }
     watch.turn('compact', () => held.compact(first + entries, first + entries - 1, need))
-    while (watch.turn('compact a slice', () => held.compactSome(32 * 1024)));
+    while (watch.turn('compact a slice', () => held.compactSome(4 * 1024)));
     fill(index, entries)
     watch.turn('truncate', () => held.truncate(first + entries + 1))
     fill(index, entries - 1)

@@ -71,7 +71,7 @@ export const areas: readonly Area[] = [
   },
   { name: 'socket', holds: ['node/socket.ts'], may: ['raft'], packages: { node: ['node'], ws: ['node'] } },
   { name: 'tls', holds: ['node/tls'], may: ['raft', 'wire', 'basics'], packages: { node: ['node'] } },
-  { name: 'storage', holds: ['node/storage'], may: ['raft'], packages: { node: ['node'], level: ['node'] } },
+  { name: 'storage', holds: ['node/storage'], may: ['raft', 'basics'], packages: { node: ['node'], level: ['node'] } },
   {
     name: 'peers',
     holds: ['node/peers'],

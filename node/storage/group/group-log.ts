@@ -29,12 +29,15 @@ import { encodeBase, encodeHardState, type PendingAppend, type PlacementSink } f
 import { RECORD_HEADER_BYTES } from '../log/record.ts'
 import type { GroupHistory } from './group-history.ts'
 import { type EntryCutter, HeldEntries, type Need } from './held-entries.ts'
+import { CHUNK_ROWS } from './kept-chunk.ts'
 
 /** Entries on disk that may stay at the front of the tail before the array is cut. */
 const TAIL_SLACK = 1024
 
-/** Entries that are looked at in one turn of the event loop: some milliseconds. */
-const ROWS_PER_TURN = 32 * 1024
+/** References that are looked up in one turn of the event loop: about a millisecond. */
+const ROWS_PER_TURN = 8 * 1024
+/** Entries that are cut in one step. Each takes some microseconds. */
+const CUTS_PER_STEP = 64
 
 /** The part of the shared log that a group uses. */
 export interface SharedLog {
@@ -49,6 +52,8 @@ export interface SharedLog {
   readonly isEnding: boolean
   /** Resolves in a later turn of the event loop. */
   turn(): Promise<void>
+  /** Calls `step` until it returns false or the log is ending. Other work gets a turn after each few milliseconds. */
+  repeat(step: () => boolean): Promise<void>
 }
 
 type Base = Parameters<LogStorage['reset']>[0]
@@ -250,20 +255,27 @@ export class GroupLog implements LogStorage, PlacementSink {
     // `tellCommitted`.
     const first = Math.min(firstIndex, this.held.index.lastIndex + 1)
     this.held.compact(first, this.#lastIndex, need)
-    while (this.held.compactSome(ROWS_PER_TURN)) {
-      await this.#shared.turn()
-      // Closing the log does not wait for the rest: the entries are gone for every reader already.
-      if (this.#shared.isEnding) break
-    }
+    // Closing the log does not wait for the rest: the entries are gone for every reader already.
+    await this.#shared.repeat(() => this.held.compactSome(CHUNK_ROWS))
     await this.tellCommitted()
   }
 
   /** Writes the entries at these places once more, as kept entries. Returns the bytes of their records. */
   async rewrite(placement: PlacementBuilder, cutter?: EntryCutter): Promise<number> {
-    const read = await this.#readPlaced(placement)
-    const entries = cutter === undefined ? read : read.map((entry) => cutter.cut(entry))
+    const entries = await this.#readPlaced(placement)
+    if (cutter !== undefined) await this.#cutAll(entries, cutter)
     await this.keep(entries)
     return entries.reduce((sum, { data }) => sum + RECORD_HEADER_BYTES + data.length, 0)
+  }
+
+  /** Replaces the entries of the list by their cut copies. If the log is ending, the last ones stay whole. */
+  #cutAll(entries: Entry[], cutter: EntryCutter): Promise<void> {
+    let next = 0
+    return this.#shared.repeat(() => {
+      const end = Math.min(entries.length, next + CUTS_PER_STEP)
+      for (; next < end; next++) entries[next] = cutter.cut(entries[next]!)
+      return next < entries.length
+    })
   }
 
   /** Reads these kept entries, as far as they are whole. */

@@ -137,7 +137,7 @@ export class HeldEntries {
     const isFromLog = (index: LogIndex) => index >= first && !had.has(index)
     this.#kept.doom({
       before: Math.max(first, firstIndex),
-      isNeeded: (index, sequence) => live.some((set) => set.has(index)) || (sequence >= keepFrom && !isFromLog(index)),
+      isNeeded: (index, sequence) => isLive(live, index) || (sequence >= keepFrom && !isFromLog(index)),
     })
   }
 
@@ -273,4 +273,10 @@ export class HeldEntries {
   #addFromLog(index: LogIndex, placement: PlacementBuilder): void {
     placement.add(index, this.index.sequenceOf(index), this.index.offsetOf(index), this.index.bodyBytesOf(index))
   }
+}
+
+/** Runs for each kept entry in each compaction, so it makes no closure. */
+function isLive(live: readonly LiveEntries[], index: LogIndex): boolean {
+  for (let i = 0; i < live.length; i++) if (live[i]!.has(index)) return true
+  return false
 }

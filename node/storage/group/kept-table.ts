@@ -119,7 +119,8 @@ export class KeptTable {
     for (let number = this.#chunkFrom(from); number < this.#chunks.length; number++) {
       const chunk = this.#chunks[number] as KeptChunk
       for (let row = chunk.lowerBound(from); row < chunk.count; row++) {
-        const [index, sequence] = [chunk.indexAt(row), chunk.sequences[row] as number]
+        const index = chunk.indexAt(row)
+        const sequence = chunk.sequences[row] as number
         if (this.#isDoomed(index, sequence)) continue
         if (!visit(index, sequence, chunk.offsets[row] as number, chunk.bodyBytes[row] as number)) return
       }

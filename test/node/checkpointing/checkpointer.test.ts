@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { Checkpointer, type CheckpointerOptions } from '../../../node/checkpointing/checkpointer.ts'
+import { Checkpointer, type CheckpointerOptions, firstShareOf } from '../../../node/checkpointing/checkpointer.ts'
 import type { CompactionPlan } from '../../../node/checkpointing/ports.ts'
+import { SLICE_MS } from '../../../node/turns.ts'
 import { HandClock, MemoryCheckpoints, markAt, rest, silent } from './support.ts'
 
 /** A driver, a machine and a log, with only the parts that a checkpointer uses. */
@@ -20,6 +21,7 @@ class World {
   made = 0
   /** Number of steps before the first chunk. */
   steps = 0
+  stepMs = SLICE_MS
   /** Number of steps and chunks so far. */
   encoded = 0
   readonly checkpointer: Checkpointer
@@ -35,13 +37,12 @@ class World {
       references: new Set<number>(),
       machine: {
         checkpoint: () => ({
-          *preparation() {
+          *steps() {
             for (let step = 0; step < world.steps; step++) {
               world.encoded++
-              yield
+              world.clock.nowMs += world.stepMs
+              yield undefined
             }
-          },
-          *chunks() {
             for (const text of world.chunks) {
               world.encoded++
               yield new TextEncoder().encode(text)
@@ -131,7 +132,21 @@ describe('a checkpointer', () => {
     expect(world.checkpoints.current?.mark.index).toBe(40)
   })
 
-  it('does one step or encodes one chunk in each turn, and counts new entries for the next checkpoint', async () => {
+  it('does as many short steps in one turn as fit into a slice of time', async () => {
+    world.steps = 40
+    world.stepMs = SLICE_MS / 4
+    world.chunks = []
+    world.apply(10)
+    const done = new Set<number>()
+    for (let turn = 0; turn < 100 && world.encoded < 40; turn++) {
+      const before = world.encoded
+      await new Promise((resolve) => setImmediate(resolve))
+      if (world.encoded > before) done.add(world.encoded - before)
+    }
+    expect([world.encoded, ...done]).toEqual([40, 4])
+  })
+
+  it('does one long step or encodes one chunk in each turn, and counts new entries for the next checkpoint', async () => {
     world.steps = 5
     world.chunks = Array.from({ length: 15 }, String)
     world.apply(10)
@@ -210,6 +225,30 @@ describe('a checkpointer', () => {
     expect(world.checkpoints.current?.mark.index).toBe(11)
     world.checkpointer.stop()
     expect(world.clock.timers).toBe(0)
+  })
+
+  it('takes turns with the other nodes under traffic, also after a quiet time', async () => {
+    const ids = ['n1', 'n2', 'n3']
+    const worlds = ids.map((id) => new World({ checkpointBytes: 1_200, firstShare: firstShareOf(id, ids) }))
+    for (const { checkpointer } of worlds) checkpointer.start()
+    /** Applies one entry in each two seconds. Returns the indexes of each node's checkpoints. */
+    const run = (entries: number) =>
+      Promise.all(
+        worlds.map(async (each) => {
+          each.plans.length = 0
+          for (let i = 0; i < entries; i++) {
+            each.apply(1)
+            await rest()
+            await each.clock.advance(2_000)
+          }
+          return each.plans.map(({ checkpointIndex }) => checkpointIndex).join(' ')
+        }),
+      )
+    // The first minute ends at entry 30.
+    expect(await run(37)).toEqual(['4 16 28', '8 20 32', '12 24 36'])
+    for (const { clock } of worlds) await clock.advance(60_000)
+    expect(worlds.map(({ checkpoints }) => checkpoints.current?.mark.index)).toEqual([37, 37, 37])
+    expect(await run(16)).toEqual(['41 53', '45', '49'])
   })
 
   it('makes a checkpoint soon when the disk is nearly full, but not more often than needed', async () => {
