@@ -21,8 +21,8 @@ const inBrowser = ['test/dashboard/**/*.test.ts']
 
 export default defineConfig({
   test: {
-    // Real nodes and real disks are exercised: a test that hangs is a defect, not a slow machine.
-    testTimeout: 30_000,
+    // This limit is for tests that hang. The longest random tests take 30 s on a slow machine whose cores are both busy.
+    testTimeout: 90_000,
     hookTimeout: 30_000,
     pool: 'forks',
     maxWorkers: 2,
@@ -33,7 +33,7 @@ export default defineConfig({
         test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...ofProcesses, ...ofPrograms, ...inBrowser] },
       },
       // Each of these tests starts several Node processes, one behind the other: a slow machine needs a second or two for each.
-      { extends: true, test: { name: 'processes', include: ofProcesses, testTimeout: 90_000, hookTimeout: 90_000 } },
+      { extends: true, test: { name: 'processes', include: ofProcesses, hookTimeout: 90_000 } },
       { extends: true, test: { name: 'programs', include: ofPrograms } },
       { extends: true, test: { name: 'dashboard', include: inBrowser, testTimeout: 60_000, hookTimeout: 60_000 } },
     ],
