@@ -19,6 +19,16 @@ const ofPrograms = ['test/programs/**/*.test.ts']
 /** Tests that need a browser: `npm run test:dashboard`. */
 const inBrowser = ['test/dashboard/**/*.test.ts']
 
+/** Tests of parts that run in memory. Their files share a process, so that the code is loaded and compiled once. */
+const ofParts = ['test/{client,node,queue,raft,storage,wire}/**/*.test.ts']
+/** The files among these that watch or change their whole process. */
+const ofOwnProcess = [
+  'test/client/{closing-from-within,floating,logging,sockets}.test.ts',
+  'test/node/{bodies,peer-sockets,slow-lines}.test.ts',
+  'test/queue/growth.test.ts',
+  'test/storage/stalls.test.ts',
+]
+
 export default defineConfig({
   test: {
     // This limit is for tests that hang. The longest random tests take 30 s on a slow machine whose cores are both busy.
@@ -30,8 +40,14 @@ export default defineConfig({
     projects: [
       {
         extends: true,
-        test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...ofProcesses, ...ofPrograms, ...inBrowser] },
+        test: {
+          name: 'quick',
+          include: ['test/**/*.test.ts'],
+          exclude: [...ofParts, ...ofProcesses, ...ofPrograms, ...inBrowser],
+        },
       },
+      { extends: true, test: { name: 'quick-parts', include: ofParts, exclude: ofOwnProcess, isolate: false } },
+      { extends: true, test: { name: 'quick-own-process', include: ofOwnProcess } },
       // Each of these tests starts several Node processes, one behind the other: a slow machine needs a second or two for each.
       { extends: true, test: { name: 'processes', include: ofProcesses, hookTimeout: 90_000 } },
       { extends: true, test: { name: 'programs', include: ofPrograms } },

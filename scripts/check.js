@@ -1,14 +1,17 @@
 /**
- * Runs every stage of CI, one after another. Each has a budget of seconds on two cores. If a stage exceeds its budget,
- * the script reports that; at three times the budget the stage is ended and fails. Every stage runs even if an earlier
- * one failed, except that nothing follows a failed install. The last line is `N passed, N failed`: the tests that
- * vitest counted, plus one for each stage.
+ * Runs every stage of CI. Each has a budget of seconds on two cores. If a stage exceeds its budget, the script reports
+ * that; at three times the budget the stage is ended and fails. Every stage runs even if an earlier one failed, except
+ * that nothing follows a failed install. The last line is `N passed, N failed`: the tests that vitest counted, plus one
+ * for each stage.
+ *
+ * The first stages keep both cores busy, and run alone. The later ones mostly wait for real time to pass. So the
+ * simulations run beside them, with a low priority: simulated time does not depend on the speed of the machine.
  *
  * No stage is skipped, and a skipped test does not count as passed. The script uses only Node, since it installs
  * everything else.
  */
 import { spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
@@ -17,15 +20,20 @@ const root = path.resolve(import.meta.dirname, '..')
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-check-'))
 const report = path.join(scratch, 'vitest.json')
 
-/** Time limit of the whole run in seconds, which CI relies on. The budgets of the stages add up to less. */
+/** Time limit of the whole run in seconds, which CI relies on. */
 const TOTAL_SECONDS_MAX = 40 * 60
 /** A stage is ended at this multiple of its budget. So a busy machine does no harm, but a hang fails. */
 const BUDGET_FACTOR_MAX = 3
+/** The nice value of the simulations. */
+const LOW_PRIORITY = 15
 
-const stages = [
+const firstStages = [
   // This line is read from the README, so that CI runs exactly what a newcomer types.
   { name: 'install and test', command: readmeLine('npm ci && npm test'), budgetSeconds: 340, count: countTests },
   { name: 'tests of processes', command: 'npm run test:processes', budgetSeconds: 460, count: countTests },
+]
+
+const laterStages = [
   {
     name: 'tests with other programs',
     command: 'node scripts/install-programs.js && npm run test:programs',
@@ -45,10 +53,6 @@ const stages = [
   { name: 'examples', command: 'npm run examples', budgetSeconds: 60 },
   { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 60 },
   { name: 'packaging', command: 'node scripts/check-packaging.js', budgetSeconds: 90 },
-  { name: 'simulation', command: 'npm run sim -- --seeds 1000 --floors', budgetSeconds: 120 },
-  { name: 'system simulation', command: 'npm run system -- --seeds 400 --floors', budgetSeconds: 240 },
-  // This takes a minute if every break is still found by its last seed. The rest is for breaks that need a new search.
-  { name: 'simulation selftest', command: 'npm run sim:selftest', budgetSeconds: 120 },
   // These use real processes. Besides its sixty seconds, a run needs about twenty to start, heal, drain and agree.
   { name: 'faults: kill', command: jepsen('queue', 'kill'), budgetSeconds: 100 },
   { name: 'faults: partition', command: jepsen('linearizable', 'partition'), budgetSeconds: 100 },
@@ -57,29 +61,38 @@ const stages = [
   { name: 'faults selftest', command: 'npm run jepsen:selftest -- --quick', budgetSeconds: 260 },
 ]
 
-const results = []
+/** These get the time that other stages leave, so they have no budgets. They are ended when the whole run is late. */
+const simulations = [
+  // This takes a minute if every break is still found by its last seed, and much longer if breaks need a new search.
+  { name: 'simulation selftest', command: 'npm run sim:selftest' },
+  { name: 'system simulation', command: 'npm run system -- --seeds 400 --floors' },
+  { name: 'simulation', command: 'npm run sim -- --seeds 1000 --floors' },
+]
+
 const startedAt = process.hrtime.bigint()
-let current
+const running = new Set()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   process.on(signal, () => {
-    if (current !== undefined) endGroup(current)
+    for (const child of running) endGroup(child)
     rmSync(scratch, { recursive: true, force: true })
     process.exit(1)
   })
 }
 
-for (const stage of stages) {
-  const result = await run(stage)
-  results.push(result)
-  if (!result.ok && !existsSync(path.join(root, 'node_modules/.package-lock.json'))) {
-    console.log('\nthe install failed: the other stages cannot run and count as failed')
-    for (const { name } of stages.slice(results.length))
-      results.push({ name, ok: false, seconds: 0, passed: 0, failed: 1 })
-    break
-  }
-}
+const results = await runAll(firstStages, run)
+results.push(...(await Promise.all([runAll(laterStages, run), runAll(simulations, runBeside)])).flat())
 process.exitCode = summarise(results)
 rmSync(scratch, { recursive: true, force: true })
+
+/** Runs the stages one after another. If the install has failed, the others cannot run, and count as failed. */
+async function runAll(stages, runOne) {
+  const all = []
+  for (const stage of stages) {
+    const canRun = stage === firstStages[0] || existsSync(path.join(root, 'node_modules/.package-lock.json'))
+    all.push(canRun ? await runOne(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 })
+  }
+  return all
+}
 
 function jepsen(workload, nemesis, seconds = 60) {
   return `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds ${seconds} --seed 7`
@@ -107,20 +120,33 @@ async function run({ name, command, budgetSeconds, count }) {
   return { name, ok, seconds, budgetSeconds, passed: tests.passed + (ok ? 1 : 0), failed }
 }
 
+/** Runs a stage with a low priority. Its output is printed when it ends, so that its lines stay together. */
+async function runBeside({ name, command }) {
+  const from = process.hrtime.bigint()
+  const output = []
+  const problem = await shell(command, Math.max(1, Math.round(TOTAL_SECONDS_MAX - secondsSince(startedAt))), output)
+  console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
+  if (problem !== undefined) console.log(`!!! ${name}: ${problem}`)
+  const ok = problem === undefined
+  return { name, ok, seconds: secondsSince(from), passed: ok ? 1 : 0, failed: ok ? 0 : 1 }
+}
+
 /**
  * Resolves with an error text, or with undefined on success. The command gets its own process group, so that all its
- * processes can be ended.
+ * processes can be ended. With a list for its `output`, the command runs with a low priority.
  */
-function shell(command, secondsMax) {
+function shell(command, secondsMax, output) {
   return new Promise((resolve) => {
     const env = { ...process.env, CI: 'true', MESHMQ_TEST_REPORT: report, NO_COLOR: '1', FORCE_COLOR: undefined }
-    const child = spawn('bash', ['-c', command], {
-      cwd: root,
-      env,
-      detached: true,
-      stdio: ['ignore', 'inherit', 'inherit'],
-    })
-    current = child
+    const stdio = output === undefined ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe']
+    const shellCommand = ['bash', '-c', command]
+    const [program, ...args] = output === undefined ? shellCommand : ['nice', '-n', `${LOW_PRIORITY}`, ...shellCommand]
+    const child = spawn(program, args, { cwd: root, env, detached: true, stdio })
+    running.add(child)
+    if (output !== undefined) {
+      for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => output.push(chunk))
+      lowerGroupPriority(child)
+    }
     let late = false
     const timer = setTimeout(() => {
       late = true
@@ -129,11 +155,20 @@ function shell(command, secondsMax) {
     child.on('error', (error) => resolve(`could not be run: ${error.message}`))
     child.on('close', (code, signal) => {
       clearTimeout(timer)
-      current = undefined
-      if (late) resolve(`ended after ${secondsMax} s, three times its budget`)
+      running.delete(child)
+      if (late) resolve(`ended at its time limit, after ${secondsMax} s`)
       else resolve(code === 0 ? undefined : `failed with ${signal ?? `exit code ${code}`}`)
     })
   })
+}
+
+/** Linux may share the processor equally among detached children, whatever their nice values. Each has a value for that. */
+function lowerGroupPriority(child) {
+  try {
+    writeFileSync(`/proc/${child.pid}/autogroup`, `${LOW_PRIORITY}`, { flag: 'r+' })
+  } catch {
+    // This system has no such groups, so the nice value is enough.
+  }
 }
 
 function endGroup(child) {
@@ -166,7 +201,9 @@ function summarise(all) {
   const total = secondsSince(startedAt)
   console.log('\n=== summary')
   for (const { name, ok, seconds, budgetSeconds } of all) {
-    const time = budgetSeconds === undefined ? 'not run' : `${seconds.toFixed(0).padStart(4)} s of ${budgetSeconds} s`
+    const budget = budgetSeconds === undefined ? 'beside other stages' : `of ${budgetSeconds} s`
+    const time =
+      seconds === undefined ? 'not run, since the install failed' : `${seconds.toFixed(0).padStart(4)} s ${budget}`
     console.log(`${ok ? 'ok  ' : 'FAIL'}  ${name.padEnd(22)} ${time}`)
   }
   let passed = 0

@@ -5,6 +5,7 @@ import { alignToSector } from '../../node/storage/log/segment.ts'
 import type { RecoveryReport } from '../../node/storage/start/recovery-report.ts'
 import { nothingRemoved, withRemoved } from '../../node/storage/store/segment-manifest.ts'
 import type { Wal, WalOptions } from '../../node/storage/wal.ts'
+import { expectEqual } from '../support/equal.ts'
 import {
   type BatchPlace,
   type Image,
@@ -68,22 +69,19 @@ async function outcomeOf(world: World, options: Partial<WalOptions> = {}): Promi
   // Every entry that is found must be exactly what was written.
   for (let index = firstIndex; index <= lastIndex; ) {
     const found = await world.settle(log.read(index, 1_000_000))
-    expect(found.length).toBeGreaterThan(0)
+    expectEqual(found.length > 0, true)
     for (const entry of found) {
-      expect({ ...entry, data: Buffer.from(entry.data).toString() }).toEqual({
-        ...imageEntry(index),
-        data: textOf(index),
-      })
+      expectEqual({ ...entry, data: Buffer.from(entry.data).toString() }, { ...imageEntry(index), data: textOf(index) })
       index++
     }
   }
-  if (firstIndex > 1) expect(baseTerm).toBe(imageEntry(firstIndex - 1).term)
+  if (firstIndex > 1) expectEqual(baseTerm, imageEntry(firstIndex - 1).term)
   expect(hardState.commit).toBeLessThanOrEqual(lastIndex)
   const reaches = imageEntry(lastIndex)
   if (!forgets && lastIndex > 0)
-    expect(hardState).toEqual({ term: reaches.term, vote: `n${lastIndex}`, commit: lastIndex - 1 })
+    expectEqual(hardState, { term: reaches.term, vote: `n${lastIndex}`, commit: lastIndex - 1 })
   await world.settle(wal.close())
-  expect(told.length > 0).toBe(torn !== undefined || damages.length > 0 || forgets)
+  expectEqual(told.length > 0, torn !== undefined || damages.length > 0 || forgets)
   const places = damages.map(({ file, offset }) => `${file}@${offset}`)
   return { first: firstIndex, last: lastIndex, torn: torn !== undefined, damages: places, forgets }
 }
