@@ -138,7 +138,11 @@ export class MessageHeap {
   #isAfter(row: number, other: number): boolean {
     const later = this.dueAt(row) - this.dueAt(other)
     if (later !== 0) return later > 0
-    return (this.#orderIndexAt(row) - this.#orderIndexAt(other) || this.#numberAt(row) - this.#numberAt(other)) > 0
+    const difference = this.#orderIndexAt(row) - this.#orderIndexAt(other)
+    if (difference !== 0) return difference > 0
+    if (this.#rare !== undefined) return this.#numberAt(row) > this.#numberAt(other)
+    // The numbers of published messages rise with their positions.
+    return this.#words[ROW_WORDS * row + POSITION]! > this.#words[ROW_WORDS * other + POSITION]!
   }
 
   /** The index in the message's order key. */

@@ -24,7 +24,8 @@ export class StoredFrame {
   readonly #view: DataView
   /** Offset of the numbers of the messages. 0: each message stands in the row of its number. */
   readonly #numbersAt: number
-  readonly #hasEmptyRows: boolean
+  /** Messages with numbers below this one are there, in the rows of their numbers. All deliveries ask for a row. */
+  readonly #wholeRows: number
   #messages: PublishFrame | undefined
 
   /** Returns the frame with this number. Undefined if it was cut out. */
@@ -53,7 +54,7 @@ export class StoredFrame {
     this.#view = view
     const end = this.at + logHeader.length(view, this.at)
     this.#numbersAt = frameEnd(view, row) - end > NUMBER_BYTES ? end : 0
-    this.#hasEmptyRows = format === CutFormat.emptied
+    this.#wholeRows = this.#numbersAt > 0 || format === CutFormat.emptied ? 0 : logHeader.count(view, this.at)
   }
 
   /** The messages of a publish frame, by their rows. */
@@ -70,13 +71,13 @@ export class StoredFrame {
 
   /** Returns the row of the message with this number. Undefined if the message was cut out. */
   rowOf(message: number): number | undefined {
-    if (this.#numbersAt > 0) return this.#searchRow(message)
-    const { messages } = this
-    return message >= messages.count || (this.#hasEmptyRows && messages.size(message) === 0) ? undefined : message
+    return message < this.#wholeRows ? message : this.#searchRow(message)
   }
 
   #searchRow(message: number): number | undefined {
-    return search(this.messages.count, message, (row) => this.#numberAt(row))
+    const { messages } = this
+    if (this.#numbersAt > 0) return search(messages.count, message, (row) => this.#numberAt(row))
+    return message < messages.count && messages.size(message) > 0 ? message : undefined
   }
 
   #numberAt(row: number): number {

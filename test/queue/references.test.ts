@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { MessageReader } from '../../node/group/bodies.ts'
+import { systemClock } from '../../node/clock.ts'
+import { findMessage } from '../../node/gateway/find.ts'
+import { Bodies, MessageReader } from '../../node/group/bodies.ts'
 import { cutEntry } from '../../node/queue/cut-entry.ts'
 import { encodeEntry, messagePosition } from '../../node/queue/entry.ts'
 import { Machine, References } from '../../node/queue/index.ts'
@@ -146,6 +148,21 @@ describe('an entry from which messages were cut', () => {
       return cutEntry(entryOf(new Array(frames).fill(frame)).data, [[0, 1]]).length
     }
     expect(sizeAmong(1000, 50)).toBe(sizeAmong(1, 1))
+  })
+
+  it('lets a search by id find a message that is left, and its frame', async () => {
+    const whole = entryOf([publishFrame(['a', 'b']), publishFrame(['c'.repeat(501), 'd', 'e', 'f'], 3)])
+    const entry = { ...whole, data: cutEntry(whole.data, [[messagePosition(1, 2), 1]]) }
+    const source = {
+      entry: () => entry,
+      appliedIndex: () => 1,
+      readEntries: async (from: number) => (from <= 1 ? [entry] : []),
+      recover: () => expect.unreachable('the entry is held'),
+    }
+    const bodies = new Bodies(source, () => {})
+    const find = (sequence: number) => findMessage(new Machine(), bodies, { session: 7, sequence, to: 1 }, systemClock)
+    expect((await find(5)).published).toEqual({ topic: 'topic2', wallMs: 6 })
+    expect((await find(4)).published).toBeUndefined()
   })
 
   it('keeps a needed message that is empty, and a message of a transaction', () => {
