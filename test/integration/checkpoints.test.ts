@@ -52,6 +52,21 @@ async function consume(client: Client, queue: string, topic: string, count: numb
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 describe('checkpoints under load', () => {
+  it('come at another place of the log on each node, so that a majority is never busy with them', async () => {
+    const mesh = closeAfterTest(await TestMesh.start(small))
+    const client = await mesh.client('n1')
+    await makeQueue(client, 'work', 'work')
+    const indexOf = async (id: string) => (await statusOf(mesh.url(id))).checkpointIndex
+    const indexes: number[] = []
+    for (const id of mesh.ids) {
+      // A little more than a third of `checkpointBytes`.
+      await publish(client, 'work', 0, 360)
+      await eventually(async () => (await indexOf(id)) > 0, { what: `a checkpoint of ${id}` })
+      indexes.push(await indexOf(id))
+    }
+    expect(new Set(indexes).size).toBe(3)
+  })
+
   it('keep the disk bounded while messages come and go, and an old message that nobody takes is kept', async () => {
     const mesh = closeAfterTest(await TestMesh.start(small))
     const client = await mesh.client('n1')
