@@ -3,6 +3,7 @@ import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { parseNodeOptions } from '../node/config.ts'
 import { ParcelKind } from '../node/peers/parcel.ts'
+import { CutFormat } from '../node/queue/entry.ts'
 import { storedBoots, storedConsumers, storedQueues, storedSessions } from '../node/queue/stored-rows.ts'
 import { errorKinds } from '../wire/errors.ts'
 import { FrameKind } from '../wire/frame.ts'
@@ -153,6 +154,7 @@ describe('the documents', () => {
       'client protocol': versionIn('wire/frame.ts', 'PROTOCOL_VERSION'),
       'log frames': versionIn('wire/frame.ts', 'LOG_FRAME_VERSION'),
       'log entries': versionIn('node/queue/entry.ts', 'ENTRY_VERSION'),
+      'cut entries': String(CutFormat.numbered),
       'membership entries': versionIn('raft/membership.ts', 'FORMAT_VERSION'),
       machine: versionIn('wire/machine-version.ts', 'MACHINE_VERSION'),
       checkpoints: versionIn('node/queue/checkpoint-format.ts', 'CHECKPOINT_VERSION'),
