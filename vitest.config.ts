@@ -19,7 +19,7 @@ const ofPrograms = ['test/programs/**/*.test.ts']
 /** Tests that need a browser: `npm run test:dashboard`. */
 const inBrowser = ['test/dashboard/**/*.test.ts']
 
-/** Tests of parts that run in memory. Their files share a process, so that the code is loaded and compiled once. */
+/** Tests of single parts. Their files share a process, so that the code is loaded and compiled once. */
 const ofParts = ['test/{client,node,queue,raft,storage,wire}/**/*.test.ts']
 /** The files among these that watch or change their whole process. */
 const ofOwnProcess = [

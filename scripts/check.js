@@ -162,7 +162,7 @@ function shell(command, secondsMax, output) {
   })
 }
 
-/** Linux may share the processor equally among detached children, whatever their nice values. Each has a value for that. */
+/** Linux may put each detached child into an autogroup. The nice value of this group then decides its share of the CPU. */
 function lowerGroupPriority(child) {
   try {
     writeFileSync(`/proc/${child.pid}/autogroup`, `${LOW_PRIORITY}`, { flag: 'r+' })

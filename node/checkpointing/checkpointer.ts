@@ -84,8 +84,8 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   /** How much log must be applied at least before the next checkpoint is due, bytes. */
   readonly checkpointBytes: number
   /**
-   * When traffic begins, the first checkpoint is due after this share of these bytes; by default after all of them. All nodes
-   * apply the same log. With the same share they would all be busy with a checkpoint at once, and so would each majority.
+   * The share of `checkpointBytes` after which the first checkpoint is due when traffic begins. Default 1. Each node needs
+   * its own share: all nodes apply the same log, so equal shares would make them busy at the same time.
    */
   readonly firstShare?: number
   /** How much log is kept at most for followers that lack it, bytes. */
@@ -108,7 +108,7 @@ export interface CheckpointerStats {
   readonly lastMs: number
 }
 
-/** Gives each member another `firstShare`, with equal distances between them. */
+/** Returns the `firstShare` of a member. The shares of all members are evenly spaced. */
 export function firstShareOf(id: string, members: readonly string[]): number {
   return members.filter((member) => member <= id).length / members.length
 }
@@ -177,7 +177,7 @@ export class Checkpointer {
     // It is not known yet how much log there is, and which peers lack it.
     if (this.#inForce.mark !== undefined) this.#compact({ keepsLog: true })
     this.#endLooks = every(this.#options.clock, QUIET_MS, () => {
-      // The looks of all nodes may come at the same time, so a busy node waits for its own turn.
+      // This timer may fire on all nodes at the same time. So a busy node waits until enough log has come.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
       if (this.#bytes > 0 && this.#isCheap && !hasRecent) this.#start()
     })

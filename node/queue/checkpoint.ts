@@ -36,7 +36,7 @@ export class MachineCheckpoint {
 
   /** Returns the chunks that are left, for callers who need no pauses in between. */
   *chunks(): IterableIterator<Uint8Array> {
-    // A caller may stop early. `for … of` would end the steps then.
+    // `for … of` would close the shared iterator when a caller stops early.
     for (let step = this.#steps.next(); !step.done; step = this.#steps.next()) {
       if (step.value !== undefined) yield step.value
     }

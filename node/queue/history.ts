@@ -214,7 +214,7 @@ export function withTtl(history = none, ttlMs: number, nowMs: number): History {
   return withTimes(history, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs))
 }
 
-/** Field by field, since a spread takes several times as long. */
+/** Returns the history with other times. It copies field by field, since a spread takes several times as long. */
 export function withTimes(history: History, ttlMs: number, expiresMs: number): History {
   const { failures, marks, deaths, isDead, bytes, key, priority, given, sent } = history
   return { failures, marks, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent }

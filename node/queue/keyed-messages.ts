@@ -12,7 +12,7 @@ import { InvariantError } from './invariant-error.ts'
 import { KeyGroup } from './key-group.ts'
 import { KeyTurns } from './key-turns.ts'
 import { MessagePool, type PoolView } from './message-pool.ts'
-import { afterFirst, byOrder, isBehind, type MessageRun, partOf } from './order.ts'
+import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withHistory } from './order.ts'
 import { Pace } from './pace.ts'
 
 /** A copy of the messages with keys, key by key. It can be read once. */
@@ -318,7 +318,7 @@ export class KeyedMessages {
     // Messages of one key mostly share their history, so that each key costs one object.
     const { history } = group.head
     const isCopy = history !== run.history && isSameHistory(history, run.history)
-    const row = this.#pool.add(isCopy ? { ...run, history } : run)
+    const row = this.#pool.add(isCopy ? withHistory(run, history) : run)
     this.#pool.link(before, row)
     this.#pool.link(row, after)
     if (before === 0) group.firstRow = row

@@ -10,7 +10,7 @@ import { assign } from './credit.ts'
 import { expire, makeDeadLetters } from './dead-letters.ts'
 import { MOMENT_MS, roundedSize, withSize } from './history.ts'
 import { overflowOf } from './joining.ts'
-import type { MessageRun } from './order.ts'
+import { type MessageRun, partOf, withHistory } from './order.ts'
 import type { Rejection } from './outcomes.ts'
 import { type Queue, type State, settingOf } from './state.ts'
 import type { Step } from './step.ts'
@@ -87,7 +87,7 @@ export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun)
     const bytes = roundedSize(frame.weight(first + i))
     let end = i + 1
     while (end < run.count && roundedSize(frame.weight(first + end)) === bytes) end++
-    yield { ...run, position: run.position + i, count: end - i, history: withSize(run.history, bytes) }
+    yield withHistory(partOf(run, i, end - i), withSize(run.history, bytes))
     i = end
   }
 }

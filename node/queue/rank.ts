@@ -93,7 +93,7 @@ function lineKey({ history }: MessageRun): string | undefined {
   return history.ttlMs === Number.POSITIVE_INFINITY ? undefined : lifeKey(history.ttlMs)
 }
 
-/** The keys that were made so far: some thousand at most. A new text would have to be hashed for each message. */
+/** Caches the keys of lines, a few thousand at most. Otherwise each message would make a new string and hash it. */
 const lifeKeys = new Map<number, string>()
 
 /**

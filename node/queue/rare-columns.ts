@@ -55,19 +55,11 @@ export class RareColumns {
   }
 
   move(from: number, to: number): void {
-    this.copy(this, from, to)
-  }
-
-  /** Copies a row, which may be one of other columns. */
-  copy(of: RareColumns, from: number, to: number): void {
-    if (of.#indexes !== undefined || this.#indexes !== undefined) {
-      this.#indexes ??= new Float64Array(this.#rows)
-      this.#numbers ??= new Float64Array(this.#rows)
-      this.#indexes[to] = of.indexAt(from)
-      this.#numbers[to] = of.numberAt(from)
+    if (this.#indexes !== undefined) {
+      this.#indexes[to] = this.indexAt(from)
+      this.#numbers![to] = this.numberAt(from)
     }
-    if (of.#histories !== undefined) this.#histories ??= new Array(this.#rows)
-    if (this.#histories !== undefined) this.#histories[to] = of.historyAt(from)
+    if (this.#histories !== undefined) this.#histories[to] = this.#histories[from]
   }
 
   /** Returns new columns with `rows` rows. The first `kept` rows are copied. */

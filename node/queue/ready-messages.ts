@@ -33,7 +33,8 @@ interface Block {
   rare: RareColumns | undefined
   /**
    * Two numbers for each row: `ttlMs` and `expiresMs`. Runs whose histories differ in nothing else share one history, and
-   * have their own times here. So a million of them are no million objects. Undefined, or 0: the history has the times.
+   * have their own times here. This saves one object for each run. If the column is undefined, or `expiresMs` is 0,
+   * the history has the times.
    */
   times: Float64Array | undefined
   /** The first row that is not written yet. */

@@ -2,7 +2,7 @@
  * Messages that wait for their time or for a consumer, ordered by due time and then by order key. Messages that came back
  * have a due time of 0, so they are in their old order (trap 41). For delayed messages the due time is the end of their delay.
  *
- * The list is a row of small heaps. In one heap of millions, each level would be a wait for the memory. A small heap fits
+ * The list is a row of small heaps. In one heap of millions, each level would cause a cache miss. A small heap fits
  * into the processor's cache, so a message costs the same in a long list as in a short one. A checkpoint reads one heap
  * after the other, and has nothing more to sort.
  *

@@ -24,7 +24,7 @@ export class StoredFrame {
   readonly #view: DataView
   /** Offset of the numbers of the messages. 0: each message stands in the row of its number. */
   readonly #numbersAt: number
-  /** Messages with numbers below this one are there, in the rows of their numbers. All deliveries ask for a row. */
+  /** Messages with numbers below this one are there, in the rows of their numbers. This saves a search for each delivery. */
   readonly #wholeRows: number
   #messages: PublishFrame | undefined
 

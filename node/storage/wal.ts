@@ -49,7 +49,7 @@ export interface WalStats {
 /** Far above the largest entry. Offsets in a segment have 32 bits, and a start reads a whole segment into memory. */
 const ENTRY_BYTES_MAX = 512 * 1024 * 1024
 
-/** Steps of `repeat` in one turn, even if the clock says that they took no time. */
+/** `repeat` does at most this many steps in one turn, even if the clock says that they took no time. */
 const STEPS_PER_TURN = 8
 
 /** One of the groups whose logs are kept here. */
