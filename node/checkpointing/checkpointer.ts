@@ -273,11 +273,14 @@ export class Checkpointer {
 
   #start(): void {
     if (this.#running !== undefined || this.#suspensions > 0) return
+    const { made } = this.#stats
     this.#running = this.#turn()
       .then(() => this.#make())
       .catch(this.#options.onFatal)
       .finally(() => {
         this.#running = undefined
+        // The next one may have become due meanwhile, and no further entry may come that would start it.
+        if (this.#stats.made > made && this.#bytes >= this.#dueBytes) this.#start()
       })
   }
 

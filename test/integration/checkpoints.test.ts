@@ -2,6 +2,7 @@ import { readdirSync, rmSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
+import { SPARES_MAX } from '../../node/storage/log/segment-spares.ts'
 import { metricOf, statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { closeAfterTest, TestMesh } from './mesh.ts'
@@ -17,6 +18,12 @@ const small = {
   segmentBytes: 2 * MIB,
   entryCacheBytes: MIB,
 }
+
+/**
+ * The most that the log's files take at rest: three segments with parts of the newest log, the next segment, and the
+ * spares. Nodes on a slow disk reach this, since their compactions free several segments at once.
+ */
+const LOG_BYTES_MAX = (3 + 1 + SPARES_MAX) * small.segmentBytes
 
 const BODY = 'x'.repeat(1_000)
 
@@ -78,7 +85,7 @@ describe('checkpoints under load', () => {
       await publish(client, 'flow', round * 2_000, 2_000)
       await eventually(() => received === (round + 1) * 2_000)
       // Compaction is paced. On a busy machine it may be some segments behind, but not for long.
-      await eventually(() => mesh.ids.every((id) => logBytes(mesh, id) < 10 * MIB))
+      await eventually(() => mesh.ids.every((id) => logBytes(mesh, id) <= LOG_BYTES_MAX), { withinMs: 20_000 })
     }
     // 24 MB of messages have gone through the queue.
     for (const id of mesh.ids) {

@@ -165,6 +165,17 @@ describe('a checkpointer', () => {
     expect(world.checkpoints.current?.mark.index).toBe(20)
   })
 
+  it('makes the checkpoint that became due while another one was written, even if no entry follows', async () => {
+    world.persistedIndex = 0
+    world.apply(10)
+    await rest()
+    world.apply(10)
+    world.persistedIndex = 20
+    await world.clock.advance(10)
+    await rest()
+    expect(world.journal.filter((line) => line.startsWith('commit'))).toEqual(['commit local 10', 'commit local 20'])
+  })
+
   it('does not commit a checkpoint that is ahead of the synced log', async () => {
     world.persistedIndex = 9
     world.apply(10)
