@@ -63,6 +63,9 @@ const QUIET_MS = 60_000
  */
 const SHORT_OF_ROOM_MS = 5_000
 
+/** The golden ratio. Few of its multiples are near a whole number, so turns stay apart after several crashes too. */
+const SHARE_OFFSET = 0.618
+
 export interface CheckpointerOptions extends CheckpointingBasics {
   readonly group: GroupId
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'begin'>
@@ -108,9 +111,12 @@ export interface CheckpointerStats {
   readonly lastMs: number
 }
 
-/** Returns the `firstShare` of a member. The shares of all members are evenly spaced. */
+/**
+ * Returns the `firstShare` of a member. The shares of all members are evenly spaced. No share is a multiple of that space:
+ * after a crash or an install a node counts from the turn of some node, and must not arrive at the turn of another one.
+ */
 export function firstShareOf(id: string, members: readonly string[]): number {
-  return members.filter((member) => member <= id).length / members.length
+  return (members.filter((member) => member < id).length + SHARE_OFFSET) / members.length
 }
 
 export class Checkpointer {
@@ -241,6 +247,7 @@ export class Checkpointer {
   adopt(references: LiveEntries): void {
     this.#inForce = { mark: this.#options.checkpoints.current!.mark, references }
     this.#isUseless = false
+    this.#isBusy = false
     this.#bytes = 0
     this.#dueBytes = this.#nextDue()
   }

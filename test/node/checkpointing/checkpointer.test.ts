@@ -256,10 +256,27 @@ describe('a checkpointer', () => {
         }),
       )
     // The first minute ends at entry 30.
-    expect(await run(37)).toEqual(['4 16 28', '8 20 32', '12 24 36'])
+    expect(await run(37)).toEqual(['3 15 27', '7 19 31', '11 23 35'])
     for (const { clock } of worlds) await clock.advance(60_000)
     expect(worlds.map(({ checkpoints }) => checkpoints.current?.mark.index)).toEqual([37, 37, 37])
-    expect(await run(16)).toEqual(['41 53', '45', '49'])
+    expect(await run(16)).toEqual(['40 52', '44', '48'])
+  })
+
+  it.each(['a crash', 'an install'])('does not fall on the turn of another node after %s', async (event) => {
+    const ids = ['n1', 'n2', 'n3']
+    for (const id of ids) {
+      // Both events put a node at an index at which some node has made a checkpoint. The turns are ten entries apart.
+      const node = new World({ checkpointBytes: 3_000, firstShare: firstShareOf(id, ids) })
+      if (event === 'an install') {
+        node.apply(30)
+        await rest()
+        await node.checkpoints.begin(markAt(60), 'installed').commit()
+        node.checkpointer.adopt(new Set())
+      }
+      node.appliedIndex = 60
+      for (const made = node.made; node.made === made && node.appliedIndex < 100; await rest()) node.apply(1)
+      expect(node.checkpoints.current!.mark.index % 10, id).toBe(7)
+    }
   })
 
   it('makes a checkpoint soon when the disk is nearly full, but not more often than needed', async () => {
