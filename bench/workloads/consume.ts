@@ -7,8 +7,11 @@ import type { BenchOptions } from '../options.ts'
 import { timeoutFor } from '../role-process.ts'
 import type { BrokerBench, Workload } from './workload.ts'
 
-/** The number of messages of the first run. This run and the next one, which is the warm-up, are not counted. */
+/** The number of messages of the first run. This run and the warm-ups after it are not counted. */
 const CALIBRATION_MESSAGES = 10_000
+const WARM_UPS_MAX = 5
+/** A warm-up is long enough if it takes this share of its planned time. */
+const WARM_UP_SHARE = 0.75
 const MESSAGES_MIN = 2_000
 
 export function consumeWorkload(
@@ -26,16 +29,26 @@ export function consumeWorkload(
     compared: queueCount === 1 ? 'msgs/s' : 'deliveries/s',
     async run(bench) {
       const once = (messages: number) => consumeOnce(bench, size, queueCount, messages, feature)
-      let before = rates.get(bench)
-      if (before === undefined) {
-        const first = await once(CALIBRATION_MESSAGES)
-        before = (await once(messagesFor(first.rate, warmUpSeconds))).rate
-      }
+      const before = rates.get(bench) ?? (await warmRate(async (count) => (await once(count)).rate, warmUpSeconds))
       const { rate, figures } = await once(messages ?? messagesFor(before, seconds))
       rates.set(bench, rate)
       return figures
     },
   }
+}
+
+/**
+ * Warms a cluster up, and returns its rate. A cold run is slow, so the run that is planned from its rate ends too early.
+ * Runs are therefore repeated until one takes most of the planned time.
+ */
+export async function warmRate(rateOf: (messages: number) => Promise<number>, seconds: number): Promise<number> {
+  let rate = await rateOf(CALIBRATION_MESSAGES)
+  for (let run = 0; run < WARM_UPS_MAX; run++) {
+    const messages = messagesFor(rate, seconds)
+    rate = await rateOf(messages)
+    if (messages / rate >= WARM_UP_SHARE * seconds) break
+  }
+  return rate
 }
 
 function messagesFor(rate: number, seconds: number): number {

@@ -1,7 +1,7 @@
 /** Tells what the samples know about each stall of a run: which process stood still, and what else happened then. */
 import type { NodeSample, Sample } from '../sampling.ts'
 
-const STALL_MS = 100
+export const STALL_MS = 100
 const STALLS_NAMED = 20
 /** Something that took a smaller share of the stall did not cause it. */
 const CAUSE_SHARE = 0.3

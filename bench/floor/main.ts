@@ -1,0 +1,48 @@
+/**
+ * `npm run bench:floor`: what a confirmation by a majority takes on this machine without any broker. Three Node processes
+ * only pass bytes on and sync them. So the figures tell which part of a latency or of a stall belongs to the machine.
+ */
+import { rmSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { formatFigure } from '../figures.ts'
+import { requireRealDisk } from '../system.ts'
+import { measureFloor } from './measure.ts'
+
+const SIZE_MAX = 1024 * 1024
+const SECONDS_MAX = 3_600
+const WARM_UP_SECONDS = 3
+const directory = fileURLToPath(new URL('../../data/bench/floor', import.meta.url))
+
+function wholeNumber(name: string, text: string, max: number): number {
+  const value = Number(text)
+  if (!Number.isInteger(value) || value < 1 || value > max) throw new Error(`--${name}: must be from 1 to ${max}`)
+  return value
+}
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    options: {
+      size: { type: 'string', default: '128' },
+      secs: { type: 'string', default: '6' },
+      'no-disk': { type: 'boolean', default: false },
+    },
+  })
+  const size = wholeNumber('size', values.size, SIZE_MAX)
+  const seconds = wholeNumber('secs', values.secs, SECONDS_MAX)
+  requireRealDisk(directory)
+  const { messages, p50Ms, p99Ms, maxMs, stalls, cpuSeconds } = await measureFloor({
+    directory: values['no-disk'] ? undefined : directory,
+    size,
+    warmUpSeconds: WARM_UP_SECONDS,
+    seconds,
+  }).finally(() => rmSync(directory, { recursive: true, force: true }))
+  const cells = [messages / seconds, p50Ms, p99Ms, maxMs, (cpuSeconds / messages) * 1e6].map(formatFigure)
+  process.stdout.write('| msgs/s | p50 ms | p99 ms | max ms | node CPU s/M | stalls > 100 ms |\n')
+  process.stdout.write(`|---|---|---|---|---|---|\n| ${cells.join(' | ')} | ${stalls} |\n`)
+}
+
+main().catch((error: unknown) => {
+  process.stderr.write(`bench:floor: ${error instanceof Error ? error.message : String(error)}\n`)
+  process.exitCode = 1
+})
