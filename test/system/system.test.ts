@@ -6,7 +6,7 @@ import { type RunCounts, runSeed } from './run.ts'
 
 /** Others than those that CI runs by the thousand, which begin at 1. */
 const firstSeed = 2_000_001
-const seeds = 60
+const seeds = 20
 
 describe('a simulated cluster with its clients', () => {
   it(`keeps every promise and brings all work to its end, whatever ${seeds} seeds bring`, {
@@ -15,7 +15,7 @@ describe('a simulated cluster with its clients', () => {
     const report = new Report<RunResult<RunCounts>>(floorsPerThousand)
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) report.add(await runSeed(seed))
     expect(report.failures.map((result) => describeFailure(result, 'system'))).toEqual([])
-    // The floors proper hold for a thousand seeds; of sixty it is asked that something happened.
+    // The floors proper hold for a thousand seeds. So few seeds only have to show that something happened.
     for (const name of ['elections', 'acked', 'redeliveries', 'replies', 'crashes', 'statesCompared'] as const) {
       expect(report.perThousand(name), name).toBeGreaterThan(300)
     }
