@@ -173,6 +173,16 @@ describe('an entry from which messages were cut', () => {
     expect([0, 1, 2].map((position) => told(cut, position))).toEqual([undefined, '11 topic ', '12 topic c'])
   })
 
+  it.each(['\ufeff', '\ufeffa', '\ufeff\ufeffa'])('keeps what is read of the key and the id %j', (text) => {
+    const builder = new PublishFrameBuilder()
+    builder.add('topic', Buffer.alloc(500))
+    builder.add('topic', Buffer.from('b'), { key: text, dedupId: text })
+    const whole = entryOf([builder.finish({ group: 0, session: 7, epoch: 8, sequence: 10, seen: 0 })])
+    const cut = { ...whole, data: cutEntry(whole.data, [[1, 1]]) }
+    expect(cut.data.length).toBeLessThan(500)
+    expect(new MessageReader().read(cut, 1, 1)).toEqual(new MessageReader().read(whole, 1, 1))
+  })
+
   it('leaves out a message that is asked for, but was cut before by the node that gave the entry', () => {
     const whole = entryOf([publishFrame(['a'.repeat(501), 'b', 'c'.repeat(501)]), publishFrame(['d'])])
     const first = cutEntry(whole.data, [[1, 2]])
