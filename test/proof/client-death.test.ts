@@ -1,13 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { afterEach, beforeAll, expect, it, onTestFailed } from 'vitest'
-import { type Client, connect } from '../../client/index.ts'
+import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { connect } from '../../client/index.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { declareBound } from './load.ts'
 import { packedProject, packMeshmq } from './packed.ts'
-import { ProcessCluster, type SharedOptions } from './process-cluster.ts'
 
 /**
  * A user's consumer with the installed package. It prints each delivery, acknowledges the first two and holds the
@@ -31,19 +31,7 @@ await client.respond('ask.#', (request) => new Promise(() => console.log(request
 console.log('ready')
 `
 
-let cluster: ProcessCluster | undefined
-let client: Client | undefined
-const children: ChildProcess[] = []
-
 beforeAll(packMeshmq, 200_000)
-
-afterEach(async () => {
-  for (const child of children.splice(0)) child.kill('SIGKILL')
-  await client?.close()
-  await cluster?.stop()
-  cluster = undefined
-  client = undefined
-}, 60_000)
 
 /** Runs a user's program with the installed package, and collects the lines that it prints. */
 function run(program: string, server: string): { child: ChildProcess; told: string[] } {
@@ -51,7 +39,7 @@ function run(program: string, server: string): { child: ChildProcess; told: stri
     cwd: packedProject(),
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  children.push(child)
+  onTestFinished(() => void child.kill('SIGKILL'))
   const told: string[] = []
   createInterface(child.stdout!).on('line', (line) => told.push(line))
   return { child, told }
@@ -63,17 +51,9 @@ async function kill(child: ChildProcess): Promise<void> {
   await gone
 }
 
-async function start(options: SharedOptions = {}): Promise<ProcessCluster> {
-  const running = await ProcessCluster.start(options)
-  onTestFailed(() => console.info(running.report()))
-  cluster = running
-  return running
-}
-
 it('gives the deliveries of a killed consumer to another one, each in its old place', async () => {
-  const { urls } = await start()
-  const other = await connect({ servers: urls[1]! })
-  client = other
+  const { urls } = await startCluster()
+  const other = closeAfterTest(await connect({ servers: urls[1]! }))
   await declareBound(other, 'work', 'work.#')
   for (let n = 1; n <= 20; n++) await other.publish('work.item', n)
 
@@ -104,9 +84,8 @@ it('gives the deliveries of a killed consumer to another one, each in its old pl
 }, 120_000)
 
 it('gives them to another consumer after the grace if the node of the killed one died too', async () => {
-  const { urls, nodes } = await start({ nodeGraceMs: 1_500 })
-  const other = await connect({ servers: [urls[1]!, urls[2]!] })
-  client = other
+  const { urls, nodes } = await startCluster({ nodeGraceMs: 1_500 })
+  const other = closeAfterTest(await connect({ servers: [urls[1]!, urls[2]!] }))
   await declareBound(other, 'work', 'work.#')
   for (let n = 1; n <= 10; n++) await other.publish('work.item', n)
   const { child, told } = run(consumer, urls[0]!)
@@ -123,9 +102,8 @@ it('gives them to another consumer after the grace if the node of the killed one
 }, 120_000)
 
 it('gives them back at once when the dead node is back, since its sockets are gone', async () => {
-  const { urls, nodes } = await start({ nodeGraceMs: 600_000, detachGraceMs: 0 })
-  const other = await connect({ servers: [urls[1]!, urls[2]!] })
-  client = other
+  const { urls, nodes } = await startCluster({ nodeGraceMs: 600_000, detachGraceMs: 0 })
+  const other = closeAfterTest(await connect({ servers: [urls[1]!, urls[2]!] }))
   await declareBound(other, 'work', 'work.#')
   for (let n = 1; n <= 7; n++) await other.publish('work.item', n)
   const { child, told } = run(consumer, urls[0]!)
@@ -140,9 +118,8 @@ it('gives them back at once when the dead node is back, since its sockets are go
 }, 120_000)
 
 it('reports soon that the node of a responder died, and finds the next responder', async () => {
-  const { urls, nodes } = await start()
-  const asker = await connect({ servers: [urls[1]!, urls[2]!] })
-  client = asker
+  const { urls, nodes } = await startCluster()
+  const asker = closeAfterTest(await connect({ servers: [urls[1]!, urls[2]!] }))
   const { child, told } = run(silentResponder, urls[0]!)
   await eventually(() => told.includes('ready'))
   const asked = asker.request('ask.price', 'a question', { timeoutMs: 60_000 })

@@ -1,26 +1,17 @@
-import { afterEach, beforeAll, expect, it, onTestFailed } from 'vitest'
-import { type Client, connect } from '../../client/index.ts'
+import { beforeAll, expect, it } from 'vitest'
+import { connect } from '../../client/index.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
-import { ProcessCluster } from './process-cluster.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
 
-let cluster: ProcessCluster | undefined
-let client: Client | undefined
-
 beforeAll(packMeshmq, 200_000)
 
-afterEach(async () => {
-  await client?.close()
-  await cluster?.stop()
-}, 60_000)
-
 it('delivers scheduled messages at their time while the clock of the leader is a year ahead, a year behind, and right again', async () => {
-  cluster = await ProcessCluster.start()
+  const cluster = await startCluster()
   const { urls } = cluster
-  onTestFailed(() => console.info(cluster!.report()))
-  client = await connect({ servers: urls })
+  const client = closeAfterTest(await connect({ servers: urls }))
   const queue = client.queue('reminders')
   await queue.declare()
   await queue.send('much later', { deliverAt: Date.now() + 2 * HOUR_MS })

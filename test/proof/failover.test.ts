@@ -1,11 +1,11 @@
-import { afterEach, beforeAll, expect, it, onTestFailed } from 'vitest'
+import { beforeAll, expect, it, onTestFailed } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { eventually } from '../support/eventually.ts'
 import { Random } from '../support/random.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { flawless, Ledger, Receipts } from './ledger.ts'
 import { consumeLoad, declareBound, publishLoad } from './load.ts'
 import { packMeshmq } from './packed.ts'
-import { ProcessCluster } from './process-cluster.ts'
 
 const MESSAGES = 20_000
 const KILLS = 5
@@ -18,27 +18,15 @@ const STALL_MS_MAX = 5_000
 const AFTERGLOW_MS = 50
 const seed = Number(process.env.MESHMQ_PROOF_SEED ?? Date.now() % 2 ** 31)
 
-let cluster: ProcessCluster | undefined
-const clients: Client[] = []
-
 async function client(servers: string[], name: string): Promise<Client> {
-  const made = await connect({ servers, name, publishTimeoutMs: 30_000 })
-  clients.push(made)
-  return made
+  return closeAfterTest(await connect({ servers, name, publishTimeoutMs: 30_000 }))
 }
 
 beforeAll(packMeshmq, 200_000)
 
-afterEach(async () => {
-  await Promise.all(clients.splice(0).map((each) => each.close()))
-  await cluster?.stop()
-  cluster = undefined
-}, 60_000)
-
 it('loses, doubles and reorders no message, and no publisher gets an error, while the leader is killed five times', async () => {
-  const running = await ProcessCluster.start()
-  cluster = running
-  onTestFailed(() => console.info(`MESHMQ_PROOF_SEED=${seed}\n${running.report()}`))
+  const running = await startCluster()
+  onTestFailed(() => console.info(`MESHMQ_PROOF_SEED=${seed}`))
   const random = new Random(seed)
   const ledger = new Ledger()
   const live = new Receipts()

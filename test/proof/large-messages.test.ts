@@ -1,35 +1,24 @@
 /** Large messages in a cluster of real processes whose nodes are killed. Small messages go on beside them. */
-import { afterEach, beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
-import { ProcessCluster } from './process-cluster.ts'
 
 const FULL_BYTES = 16 * 1024 * 1024
 const LARGE_MESSAGES = 8
 /** A busy machine needs seconds to copy each of them to three disks. */
 const TEST_MS = 180_000
 
-let cluster: ProcessCluster | undefined
-const clients: Client[] = []
-
 async function client(servers: string[]): Promise<Client> {
-  const made = await connect({ servers, publishTimeoutMs: 60_000 })
-  clients.push(made)
-  return made
+  return closeAfterTest(await connect({ servers, publishTimeoutMs: 60_000 }))
 }
 
 beforeAll(packMeshmq, 200_000)
 
-afterEach(async () => {
-  await Promise.all(clients.splice(0).map((each) => each.close()))
-  await cluster?.stop()
-  cluster = undefined
-}, 60_000)
-
 it('keeps every large message while its leader is killed, and takes small ones between them', {
   timeout: TEST_MS,
 }, async () => {
-  cluster = await ProcessCluster.start()
+  const cluster = await startCluster()
   const large = (await client(cluster.urls)).queue('large')
   const small = (await client(cluster.urls)).queue('small')
   await Promise.all([large.declare(), small.declare()])

@@ -1,38 +1,21 @@
-import { afterEach, beforeAll, expect, it, onTestFailed } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { flawless, Ledger, Receipts } from './ledger.ts'
 import { consumeLoad, declareBound, publishLoad } from './load.ts'
 import { packMeshmq } from './packed.ts'
-import { ProcessCluster, type SharedOptions } from './process-cluster.ts'
-
-let cluster: ProcessCluster | undefined
-const clients: Client[] = []
-
-async function start(options: SharedOptions = {}): Promise<ProcessCluster> {
-  const started = await ProcessCluster.start(options)
-  onTestFailed(() => console.info(started.report()))
-  cluster = started
-  return started
-}
 
 async function client(servers: string[], publishTimeoutMs = 30_000): Promise<Client> {
-  const made = await connect({ servers, publishTimeoutMs })
-  clients.push(made)
-  return made
+  return closeAfterTest(await connect({ servers, publishTimeoutMs }))
 }
 
 beforeAll(packMeshmq, 200_000)
 
-afterEach(async () => {
-  await Promise.all(clients.splice(0).map((each) => each.close()))
-  await cluster?.stop()
-  cluster = undefined
-}, 60_000)
-
 it('keeps every confirmed message, in order, after kill -9 of all three nodes at once under load', async () => {
-  const { nodes, urls } = await start()
+  const cluster = await startCluster()
+  const { nodes, urls } = cluster
   const ledger = new Ledger()
   const before = new Receipts()
   const audit = new Receipts()
@@ -57,7 +40,7 @@ it('keeps every confirmed message, in order, after kill -9 of all three nodes at
   await Promise.all(nodes.map((node) => node.kill()))
   const confirmed = ledger.acked
   for (const node of nodes) node.start()
-  await cluster!.ready()
+  await cluster.ready()
   enough = confirmed + 500
   await published
 
@@ -68,13 +51,14 @@ it('keeps every confirmed message, in order, after kill -9 of all three nodes at
   )
   expect(audit.judge(ledger)).toEqual(flawless)
   expect(before.judge(ledger)).toEqual(flawless)
-  await cluster!.agreedState()
+  await cluster.agreedState()
 }, 120_000)
 
 it('waits without a majority, then fails with NoQuorum and the right outcome, and continues when one node returns', async () => {
   const leaderlessCloseMs = 3_000
-  const { nodes } = await start({ leaderlessCloseMs })
-  const survivor = await cluster!.leader()
+  const cluster = await startCluster({ leaderlessCloseMs })
+  const { nodes } = cluster
+  const survivor = await cluster.leader()
   const others = nodes.filter((node) => node !== survivor)
   const patient = await client([survivor.url], 60_000)
   const brief = await client([survivor.url], 1_500)
@@ -111,13 +95,14 @@ it('waits without a majority, then fails with NoQuorum and the right outcome, an
   // once.
   expect(bodies.toSorted()).toEqual(['after', 'before', 'sent', 'waiting'])
   others[1]!.start()
-  await cluster!.ready()
-  await cluster!.agreedState()
+  await cluster.ready()
+  await cluster.agreedState()
 }, 120_000)
 
 it('confirms no message that only the leader has: frozen followers continue without it, and no message is lost or doubled', async () => {
-  const { nodes } = await start({ leaderlessCloseMs: 60_000 })
-  const leader = await cluster!.leader()
+  const cluster = await startCluster({ leaderlessCloseMs: 60_000 })
+  const { nodes } = cluster
+  const leader = await cluster.leader()
   const followers = nodes.filter((node) => node !== leader)
   const publisher = await client([leader.url], 60_000)
   await declareBound(publisher, 'all', 'frozen.#')
@@ -144,20 +129,21 @@ it('confirms no message that only the leader has: frozen followers continue with
 
   await leader.kill()
   for (const follower of followers) follower.thaw()
-  await cluster!.leader()
+  await cluster.leader()
   leader.start()
   await published
   const bodies: unknown[] = []
   await publisher.subscribe('frozen.#', ({ body }) => void bodies.push(body), { queue: 'all', concurrency: 1 })
   await eventually(() => bodies.length > count)
-  await cluster!.ready()
-  await cluster!.agreedState()
+  await cluster.ready()
+  await cluster.agreedState()
   expect(bodies).toEqual([0, ...numbers])
 }, 120_000)
 
 it('continues after kill -9 of a follower, and the follower catches up', async () => {
-  const { nodes, urls } = await start()
-  const leader = await cluster!.leader()
+  const cluster = await startCluster()
+  const { nodes, urls } = cluster
+  const leader = await cluster.leader()
   const follower = nodes.find((node) => node !== leader)!
   const ledger = new Ledger()
   const all = new Receipts()
@@ -167,8 +153,8 @@ it('continues after kill -9 of a follower, and the follower catches up', async (
   const isEnough = () => ledger.acked >= 2_000
   await publishLoad({ client: publisher, publisher: 'p', topic: 'load.p', ledger, isEnough })
   follower.start()
-  await cluster!.ready()
-  await cluster!.agreedState()
+  await cluster.ready()
+  await cluster.agreedState()
   // The follower now has the missed messages on its own disk. Without the former leader, it is half of the majority.
   await leader.kill()
   await consumeLoad(publisher, 'all', 'load.#', all)

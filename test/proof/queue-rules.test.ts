@@ -1,33 +1,20 @@
-import { afterEach, beforeAll, expect, it, onTestFailed } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
-import { ProcessCluster } from './process-cluster.ts'
-
-let cluster: ProcessCluster | undefined
-const clients: Client[] = []
+import type { ProcessCluster } from './process-cluster.ts'
 
 beforeAll(packMeshmq, 200_000)
 
-afterEach(async () => {
-  await Promise.all(clients.splice(0).map((each) => each.close()))
-  await cluster?.stop()
-  cluster = undefined
-}, 60_000)
-
 async function client(servers: string[]): Promise<Client> {
-  const made = await connect({ servers, logger: false })
-  clients.push(made)
-  return made
+  return closeAfterTest(await connect({ servers, logger: false }))
 }
 
-async function startCluster(): Promise<ProcessCluster> {
+function startWithLongGrace(): Promise<ProcessCluster> {
   // After this time a client's messages go to other consumers. On a busy machine the defaults are too short.
-  const running = await ProcessCluster.start({ detachGraceMs: 60_000, nodeGraceMs: 60_000 })
-  cluster = running
-  onTestFailed(() => console.info(running.report()))
-  return running
+  return startCluster({ detachGraceMs: 60_000, nodeGraceMs: 60_000 })
 }
 
 async function killAndStartAll(running: ProcessCluster): Promise<void> {
@@ -37,7 +24,7 @@ async function killAndStartAll(running: ProcessCluster): Promise<void> {
 }
 
 it('keeps keys, priorities, rates and the active consumer after kill -9 of all three nodes at once', async () => {
-  const running = await startCluster()
+  const running = await startWithLongGrace()
   const { urls } = running
   const [publisher, worker, standby] = await Promise.all([urls, urls, urls].map(client))
   const perMs = 8_000
@@ -83,7 +70,7 @@ it('keeps keys, priorities, rates and the active consumer after kill -9 of all t
 }, 120_000)
 
 it('keeps failures, dead letters, times, limits and ids after kill -9 of all three nodes at once', async () => {
-  const running = await startCluster()
+  const running = await startWithLongGrace()
   const program = await client(running.urls)
   const queue = (name: string) => program.queue(name)
   const next = async (name: string) => (await queue(name).receive({ waitMs: 20_000 }))[0]!

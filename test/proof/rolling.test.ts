@@ -3,34 +3,21 @@
  * Clients that know all nodes move before theirs stops. A client that knows only one node waits for it. No call may
  * fail.
  */
-import { afterEach, beforeAll, expect, it, onTestFailed } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { CallBook } from '../support/call-book.ts'
 import { eventually } from '../support/eventually.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
-import { ProcessCluster } from './process-cluster.ts'
-
-let cluster: ProcessCluster | undefined
-const clients: Client[] = []
 
 async function client(servers: string[]): Promise<Client> {
-  const made = await connect({ servers })
-  clients.push(made)
-  return made
+  return closeAfterTest(await connect({ servers }))
 }
 
 beforeAll(packMeshmq, 200_000)
 
-afterEach(async () => {
-  await Promise.all(clients.splice(0).map((each) => each.close()))
-  await cluster?.stop()
-  cluster = undefined
-}, 60_000)
-
 it('fails no call while every process gets SIGTERM and is started again', async () => {
-  const running = await ProcessCluster.start()
-  cluster = running
-  onTestFailed(() => console.info(running.report()))
+  const running = await startCluster()
   const { urls } = running
   const book = new CallBook()
   const roaming = await Promise.all(urls.map((_, i) => client([...urls.slice(i), ...urls.slice(0, i)])))

@@ -4,41 +4,29 @@
  */
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { afterEach, beforeAll, expect, it, onTestFailed } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
 import { get, statusOf } from '../support/admin.ts'
 import { CallBook } from '../support/call-book.ts'
 import { eventually } from '../support/eventually.ts'
+import { closeAfterTest, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
-import { type NodeProcess, ProcessCluster } from './process-cluster.ts'
+import type { NodeProcess } from './process-cluster.ts'
 
 const RELEASE = 'dd7a707'
 
-let cluster: ProcessCluster | undefined
-const clients: Pick<Client, 'close'>[] = []
-
 beforeAll(packMeshmq, 200_000)
-
-afterEach(async () => {
-  await Promise.all(clients.splice(0).map((each) => each.close()))
-  await cluster?.stop()
-  cluster = undefined
-}, 60_000)
 
 /** Connects a client. The release's SDK has the same shape as the present one in all calls that this test uses. */
 async function clientOf(sdk: { connect: typeof connect }, servers: string[]): Promise<Client> {
-  const client = await sdk.connect({ servers })
-  clients.push(client)
-  return client
+  return closeAfterTest(await sdk.connect({ servers }))
 }
 
 it('fails no call and loses nothing while nodes go from the release to this build, and back', async () => {
   const released = releasedBin(RELEASE)
   const sdk = await import(pathToFileURL(path.join(releasedPackage(RELEASE), 'dist/client/index.js')).href)
-  const running = await ProcessCluster.start({}, 3, released)
-  cluster = running
-  onTestFailed(() => console.info(running.report()))
+  const running = await startCluster({}, 3, released)
   const book = new CallBook()
   const old = await clientOf(sdk, running.urls)
   const present = await clientOf({ connect }, running.urls)
@@ -87,9 +75,7 @@ it('fails no call and loses nothing while nodes go from the release to this buil
 
 it('compares the states of both programs, and refuses the release once the cluster has been upgraded', async () => {
   const released = releasedBin(RELEASE)
-  const running = await ProcessCluster.start({}, 3, released)
-  cluster = running
-  onTestFailed(() => console.info(running.report()))
+  const running = await startCluster({}, 3, released)
   const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
   const client = await clientOf({ connect }, running.urls)
   await client.queue('jobs').declare()
