@@ -1,5 +1,5 @@
 /**
- * `npm run bench:floor`: what a confirmation by a majority takes on this machine without any broker. Three Node processes
+ * `npm run bench:floor`: measures the time of a confirmation by a majority without any broker. Three Node processes
  * only pass bytes on and sync them. So the figures tell which part of a latency or of a stall belongs to the machine.
  */
 import { rmSync } from 'node:fs'

@@ -1,10 +1,11 @@
 /**
- * One process of the floor. It writes each message that arrives, and passes it on to its followers. It answers with one
- * byte when it has written the message, or as a leader when a majority has. All messages have the same size, so the
- * process only counts bytes.
+ * One process of the floor. A follower writes each message, and then answers with one byte. The leader also sends each
+ * message to its followers, and answers when a majority has written the message. All messages have the same size, so
+ * the process only counts bytes.
  */
 import { constants, openSync, write, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { alignToSector } from '../../node/storage/log/segment.ts'
 
 export interface ReplicaOptions {
   /** Undefined: nothing is written. */
@@ -15,14 +16,13 @@ export interface ReplicaOptions {
 }
 
 const HOST = '127.0.0.1'
-const SECTOR_BYTES = 512
-/** As large as a segment of the log. The writes go round in the file. */
+/** The file is as large as a segment of the log. At its end, the writes start again from its beginning. */
 const FILE_BYTES = 32 * 1024 * 1024
 
 const { file, size, followers } = JSON.parse(process.argv[2]!) as ReplicaOptions
-const block = Buffer.alloc(Math.ceil(size / SECTOR_BYTES) * SECTOR_BYTES, 1)
+const block = Buffer.alloc(alignToSector(size), 1)
 const descriptor = file === undefined ? undefined : openZeroed(file)
-/** The number of messages that each process has written. The first is this one. */
+/** The number of messages that each process has written. Index 0 stands for this process. */
 const written = [0, ...followers.map(() => 0)]
 let receivedBytes = 0
 let answered = 0
@@ -35,7 +35,7 @@ function openZeroed(path: string): number {
   return openSync(path, constants.O_RDWR | constants.O_DSYNC)
 }
 
-/** Messages that came during a write share the next one. A process that lags behind writes fewer bytes in this way. */
+/** Writes one block for all messages that came during the last write. So a process that lags behind writes fewer bytes. */
 function writeNext(): void {
   const received = Math.floor(receivedBytes / size)
   if (isWriting || received === written[0]) return

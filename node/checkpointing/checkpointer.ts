@@ -63,7 +63,10 @@ const QUIET_MS = 60_000
  */
 const SHORT_OF_ROOM_MS = 5_000
 
-/** The golden ratio. Few of its multiples are near a whole number, so turns stay apart after several crashes too. */
+/**
+ * The inverse of the golden ratio. Few of its multiples are near a whole number, so the checkpoints of two nodes rarely
+ * meet, even after several crashes.
+ */
 const SHARE_OFFSET = 0.618
 
 export interface CheckpointerOptions extends CheckpointingBasics {
@@ -112,8 +115,9 @@ export interface CheckpointerStats {
 }
 
 /**
- * Returns the `firstShare` of a member. The shares of all members are evenly spaced. No share is a multiple of that space:
- * after a crash or an install a node counts from the turn of some node, and must not arrive at the turn of another one.
+ * Returns the `firstShare` of a member. The shares of all members are evenly spaced, and no share is a multiple of the
+ * spacing. After a crash or an install, a node counts its share from an existing checkpoint. A multiple of the spacing
+ * would then put its next checkpoint at the same entry as the checkpoint of another node.
  */
 export function firstShareOf(id: string, members: readonly string[]): number {
   return (members.filter((member) => member < id).length + SHARE_OFFSET) / members.length
@@ -286,7 +290,7 @@ export class Checkpointer {
       .catch(this.#options.onFatal)
       .finally(() => {
         this.#running = undefined
-        // The next one may have become due meanwhile, and no further entry may come that would start it.
+        // The next checkpoint may have become due meanwhile. If the traffic has ended, no entry would start it.
         if (this.#stats.made > made && this.#bytes >= this.#dueBytes) this.#start()
       })
   }

@@ -79,7 +79,7 @@ function copyOf(frame: StoredFrame, view: DataView, numbers: readonly number[]):
   })
 }
 
-/** A reader drops one byte-order mark at the start of a text. So a text that still begins with one was written with two. */
+/** A reader drops one byte-order mark at the start of a text. If a mark is left, this function puts the dropped mark back. */
 function asWritten(text: string | undefined): string | undefined {
   return text?.startsWith(BYTE_ORDER_MARK) ? BYTE_ORDER_MARK + text : text
 }

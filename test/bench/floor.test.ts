@@ -3,8 +3,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { measureFloor } from '../../bench/floor/measure.ts'
-
-const SECTOR_BYTES = 512
+import { SECTOR_BYTES } from '../../node/storage/log/segment.ts'
 
 /** The number of sectors that were written. */
 function writesIn(file: string): number {
