@@ -1,6 +1,7 @@
 /** The benchmark's command line. */
 import { parseArgs } from 'node:util'
 import { type FeatureName, featureNames } from './features.ts'
+import { integer, split } from './option-values.ts'
 
 export const workloadNames = ['W1', 'W2', 'W3', 'W4', 'W5', 'W6', 'W7', 'W8', 'W9', 'W10', 'W11', 'W12'] as const
 export type WorkloadName = (typeof workloadNames)[number]
@@ -145,36 +146,32 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     throw new Error('--with is for the SDK of meshmq: leave out --peers and --amqp')
   return {
     workloads,
-    sizes: filled('size', values.size).map((text) => positive('size', text)),
-    reps: positive('reps', values.reps),
-    warmUpSeconds: positive('warm-up', values['warm-up']),
-    seconds: positive('secs', values.secs),
-    messages: values.messages === undefined ? undefined : positive('messages', values.messages),
-    window: positive('window', values.window),
-    prefetch: positive('prefetch', values.prefetch),
+    sizes: filled('size', values.size).map((text) => integer('size', text)),
+    reps: integer('reps', values.reps),
+    warmUpSeconds: integer('warm-up', values['warm-up']),
+    seconds: integer('secs', values.secs),
+    messages: values.messages === undefined ? undefined : integer('messages', values.messages),
+    window: integer('window', values.window),
+    prefetch: integer('prefetch', values.prefetch),
     features,
     peers,
     programs: values.programs,
     amqp,
-    ackEvery: positive('ack-every', values['ack-every']),
+    ackEvery: integer('ack-every', values['ack-every']),
     directory: values.dir ?? defaultDirectory,
-    port: positive('port', values.port),
+    port: integer('port', values.port),
     on: values.on,
     profile: split(values.profile),
-    afterSeconds: positive('after', values.after),
-    backlog: positive('backlog', values.backlog),
-    minutes: values.minutes === undefined ? undefined : positive('minutes', values.minutes),
+    afterSeconds: integer('after', values.after),
+    backlog: integer('backlog', values.backlog),
+    minutes: values.minutes === undefined ? undefined : integer('minutes', values.minutes),
     like: filled('like', values.like).map(loadPath),
-    loads: split(values.load).map((text) => positive('load', text)),
-    rate: values.rate === undefined ? undefined : positive('rate', values.rate),
-    killEverySeconds: positive('kill-every', values['kill-every']),
+    loads: split(values.load).map((text) => integer('load', text)),
+    rate: values.rate === undefined ? undefined : integer('rate', values.rate),
+    killEverySeconds: integer('kill-every', values['kill-every']),
     samplesFile: values.samples,
     jsonFile: values.json,
   }
-}
-
-function split(text: string): string[] {
-  return text.split(',').filter((part) => part !== '')
 }
 
 /** A list that has at least one part. With none, the benchmark would measure nothing and succeed. */
@@ -206,10 +203,4 @@ function featureName(text: string): FeatureName {
   const name = featureNames.find((candidate) => candidate === text)
   if (name === undefined) throw new Error(`--with: there is no '${text}': choose from ${featureNames.join(', ')}`)
   return name
-}
-
-function positive(option: string, text: string): number {
-  const value = Number(text)
-  if (!Number.isInteger(value) || value < 1) throw new Error(`--${option} must be an integer above 0`)
-  return value
 }

@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import type { ClusterOptions } from '../cluster.ts'
+import { integer, split } from '../option-values.ts'
 import { type CurveName, curveNames } from './curves.ts'
 
 export interface CurveOptions extends ClusterOptions {
@@ -46,28 +47,18 @@ export function parseCurveOptions(args: readonly string[]): CurveOptions | undef
   return {
     names: positionals.length === 0 ? curveNames : positionals.flatMap(split).map(curveName),
     points: split(values.points).map((text) => integer('points', text, 0)),
-    seconds: integer('secs', values.secs, 1),
-    reps: integer('reps', values.reps, 1),
+    seconds: integer('secs', values.secs),
+    reps: integer('reps', values.reps),
     directory: values.dir,
-    port: integer('port', values.port, 1),
+    port: integer('port', values.port),
     on: values.on,
     out: values.out,
     profile: split(values.profile),
   }
 }
 
-function split(text: string): string[] {
-  return text.split(',').filter((part) => part !== '')
-}
-
 function curveName(text: string): CurveName {
   const name = curveNames.find((candidate) => candidate === text)
   if (name === undefined) throw new Error(`there is no curve '${text}': choose from ${curveNames.join(', ')}`)
   return name
-}
-
-function integer(option: string, text: string, least: number): number {
-  const value = Number(text)
-  if (!Number.isInteger(value) || value < least) throw new Error(`--${option} must be an integer from ${least} on`)
-  return value
 }

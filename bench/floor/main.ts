@@ -6,6 +6,7 @@ import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { formatFigure } from '../figures.ts'
+import { integer } from '../option-values.ts'
 import { requireRealDisk } from '../system.ts'
 import { measureFloor } from './measure.ts'
 
@@ -13,12 +14,6 @@ const SIZE_MAX = 1024 * 1024
 const SECONDS_MAX = 3_600
 const WARM_UP_SECONDS = 3
 const directory = fileURLToPath(new URL('../../data/bench/floor', import.meta.url))
-
-function wholeNumber(name: string, text: string, max: number): number {
-  const value = Number(text)
-  if (!Number.isInteger(value) || value < 1 || value > max) throw new Error(`--${name}: must be from 1 to ${max}`)
-  return value
-}
 
 async function main(): Promise<void> {
   const { values } = parseArgs({
@@ -28,8 +23,8 @@ async function main(): Promise<void> {
       'no-disk': { type: 'boolean', default: false },
     },
   })
-  const size = wholeNumber('size', values.size, SIZE_MAX)
-  const seconds = wholeNumber('secs', values.secs, SECONDS_MAX)
+  const size = integer('size', values.size, 1, SIZE_MAX)
+  const seconds = integer('secs', values.secs, 1, SECONDS_MAX)
   requireRealDisk(directory)
   const { messages, p50Ms, p99Ms, maxMs, stalls, cpuSeconds } = await measureFloor({
     directory: values['no-disk'] ? undefined : directory,

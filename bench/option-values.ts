@@ -1,0 +1,12 @@
+/** Reads the values of options, for the command lines of all benchmarks. */
+
+export function split(text: string): string[] {
+  return text.split(',').filter((part) => part !== '')
+}
+
+/** Throws unless the text is an integer within the bounds. */
+export function integer(option: string, text: string, least = 1, most?: number): number {
+  const value = Number(text)
+  if (Number.isInteger(value) && value >= least && value <= (most ?? value)) return value
+  throw new Error(`--${option} must be an integer from ${least} ${most === undefined ? 'on' : `to ${most}`}`)
+}
