@@ -261,7 +261,7 @@ export class Responders {
       this.#running[at] = last
       last.at = at
     }
-    if (this.#running.length > 0) return
+    if (this.#running.length > 0 || this.#onRest.length === 0) return
     for (const resolve of this.#onRest.splice(0)) resolve()
   }
 }

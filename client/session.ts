@@ -6,6 +6,7 @@
 import { decodeDeliverFrame } from '../wire/deliver-frame.ts'
 import { MeshError } from '../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../wire/frame.ts'
+import { decodeRowFrame } from '../wire/row-frames.ts'
 import {
   type Answer,
   type CancelledNotice,
@@ -327,9 +328,9 @@ export class Session implements ConnectionUser {
       case FrameKind.settled:
         return this.settles.settled(decodeSessionFrame(frame) as SettledNotice)
       case FrameKind.replied:
-        return this.requests.replied(decodeSessionFrame(frame) as RepliedItem[])
+        return this.requests.replied(decodeRowFrame(frame) as RepliedItem[])
       case FrameKind.requested:
-        for (const item of decodeSessionFrame(frame) as RequestedItem[]) this.responders.requested(item)
+        for (const item of decodeRowFrame(frame) as RequestedItem[]) this.responders.requested(item)
         return
       case FrameKind.outcome:
         this.publisher.sequencer.outcome(decodeSessionFrame(frame) as OutcomeNotice)

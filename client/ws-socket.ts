@@ -6,6 +6,8 @@ import { httpProblem, networkProblem } from './refusal-text.ts'
 import { clientUrl } from './server-url.ts'
 import type { Socket, SocketHandlers } from './socket.ts'
 import type { ClientTlsOptions } from './tls-options.ts'
+import { FrameWriter } from './ws/frame-writer.ts'
+import { readSmallFrames } from './ws/read-small-frames.ts'
 
 /** How long the node may take to answer a close, milliseconds. */
 const CLOSE_MS = 1_000
@@ -18,13 +20,20 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
     ...(tls as ClientOptions | undefined),
   })
   let net: NetSocket | undefined
-  let corked = false
+  let writer: FrameWriter | undefined
   let reason = ''
   socket.on('upgrade', (response) => {
     net = response.socket
     net.setNoDelay(true)
   })
-  socket.on('open', () => handlers.onOpen())
+  socket.on('open', () => {
+    // Other runtimes than Node may emit no `upgrade`, and so hide their TCP socket.
+    if (net !== undefined) {
+      writer = new FrameWriter(socket, net, false)
+      readSmallFrames(socket, net, false)
+    }
+    handlers.onOpen()
+  })
   socket.on('message', (data: RawData) => handlers.onFrame(data as Buffer))
   // `close` always follows. Without this listener the error would end the process.
   socket.on('error', (error) => {
@@ -40,20 +49,12 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
       return net?.bytesRead
     },
     send(frame) {
-      if (socket.readyState !== WebSocket.OPEN) return
-      // The frames of one turn leave in one write.
-      if (net !== undefined && !corked) {
-        corked = true
-        net.cork()
-        process.nextTick(() => {
-          corked = false
-          net!.uncork()
-        })
-      }
-      socket.send(frame)
+      if (writer !== undefined) writer.send(frame)
+      else if (socket.readyState === WebSocket.OPEN) socket.send(frame)
     },
     close() {
-      socket.close(1000)
+      const closer = writer ?? socket
+      closer.close(1000)
       setTimeout(() => socket.terminate(), CLOSE_MS).unref()
     },
     terminate: () => socket.terminate(),

@@ -6,6 +6,8 @@ import { randomBytes } from 'node:crypto'
 import type { Socket as NetSocket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RawData, WebSocket } from 'ws'
+import { FrameWriter } from '../client/ws/frame-writer.ts'
+import { readSmallFrames } from '../client/ws/read-small-frames.ts'
 import { isInvariantError } from '../raft/index.ts'
 
 /** The time that the other end has to answer a close, milliseconds. */
@@ -17,13 +19,6 @@ const CLOSE_REASON_BYTES_MAX = 123
 const SLOW_BYTES_PER_SECOND = 1024 * 1024
 /** The longest time that an end may be silent while it still has to take in what was sent, milliseconds. */
 const SENDING_MS_MAX = 30_000
-
-/** Frames up to this size are written in one piece. To copy a larger frame costs more than a second piece. */
-const WHOLE_FRAME_BYTES_MAX = 1024
-/** The first byte of a WebSocket frame that is a whole binary message (RFC 6455 §5.2). */
-const WHOLE_BINARY = 0x82
-/** A length from this one on takes two more bytes, and this number stands in its place. */
-const LONG_LENGTH = 126
 
 /** A client's first frame lists the deliveries that it holds. */
 const FIRST_FRAME_BYTES_MAX = 1024 * 1024 + 128 * 1024
@@ -44,7 +39,7 @@ export interface FrameSocket {
   receive: (frame: Uint8Array) => void
   /** Called for bad bytes from the other end. A broken invariant does not come here; it ends the process. */
   fail: (error: unknown) => void
-  /** Drops the frame when the socket is not open. The close is an event of its own. */
+  /** Drops the frame when the socket is not open. The close is an event of its own. The bytes must not change afterwards. */
   send(frame: Uint8Array): void
   onClose(handler: () => void): void
   /** Buffered bytes have left. */
@@ -59,12 +54,11 @@ export interface FrameSocket {
   watch(intervalMs: number): void
 }
 
-/** A ws socket over its TCP socket, corked from the first frame of a turn until the turn's microtasks are done. */
+/** A ws socket over its TCP socket. */
 export class WebFrameSocket implements FrameSocket {
   readonly #socket: WebSocket
   readonly #net: NetSocket
-  readonly #isAccepted: boolean
-  #corked = false
+  readonly #writer: FrameWriter
 
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
@@ -73,7 +67,9 @@ export class WebFrameSocket implements FrameSocket {
   constructor(socket: WebSocket, net: NetSocket, isAccepted: boolean) {
     this.#socket = socket
     this.#net = net
-    this.#isAccepted = isAccepted
+    this.#writer = new FrameWriter(socket, net, isAccepted)
+    if (isAccepted) readSmallFrames(socket, net, true)
+    else socket.once('open', () => readSmallFrames(socket, net, false))
     net.setNoDelay(true)
     // An error of ws (a bad or oversized frame, a reset) is always followed by a close. Without a listener it would end
     // the process.
@@ -126,17 +122,7 @@ export class WebFrameSocket implements FrameSocket {
   }
 
   send(frame: Uint8Array): void {
-    if (!this.open) return
-    if (!this.#corked) {
-      this.#corked = true
-      this.#net.cork()
-      process.nextTick(() => {
-        this.#corked = false
-        this.#net.uncork()
-      })
-    }
-    if (this.#isAccepted && frame.length <= WHOLE_FRAME_BYTES_MAX) this.#net.write(wholeFrame(frame))
-    else this.#socket.send(frame, { binary: true })
+    this.#writer.send(frame)
   }
 
   onClose(handler: (why?: string) => void): void {
@@ -158,7 +144,7 @@ export class WebFrameSocket implements FrameSocket {
   close(code: number, reason: string): void {
     // The reason may quote text from the other end. A close frame has room for 123 bytes, so the text is cut, and
     // characters of more than one byte are replaced.
-    this.#socket.close(code, reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_BYTES_MAX))
+    this.#writer.close(code, reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_BYTES_MAX))
     // An end that does not answer the close gets no more time than this.
     setTimeout(() => this.terminate(), CLOSE_MS).unref()
   }
@@ -202,24 +188,6 @@ export class WebFrameSocket implements FrameSocket {
     const timer = setInterval(() => setImmediate(look), intervalMs)
     this.#socket.once('close', () => clearInterval(timer))
   }
-}
-
-/**
- * The frame with its WebSocket header, as a server sends it: not masked. ws writes the two apart, which takes the system and
- * Node's streams a quarter longer for small frames.
- */
-function wholeFrame(frame: Uint8Array): Uint8Array {
-  const { length } = frame
-  const headerBytes = length < LONG_LENGTH ? 2 : 4
-  const whole = Buffer.allocUnsafe(headerBytes + length)
-  whole[0] = WHOLE_BINARY
-  if (length < LONG_LENGTH) whole[1] = length
-  else {
-    whole[1] = LONG_LENGTH
-    whole.writeUInt16BE(length, 2)
-  }
-  whole.set(frame, headerBytes)
-  return whole
 }
 
 /** Answers an upgrade with an HTTP error. The socket is then destroyed, since nobody else would close it. */

@@ -19,17 +19,20 @@ export function rowBytes(message: Uint8Array | null | undefined, text?: string, 
  * Returns all rows in order, in parts that are not much above the target size. A larger row is alone in its part.
  * `size` is in bytes.
  */
-export function* inFrames<T>(rows: readonly T[], size: (row: T) => number): IterableIterator<readonly T[]> {
+export function inFrames<T>(rows: readonly T[], size: (row: T) => number): (readonly T[])[] {
+  if (rows.length <= 1) return rows.length === 0 ? [] : [rows]
+  const parts: (readonly T[])[] = []
   let first = 0
   let bytes = 0
   for (let i = 0; i < rows.length; i++) {
     const more = size(rows[i]!)
     if (i > first && bytes + more > limits.frameBytesTarget) {
-      yield rows.slice(first, i)
+      parts.push(rows.slice(first, i))
       first = i
       bytes = 0
     }
     bytes += more
   }
-  if (first < rows.length) yield first === 0 ? rows : rows.slice(first)
+  parts.push(first === 0 ? rows : rows.slice(first))
+  return parts
 }

@@ -1,11 +1,12 @@
 /**
- * Writes lists of rows in MessagePack, such as the requests and replies of one turn. Thousands of rows may travel in a second,
- * so they have a writer of their own, which takes a third of the time.
+ * Writes and reads lists of rows in MessagePack, such as the requests and replies of one turn. Thousands of rows may travel in a
+ * second. So they use the writer and the reader of bodies, which take less time for small values than msgpackr.
  */
 import { encode } from './msgpack.ts'
 import type { SessionFrames } from './session-frames.ts'
 import { encodeSessionFrame } from './session-frames.ts'
 import { TokenWriter } from './token-writer.ts'
+import { readValue } from './value-reader.ts'
 
 type Rows = readonly (readonly unknown[])[]
 
@@ -29,6 +30,22 @@ export function encodeRowFrame<K extends RowFrameKind>(kind: K, rows: SessionFra
 export function encodeRows(rows: Rows): Uint8Array {
   writer.begin(0, Number.POSITIVE_INFINITY)
   return writeRows(rows) ? writer.end() : encode(rows)
+}
+
+/** Returns the rows behind the kind byte, without checking them. Throws if the bytes are not MessagePack. */
+export function decodeRowFrame(frame: Uint8Array): unknown {
+  return readValue(frame, 1)
+}
+
+export function decodeRows(bytes: Uint8Array): unknown {
+  return readValue(bytes)
+}
+
+/** Whether a decoded value is a list of rows. A list with holes is none. */
+export function isRows(value: unknown): value is unknown[][] {
+  if (!Array.isArray(value)) return false
+  for (const row of value) if (!Array.isArray(row)) return false
+  return true
 }
 
 /** Returns false, and has written nothing, if a row has an object in it. Only a few rows of errors do. */

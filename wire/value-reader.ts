@@ -32,10 +32,10 @@ let at = 0
  */
 let elementsLeft = 0
 
-/** Throws if the bytes are not exactly one value. Byte arrays in the result are views of the input. */
-export function readValue(input: Uint8Array): unknown {
+/** Throws if the bytes from `start` on are not exactly one value. Byte arrays in the result are views of the input. */
+export function readValue(input: Uint8Array, start = 0): unknown {
   bytes = input
-  at = 0
+  at = start
   elementsLeft = input.length
   try {
     const value = read()

@@ -5,6 +5,7 @@
  */
 import type { DeathReason } from '../../wire/deliver-frame.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { decodeRowFrame, isRows } from '../../wire/row-frames.ts'
 import {
   type BackupPlace,
   decodeSessionFrame,
@@ -89,7 +90,10 @@ export function readLeave(frame: Uint8Array): Leave {
 /** Throws MeshError `Protocol`. */
 export function readRequests(frame: Uint8Array): RequestItem[] {
   const rows = readRows(frame)
-  for (const [request, topic, timeoutMs, message] of rows) {
+  for (const row of rows) {
+    // A client in another language may write its largest integer for a request without a timeout.
+    if (typeof row[2] === 'bigint') row[2] = Number(row[2])
+    const [request, topic, timeoutMs, message] = row
     const isRequest =
       isCount(request) && typeof topic === 'string' && typeof timeoutMs === 'number' && message instanceof Uint8Array
     if (!isRequest) throw new MeshError('Protocol', 'a request must have a number, a topic, a timeout and a message')
@@ -114,15 +118,14 @@ export function readReplies(frame: Uint8Array): ReplyItem[] {
 }
 
 function readRows(frame: Uint8Array): unknown[][] {
-  const value = readValue(frame)
-  if (!Array.isArray(value) || !value.every(Array.isArray))
-    throw new MeshError('Protocol', 'the frame is not a list of rows')
+  const value = readValue(frame, decodeRowFrame)
+  if (!isRows(value)) throw new MeshError('Protocol', 'the frame is not a list of rows')
   return value
 }
 
-function readValue(frame: Uint8Array): unknown {
+function readValue(frame: Uint8Array, decode = decodeSessionFrame): unknown {
   try {
-    return decodeSessionFrame(frame)
+    return decode(frame)
   } catch (error) {
     throw new MeshError('Protocol', 'the frame is not valid MessagePack', { cause: error })
   }

@@ -5,7 +5,6 @@
  *
  * The payloads are decoded in raft-codec.ts, volatile-codec.ts, fetch-codec.ts and replaced-codec.ts.
  */
-import { viewOf } from '../../wire/frame.ts'
 
 export const PEER_VERSION = 3
 const PARCEL_HEADER_BYTES = 12
@@ -43,9 +42,11 @@ export interface Parcel {
   readonly payload: Uint8Array
 }
 
+type ParcelHead = Omit<Parcel, 'payload'>
+
 /** Gathers parcels. The parts of a payload are copied once, when the message is taken. */
 export class ParcelWriter {
-  #parts: Uint8Array[] = []
+  #parcels: { readonly head: ParcelHead; readonly payload: readonly Uint8Array[] }[] = []
   #bytes = 1
 
   get bytes(): number {
@@ -53,34 +54,33 @@ export class ParcelWriter {
   }
 
   get empty(): boolean {
-    return this.#parts.length === 0
+    return this.#parcels.length === 0
   }
 
-  add(head: Omit<Parcel, 'payload'>, ...payload: readonly Uint8Array[]): void {
-    // The header comes from Node's pool, which is faster than new memory. Each of its bytes is written below.
-    const header = Buffer.allocUnsafe(PARCEL_HEADER_BYTES)
-    const view = viewOf(header)
-    let length = 0
-    for (const part of payload) length += part.length
-    view.setUint8(0, head.kind)
-    view.setUint8(1, head.flags)
-    view.setUint16(2, head.group, true)
-    view.setUint32(4, head.groupIncarnation, true)
-    view.setUint32(8, length, true)
-    this.#parts.push(header, ...payload)
-    this.#bytes += PARCEL_HEADER_BYTES + length
+  add(head: ParcelHead, ...payload: readonly Uint8Array[]): void {
+    this.#parcels.push({ head, payload })
+    this.#bytes += PARCEL_HEADER_BYTES
+    for (const part of payload) this.#bytes += part.length
   }
 
   /** Returns the message so far, and empties the writer. */
   take(): Uint8Array {
+    // The message comes from Node's pool, which is faster than new memory. Each of its bytes is written below.
     const message = Buffer.allocUnsafe(this.#bytes)
     message[0] = PEER_VERSION
     let at = 1
-    for (const part of this.#parts) {
-      message.set(part, at)
-      at += part.length
+    for (const { head, payload } of this.#parcels) {
+      const start = at
+      at += PARCEL_HEADER_BYTES
+      for (const part of payload) {
+        message.set(part, at)
+        at += part.length
+      }
+      writeWord(message, start, head.kind | (head.flags << 8) | (head.group << 16))
+      writeWord(message, start + 4, head.groupIncarnation)
+      writeWord(message, start + 8, at - start - PARCEL_HEADER_BYTES)
     }
-    this.#parts = []
+    this.#parcels = []
     this.#bytes = 1
     return message
   }
@@ -88,21 +88,33 @@ export class ParcelWriter {
 
 /** Reads the parcels of a message in order. Their payloads are views of the message. Throws RangeError when the message is not whole. */
 export function readParcels(message: Uint8Array, visit: (parcel: Parcel) => void): void {
-  const view = viewOf(message)
-  if (message.length < 1 || view.getUint8(0) !== PEER_VERSION) throw new RangeError('not a peer message')
+  const { length } = message
+  if (message[0] !== PEER_VERSION) throw new RangeError('not a peer message')
   let at = 1
-  while (at < message.length) {
-    if (at + PARCEL_HEADER_BYTES > message.length) throw new RangeError('a parcel cut short')
+  while (at < length) {
     const start = at + PARCEL_HEADER_BYTES
-    const end = start + view.getUint32(at + 8, true)
-    if (end > message.length) throw new RangeError('a parcel cut short')
+    if (start > length) throw new RangeError('a parcel cut short')
+    const end = start + readWord(message, at + 8)
+    if (end > length) throw new RangeError('a parcel cut short')
     visit({
-      kind: view.getUint8(at),
-      flags: view.getUint8(at + 1),
-      group: view.getUint16(at + 2, true),
-      groupIncarnation: view.getUint32(at + 4, true),
+      kind: message[at]!,
+      flags: message[at + 1]!,
+      group: readWord(message, at) >>> 16,
+      groupIncarnation: readWord(message, at + 4),
       payload: message.subarray(start, end),
     })
     at = end
   }
+}
+
+/** Writes a u32, the lowest byte first. Most messages have one parcel, and a DataView would cost more than its header. */
+function writeWord(bytes: Uint8Array, at: number, word: number): void {
+  bytes[at] = word
+  bytes[at + 1] = word >>> 8
+  bytes[at + 2] = word >>> 16
+  bytes[at + 3] = word >>> 24
+}
+
+function readWord(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 }

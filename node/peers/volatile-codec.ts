@@ -1,7 +1,6 @@
 /** Encodes volatile requests, replies and notes between nodes. Those of one turn go into one parcel, as a MessagePack array. */
 import { type ErrorCode, isErrorCode } from '../../wire/errors.ts'
-import { decode } from '../../wire/msgpack.ts'
-import { encodeRows } from '../../wire/row-frames.ts'
+import { decodeRows, encodeRows, isRows } from '../../wire/row-frames.ts'
 import { readThrownFacts, type ThrownFacts } from '../../wire/session-frames.ts'
 
 /** A request on its way to a responder's node. */
@@ -172,8 +171,8 @@ export function decodeNotes(payload: Uint8Array): VolatileNote[] {
 }
 
 function rows(payload: Uint8Array): unknown[][] {
-  const value = decode(payload)
-  if (!Array.isArray(value) || !value.every(Array.isArray)) throw new RangeError('not a list of rows')
+  const value = decodeRows(payload)
+  if (!isRows(value)) throw new RangeError('not a list of rows')
   return value
 }
 

@@ -43,17 +43,26 @@ export class Outgoing {
 
   /** Sends what this turn has gathered so far. */
   flush(): void {
-    const { farewell, mesh, unsent } = this.#options
     this.#scheduled = false
+    if (this.#requests.size > 0) this.#sendRequests()
+    if (this.#replies.size > 0) this.#sendReplies()
+  }
+
+  #sendRequests(): void {
+    const { mesh, unsent } = this.#options
     const requests = this.#requests
-    const replies = this.#replies
     this.#requests = new Map()
-    this.#replies = new Map()
     for (const [node, all] of requests) {
       for (const rows of inFrames(all, requestBytes)) {
         if (!mesh.sendRequests(node, rows)) for (const row of rows) unsent.unsentRequest(row)
       }
     }
+  }
+
+  #sendReplies(): void {
+    const { farewell, mesh, unsent } = this.#options
+    const replies = this.#replies
+    this.#replies = new Map()
     for (const [node, all] of replies) {
       const takesReplies = farewell.stageOf(node) < 2
       for (const rows of inFrames(all, replyBytes)) {

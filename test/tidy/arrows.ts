@@ -21,10 +21,12 @@ interface Area {
 export const areas: readonly Area[] = [
   { name: 'raft', holds: ['raft'], may: [], door: 'raft/index.ts' },
   { name: 'wire', holds: ['wire'], may: [], packages: { msgpackr: ['wire/msgpack.ts'] } },
+  // The client for Node and the nodes read and write their WebSockets in the same way.
+  { name: 'ws', holds: ['client/ws'], may: [], packages: { node: ['client/ws'], ws: ['client/ws'] } },
   {
     name: 'client',
     holds: ['client'],
-    may: ['wire'],
+    may: ['wire', 'ws'],
     packages: {
       ws: ['client/ws-socket.ts'],
       node: ['client/ws-socket.ts'],
@@ -69,7 +71,7 @@ export const areas: readonly Area[] = [
       zod: ['node/config.ts'],
     },
   },
-  { name: 'socket', holds: ['node/socket.ts'], may: ['raft'], packages: { node: ['node'], ws: ['node'] } },
+  { name: 'socket', holds: ['node/socket.ts'], may: ['raft', 'ws'], packages: { node: ['node'], ws: ['node'] } },
   { name: 'tls', holds: ['node/tls'], may: ['raft', 'wire', 'basics'], packages: { node: ['node'] } },
   { name: 'storage', holds: ['node/storage'], may: ['raft', 'basics'], packages: { node: ['node'], level: ['node'] } },
   {

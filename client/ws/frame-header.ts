@@ -1,0 +1,17 @@
+/** The header of a WebSocket frame (RFC 6455 §5.2). */
+
+/** Frames up to this size pass by ws. For larger ones, its native code saves more than its streams cost. */
+export const SMALL_BYTES_MAX = 1024
+
+/** The first byte of a frame that is a whole binary message. */
+export const WHOLE_BINARY = 0x82
+/** Bits of the first byte: the last frame of its message, and a frame that belongs to no message, such as a ping. */
+export const FINAL = 0x80
+export const CONTROL = 0x08
+
+/** The bit of the second byte which says that a key follows the length. The end that has dialed masks its frames. */
+export const MASKED = 0x80
+export const KEY_BYTES = 4
+/** The other bits of the second byte are the length. These values say that the length is in the next 2 or 8 bytes. */
+export const LENGTH_OF_2_BYTES = 126
+export const LENGTH_OF_8_BYTES = 127

@@ -1,0 +1,118 @@
+/**
+ * Writes the binary frames of one turn of the event loop to a WebSocket in one system call. Small frames are copied into
+ * one buffer, without ws (docs/internals/adr/0015). ws writes the large ones.
+ */
+import { randomFillSync } from 'node:crypto'
+import type { Duplex } from 'node:stream'
+import type { WebSocket } from 'ws'
+import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
+
+/** Node takes a buffer up to this size from its pool. `bufferedAmount` of the socket does not count the gathered bytes. */
+const GATHERED_BYTES_MAX = 4095
+
+/** Fake timers of a test runner may replace `process.nextTick` while a socket is open. */
+const { nextTick } = process
+
+/** Random bytes for the keys of masks. Each key is used once. */
+const keys = new Uint8Array(8192)
+let usedKeyBytes = keys.length
+
+export class FrameWriter {
+  readonly #socket: WebSocket
+  readonly #net: Duplex
+  readonly #isMasked: boolean
+  #gathered: Uint8Array[] = []
+  /** The size of the gathered frames with their headers. */
+  #gatheredBytes = 0
+  #isScheduled = false
+  #isCorked = false
+
+  /** `isAccepted`: the other end has dialed. */
+  constructor(socket: WebSocket, net: Duplex, isAccepted: boolean) {
+    this.#socket = socket
+    this.#net = net
+    this.#isMasked = !isAccepted
+  }
+
+  /** Drops the frame if the socket is not open. The bytes of the frame must not change afterwards. */
+  send(frame: Uint8Array): void {
+    if (!this.#isOpen()) return
+    if (!this.#isScheduled) {
+      this.#isScheduled = true
+      nextTick(this.#endTurn)
+    }
+    const { length } = frame
+    if (length > SMALL_BYTES_MAX) {
+      this.#makeRoom()
+      return this.#socket.send(frame, { binary: true })
+    }
+    const bytes = (length < LENGTH_OF_2_BYTES ? 2 : 4) + (this.#isMasked ? KEY_BYTES : 0) + length
+    if (this.#gatheredBytes + bytes > GATHERED_BYTES_MAX) this.#makeRoom()
+    this.#gathered.push(frame)
+    this.#gatheredBytes += bytes
+  }
+
+  /** Closes the socket in good order: the frames that were sent still leave. */
+  close(code: number, reason?: string): void {
+    this.#writeGathered()
+    this.#socket.close(code, reason)
+  }
+
+  #isOpen(): boolean {
+    return this.#socket.readyState === this.#socket.OPEN
+  }
+
+  /** More bytes follow in this turn. So the stream keeps the gathered frames until the turn ends. */
+  #makeRoom(): void {
+    if (!this.#isCorked) this.#net.cork()
+    this.#isCorked = true
+    this.#writeGathered()
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isScheduled = false
+    this.#writeGathered()
+    if (!this.#isCorked) return
+    this.#isCorked = false
+    this.#net.uncork()
+  }
+
+  #writeGathered(): void {
+    if (this.#gatheredBytes === 0) return
+    const bytes = Buffer.allocUnsafe(this.#gatheredBytes)
+    let at = 0
+    for (const frame of this.#gathered) at = writeFrame(frame, bytes, at, this.#isMasked)
+    this.#gathered = []
+    this.#gatheredBytes = 0
+    // ws may have answered a close of the other end meanwhile. No frame may follow that answer.
+    if (this.#isOpen()) this.#net.write(bytes)
+  }
+}
+
+/** Writes a small frame with its header. Returns the offset behind the frame. */
+function writeFrame(frame: Uint8Array, to: Uint8Array, start: number, isMasked: boolean): number {
+  const { length } = frame
+  let at = start
+  to[at++] = WHOLE_BINARY
+  to[at++] = (isMasked ? MASKED : 0) | Math.min(length, LENGTH_OF_2_BYTES)
+  if (length >= LENGTH_OF_2_BYTES) {
+    to[at++] = length >> 8
+    to[at++] = length
+  }
+  if (isMasked) {
+    const key = nextKey()
+    for (let i = 0; i < KEY_BYTES; i++) to[at++] = keys[key + i]!
+    for (let i = 0; i < length; i++) to[at + i] = frame[i]! ^ keys[key + (i & 3)]!
+  } else to.set(frame, at)
+  return at + length
+}
+
+/** Returns the offset of a new key in `keys`. */
+function nextKey(): number {
+  if (usedKeyBytes === keys.length) {
+    randomFillSync(keys)
+    usedKeyBytes = 0
+  }
+  usedKeyBytes += KEY_BYTES
+  return usedKeyBytes - KEY_BYTES
+}

@@ -1,0 +1,56 @@
+/**
+ * Reads small, whole, binary frames before ws sees them (docs/internals/adr/0015). ws gets all other bytes: large
+ * frames, parts of frames, fragments, pings, the close, and everything that breaks the protocol.
+ *
+ * This file relies on two facts about ws: it reads its socket through one listener of `data`, and that listener emits
+ * all whole messages before it returns. The second fact holds only without compression.
+ */
+import type { Duplex } from 'node:stream'
+import type { WebSocket } from 'ws'
+import { FrameBounds } from './frame-bounds.ts'
+import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
+
+/**
+ * The small frames come as events `message` of the socket, like the others. Call this function in the turn in which
+ * the socket has opened, before any byte is read. `isAccepted`: the other end has dialed.
+ */
+export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: boolean): void {
+  const listeners = net.rawListeners('data') as ((bytes: Buffer) => void)[]
+  // Other code listens as well, for example a monitoring agent. Then ws reads everything.
+  if (listeners.length !== 1) return
+  const ofWs = listeners[0]!
+  const bounds = new FrameBounds()
+  const read = (bytes: Buffer) => {
+    const taken = bounds.isBetweenMessages ? emitSmallFrames(socket, bytes, isAccepted) : 0
+    if (taken === bytes.length) return
+    const rest = taken === 0 ? bytes : bytes.subarray(taken)
+    bounds.follow(rest)
+    ofWs.call(net, rest)
+  }
+  // ws removes its listener after a close or an error. Node then removes the function that names it as `listener`.
+  net.off('data', ofWs).on('data', Object.assign(read, { listener: ofWs }))
+}
+
+/** Emits the small frames with which the bytes begin. Returns the number of their bytes. */
+function emitSmallFrames(socket: WebSocket, bytes: Buffer, isMasked: boolean): number {
+  const size = bytes.length
+  let taken = 0
+  while (taken + 2 <= size && bytes[taken] === WHOLE_BINARY) {
+    // With the wrong bit for the mask, this number is above 127.
+    let length = bytes[taken + 1]! ^ (isMasked ? MASKED : 0)
+    let start = taken + 2
+    if (length > LENGTH_OF_2_BYTES) break
+    if (length === LENGTH_OF_2_BYTES) {
+      start += 2
+      if (start > size) break
+      length = (bytes[start - 2]! << 8) | bytes[start - 1]!
+    }
+    const key = start
+    if (isMasked) start += KEY_BYTES
+    if (length > SMALL_BYTES_MAX || start + length > size) break
+    if (isMasked) for (let i = 0; i < length; i++) bytes[start + i]! ^= bytes[key + (i & 3)]!
+    taken = start + length
+    socket.emit('message', bytes.subarray(start, taken), true)
+  }
+  return taken
+}
