@@ -17,6 +17,9 @@ export type LoadPath = (typeof loadPaths)[number]
 export const sharedNames = ['W1', 'W2', 'W3', 'W4', 'W5'] as const satisfies readonly WorkloadName[]
 export type SharedName = (typeof sharedNames)[number]
 
+/** The workloads that --turns measures. */
+const turnNames: readonly WorkloadName[] = ['W4', 'W5']
+
 export const peerNames = ['nats', 'rabbitmq', 'redis', 'redis-everysec'] as const
 export type PeerName = (typeof peerNames)[number]
 
@@ -39,6 +42,8 @@ export interface BenchOptions {
   readonly features: readonly FeatureName[]
   /** Brokers that run the same workloads in turns with meshmq. */
   readonly peers: readonly PeerName[]
+  /** All brokers run at the same time, and each takes this many short turns in a run. Undefined: one runs after the other. */
+  readonly turns: number | undefined
   /** Where the peers' programs are, if they are not in the PATH. */
   readonly programs: string | undefined
   /** meshmq is used through amqplib, too. */
@@ -47,7 +52,7 @@ export interface BenchOptions {
   readonly ackEvery: number
   /** The directory for the cluster's data during the benchmark. */
   readonly directory: string
-  /** First of ten ports: two for each node of meshmq, and up to ten for a peer. */
+  /** First of ten ports: two for each node of meshmq, and up to ten for a peer. With `turns`, each peer has ten more. */
   readonly port: number
   /** The node that publisher and consumer are connected to (W1, W2, W3, W5). */
   readonly on: 'leader' | 'follower'
@@ -83,6 +88,7 @@ const usage = `npm run bench [-- W1,W2,… [options]]    (default: all of ${defa
   --dir=data/bench  on a real disk            --port=17101  first of ten
   --with=plain,key  W2: one row for each feature: ${featureNames.join(', ')}
   --peers=${peerNames.join(',')}   ${sharedNames.join(',')} in turns with meshmq
+  --turns=20        W4, W5: all brokers run at once, and each takes 20 turns of half a second
   --programs=DIR    of the peers, if they are not in the PATH
   --amqp            uses meshmq through amqplib, too
   --ack-every=100   with amqplib: messages per acknowledgement
@@ -105,6 +111,7 @@ const definitions = {
   prefetch: { type: 'string', default: '2000' },
   with: { type: 'string', default: 'plain' },
   peers: { type: 'string', default: '' },
+  turns: { type: 'string' },
   programs: { type: 'string' },
   amqp: { type: 'boolean', default: false },
   'ack-every': { type: 'string', default: '100' },
@@ -135,11 +142,16 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   const { amqp } = values
   const peers = split(values.peers).map(peerName)
   const compares = amqp || peers.length > 0
-  const known: readonly WorkloadName[] = compares ? sharedNames : workloadNames
-  const usual = compares ? sharedNames : defaultWorkloads
+  const turns = values.turns === undefined ? undefined : integer('turns', values.turns)
+  if (turns !== undefined && peers.length === 0) throw new Error('--turns compares brokers: add --peers')
+  const known: readonly WorkloadName[] = turns !== undefined ? turnNames : compares ? sharedNames : workloadNames
+  const usual = compares ? known : defaultWorkloads
   const workloads = positionals.length === 0 ? usual : positionals.flatMap(split).map(workloadName)
   const unknown = workloads.find((name) => !known.includes(name))
-  if (unknown !== undefined) throw new Error(`${unknown} is for the SDK of meshmq: choose from ${known.join(', ')}`)
+  if (unknown !== undefined) {
+    const problem = turns === undefined ? 'is for the SDK of meshmq' : 'does not run in short turns'
+    throw new Error(`${unknown} ${problem}: choose from ${known.join(', ')}`)
+  }
   const features = filled('with', values.with).map(featureName)
   // Only the SDK sends the options of messages and queues. The others would run plain messages under the feature's name.
   if (compares && features.some((name) => name !== 'plain'))
@@ -155,6 +167,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     prefetch: integer('prefetch', values.prefetch),
     features,
     peers,
+    turns,
     programs: values.programs,
     amqp,
     ackEvery: integer('ack-every', values['ack-every']),

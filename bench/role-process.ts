@@ -4,11 +4,12 @@ import { fileURLToPath } from 'node:url'
 import { type ClusterOptions, profileArgs } from './cluster.ts'
 import type { ClientSample } from './roles/interval.ts'
 import type { FromRole, ToRole } from './roles/main.ts'
+import type { PublishFigures } from './roles/publish-run.ts'
 import type { RoleName, Roles } from './roles/roles.ts'
 
 const program = fileURLToPath(new URL('./roles/main.ts', import.meta.url))
 const READY_TIMEOUT_MS = 30_000
-const SAMPLE_TIMEOUT_MS = 60_000
+const ANSWER_TIMEOUT_MS = 60_000
 const RESULT_TIMEOUT_MS = 60_000
 /** Even a slow run needs less for a message. */
 const MESSAGE_MS_MAX = 0.2
@@ -23,7 +24,7 @@ export class RoleProcess<K extends RoleName> {
   readonly #child: ChildProcess
   readonly #ready: Promise<void>
   readonly #result: Promise<Roles[K]['result']>
-  #sampled: (sample: ClientSample) => void = () => {}
+  #answered: (figures: unknown) => void = () => {}
 
   constructor(name: K, params: Roles[K]['params'], options: ClusterOptions) {
     this.#name = name
@@ -39,7 +40,8 @@ export class RoleProcess<K extends RoleName> {
     }
     this.#child.on('message', (message: FromRole) => {
       if ('ready' in message) isReady()
-      else if ('sample' in message) this.#sampled(message.sample)
+      else if ('sample' in message) this.#answered(message.sample)
+      else if ('turn' in message) this.#answered(message.turn)
       else if ('result' in message) hasResult(message.result as Roles[K]['result'])
       else fail(`${name}: ${message.error}`)
     })
@@ -62,14 +64,12 @@ export class RoleProcess<K extends RoleName> {
 
   /** The role's figures since the last call. Rejects if the role has ended. */
   sample(): Promise<ClientSample> {
-    const ended = this.#result.then(() => {
-      throw new Error(`${this.#name} has ended`)
-    })
-    const sample = new Promise<ClientSample>((resolve) => {
-      this.#sampled = resolve
-    })
-    this.#tell('sample')
-    return withTimeout(Promise.race([sample, ended]), SAMPLE_TIMEOUT_MS, `${this.#name} has no figures`)
+    return this.#ask('sample')
+  }
+
+  /** Lets the role work for one turn. Rejects if the role has ended. */
+  turn(): Promise<PublishFigures> {
+    return this.#ask('turn')
   }
 
   result(timeoutMs: number): Promise<Roles[K]['result']> {
@@ -79,6 +79,17 @@ export class RoleProcess<K extends RoleName> {
   /** Ends the process after a failed run. */
   kill(): void {
     this.#child.kill('SIGKILL')
+  }
+
+  #ask<T>(question: 'sample' | 'turn'): Promise<T> {
+    const ended = this.#result.then(() => {
+      throw new Error(`${this.#name} has ended`)
+    })
+    const answer = new Promise<T>((resolve) => {
+      this.#answered = resolve as (figures: unknown) => void
+    })
+    this.#tell(question)
+    return withTimeout(Promise.race([answer, ended]), ANSWER_TIMEOUT_MS, `${this.#name} has no figures`)
   }
 
   #tell(message: ToRole): void {

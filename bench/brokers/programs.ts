@@ -9,7 +9,7 @@ import { startRabbitmq } from './rabbitmq.ts'
 import { startRedis } from './redis.ts'
 
 /** As many as RabbitMQ needs, which needs the most. */
-const PORTS = 10
+export const PORTS = 10
 
 interface Peer {
   readonly program: string

@@ -7,11 +7,13 @@ import { failoverPublisher } from './failover-publisher.ts'
 import type { ClientSample } from './interval.ts'
 import { pacedConsumer } from './paced-consumer.ts'
 import { pacedPublisher } from './paced-publisher.ts'
+import type { PublishFigures } from './publish-run.ts'
 import { publisher } from './publisher.ts'
 import { requester } from './requester.ts'
 import { responder } from './responder.ts'
 import type { RoleControl } from './role.ts'
 import type { Role, RoleName } from './roles.ts'
+import { turnTaker } from './turn-taker.ts'
 
 const roles: { readonly [K in RoleName]: Role<K> } = {
   publisher,
@@ -20,6 +22,7 @@ const roles: { readonly [K in RoleName]: Role<K> } = {
   circulation,
   requester,
   responder,
+  turnTaker,
   failoverPublisher,
   pacedPublisher,
   pacedConsumer,
@@ -30,9 +33,10 @@ const roles: { readonly [K in RoleName]: Role<K> } = {
 export type FromRole =
   | { readonly ready: true }
   | { readonly sample: ClientSample }
+  | { readonly turn: PublishFigures }
   | { readonly result: unknown }
   | { readonly error: string }
-export type ToRole = 'go' | 'stop' | 'sample'
+export type ToRole = 'go' | 'stop' | 'sample' | 'turn'
 
 function tell(message: FromRole): Promise<void> {
   return new Promise((resolve) => process.send!(message, () => resolve()))
@@ -50,7 +54,12 @@ function roleControl(): RoleControl {
       if (message === 'sample') void tell({ sample: take() })
     })
   }
-  return { ready: () => void tell({ ready: true }), go: heard('go'), stop: heard('stop'), sampled }
+  const onTurn = (take: () => Promise<PublishFigures>) => {
+    process.on('message', (message) => {
+      if (message === 'turn') void take().then((turn) => tell({ turn }))
+    })
+  }
+  return { ready: () => void tell({ ready: true }), go: heard('go'), stop: heard('stop'), sampled, onTurn }
 }
 
 async function main(): Promise<void> {

@@ -1,5 +1,6 @@
 /** Code that all roles share: their control and the message bodies. */
 import type { ClientSample } from './interval.ts'
+import type { PublishFigures } from './publish-run.ts'
 
 export interface RoleControl {
   /** The role calls this when it is connected and set up, so that others can start. */
@@ -8,6 +9,8 @@ export interface RoleControl {
   readonly stop: Promise<void>
   /** Calls `take` whenever the benchmark asks for the figures since its last question. */
   sampled(take: () => ClientSample): void
+  /** Calls `take` whenever the benchmark gives the role a turn. */
+  onTurn(take: () => Promise<PublishFigures>): void
 }
 
 /** The time before anything is counted. Meanwhile code is compiled, and connections reach their full speed. */

@@ -10,6 +10,7 @@ import type { PublisherParams, PublisherResult } from './publisher.ts'
 import type { RequesterParams } from './requester.ts'
 import type { ResponderParams, ResponderResult } from './responder.ts'
 import type { RoleControl } from './role.ts'
+import type { TurnTakerParams } from './turn-taker.ts'
 
 /** The parameters and the result of each role. Both are sent as JSON. */
 export interface Roles {
@@ -19,6 +20,7 @@ export interface Roles {
   readonly circulation: { params: CirculationParams; result: CirculationResult }
   readonly requester: { params: RequesterParams; result: PublisherResult }
   readonly responder: { params: ResponderParams; result: ResponderResult }
+  readonly turnTaker: { params: TurnTakerParams; result: null }
   readonly failoverPublisher: { params: FailoverParams; result: FailoverResult }
   readonly pacedPublisher: { params: PacedPublisherParams; result: PacedPublisherResult }
   readonly pacedConsumer: { params: PacedConsumerParams; result: PacedConsumerResult }

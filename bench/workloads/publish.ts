@@ -1,4 +1,5 @@
 /** W1 and W5: one publisher into one durable queue, with many publishes in flight or one at a time. */
+import { BrokerTurns } from './turns.ts'
 import type { BrokerBench, Figures, Workload } from './workload.ts'
 
 export function publishWorkload(name: 'W1' | 'W5', size: number, window: number): Workload {
@@ -6,6 +7,11 @@ export function publishWorkload(name: 'W1' | 'W5', size: number, window: number)
     name: `${name} ${size} B, ${window} in flight`,
     compared: name === 'W1' ? 'msgs/s' : 'p50 ms',
     run: (bench) => publishOnce(bench, size, window),
+    async inTurns(bench) {
+      const { topic, queues } = await bench.declareQueues(1)
+      const server = await bench.broker.clientUrl(topic)
+      return BrokerTurns.open(bench, { server, topic, size, window, call: 'publish' }, queues[0])
+    },
   }
 }
 

@@ -1,7 +1,9 @@
 /** W4: request-reply of 128 B, one at a time and 64 in flight, with the responder on the same node and on another. */
+import { BrokerTurns } from './turns.ts'
 import type { BrokerBench, Figures, Workload } from './workload.ts'
 
 const SIZE = 128
+const TOPIC = 'bench.request'
 
 export type Distance = 'same node' | 'two nodes'
 
@@ -10,16 +12,25 @@ export function requestWorkload(inFlight: number, distance: Distance): Workload 
     name: `W4 ${SIZE} B, ${inFlight} in flight, ${distance}`,
     compared: inFlight === 1 ? 'p50 ms' : 'requests/s',
     run: (bench) => requestOnce(bench, inFlight, distance),
+    async inTurns(bench) {
+      await startResponder(bench, inFlight, distance)
+      const server = bench.broker.urls[0]!
+      return BrokerTurns.open(bench, { server, topic: TOPIC, size: SIZE, window: inFlight, call: 'request' })
+    },
   }
+}
+
+function startResponder(bench: BrokerBench, inFlight: number, distance: Distance) {
+  const server = bench.broker.urls[distance === 'same node' ? 0 : 1]!
+  return bench.role('responder', { server, topic: TOPIC, inFlight })
 }
 
 async function requestOnce(bench: BrokerBench, inFlight: number, distance: Distance): Promise<Figures> {
   const { warmUpSeconds, seconds } = bench.options
-  const { urls } = bench.broker
-  const topic = 'bench.request'
-  const responder = await bench.role('responder', { server: urls[distance === 'same node' ? 0 : 1]!, topic, inFlight })
+  const server = bench.broker.urls[0]!
+  const responder = await startResponder(bench, inFlight, distance)
   const until = { warmUpSeconds, seconds }
-  const requester = await bench.role('requester', { server: urls[0]!, topic, size: SIZE, window: inFlight, until })
+  const requester = await bench.role('requester', { server, topic: TOPIC, size: SIZE, window: inFlight, until })
   const measured = await bench.measure(async () => {
     responder.go()
     requester.go()

@@ -18,6 +18,15 @@ export interface Workload {
   /** The figure by which brokers are compared. */
   readonly compared: string
   run(bench: BrokerBench): Promise<Figures>
+  /** Sets the workload up for `--turns`. Absent if it cannot pause. */
+  inTurns?(bench: BrokerBench): Promise<Turns>
+}
+
+/** A workload that runs only during its turns. */
+export interface Turns {
+  take(): Promise<Figures>
+  /** Reports a problem if the broker does not hold all that it has confirmed. */
+  check(): Promise<void>
 }
 
 /** One row of the results: a workload with one size or kind, and the figures of each run. */

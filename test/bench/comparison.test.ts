@@ -56,9 +56,20 @@ describe('--peers', () => {
     expect(options).toMatchObject({ peers: ['redis', 'nats'], workloads: sharedNames })
   })
 
-  it.each([[['W6', '--peers=nats']], [['--peers=kafka']]])('refuses %j', (args) => {
-    expect(() => parseBenchOptions(args, '/data')).toThrow(/choose from/)
+  it('measures requests and single publishes in short turns, and only beside a peer', () => {
+    expect(parseBenchOptions(['--peers=nats', '--turns=9'], '/data')).toMatchObject({
+      turns: 9,
+      workloads: ['W4', 'W5'],
+    })
+    expect(() => parseBenchOptions(['--turns=9'], '/data')).toThrow('add --peers')
   })
+
+  it.each([[['W6', '--peers=nats']], [['--peers=kafka']], [['W2', '--peers=nats', '--turns=9']]])(
+    'refuses %j',
+    (args) => {
+      expect(() => parseBenchOptions(args, '/data')).toThrow(/choose from/)
+    },
+  )
 
   it.each(['--peers=nats', '--amqp'])('refuses features that only the SDK has, beside %s', (option) => {
     expect(parseBenchOptions([option, '--with=plain'], '/data')).toMatchObject({ features: ['plain'] })

@@ -1,0 +1,54 @@
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { expect, it } from 'vitest'
+import type { Broker } from '../../bench/brokers/broker.ts'
+import { Contender, type Entry } from '../../bench/contender.ts'
+import { parseBenchOptions } from '../../bench/options.ts'
+import { runTogether } from '../../bench/short-turns.ts'
+import type { Workload } from '../../bench/workloads/workload.ts'
+
+const options = parseBenchOptions(['--peers=nats', '--turns=3', '--warm-up=1'], '/data')!
+
+/** Runs brokers that only have names. The nth turn of each takes n ms. The event `failing` throws. */
+async function play(names: readonly string[], failing = '') {
+  const events: string[] = []
+  const happen = async (event: string) => {
+    events.push(event)
+    if (event === failing) throw new Error('it broke')
+  }
+  const workload: Workload = {
+    name: 'W5',
+    compared: 'p50 ms',
+    run: () => Promise.reject(new Error('not in turns')),
+    async inTurns({ broker: { version: name } }) {
+      let turn = 0
+      const take = () => happen(`${name}${++turn}`).then(() => ({ 'p50 ms': turn }))
+      return { take, check: () => happen(`check ${name}`) }
+    },
+  }
+  const entries = names.map((name): Entry => {
+    const directory = path.join(tmpdir(), `meshmq-no-broker-${process.pid}`)
+    const broker = { version: name, directory, stop: () => happen(`stop ${name}`) } as Broker
+    const start = () => happen(`start ${name}`).then(() => broker)
+    const contender = new Contender(name, start, options, new AbortController().signal)
+    return { contender, result: { name, runs: [], problems: [] } }
+  })
+  await runTogether(workload, entries, options)
+  return { events, results: entries.map(({ result: { runs, problems } }) => [...runs, ...problems]) }
+}
+
+it('all brokers run during all turns, and the figure of each is the median after the warm-up', async () => {
+  const { events, results } = await play(['a', 'b'])
+  expect(events.join()).toBe('start a,start b,a1,b1,a2,b2,a3,b3,a4,b4,a5,b5,check b,stop b,check a,stop a')
+  expect(results).toEqual([[{ 'p50 ms': 4 }], [{ 'p50 ms': 4 }]])
+})
+
+it.each(['start b', 'b4', 'check b'])(
+  'a broker that fails at "%s" has no figure, and the others go on',
+  async (failing) => {
+    const { events, results } = await play(['a', 'b', 'c'], failing)
+    expect(results).toEqual([[{ 'p50 ms': 4 }], ['W5, b: it broke'], [{ 'p50 ms': 4 }]])
+    expect(events.includes('stop b')).toBe(failing !== 'start b')
+    expect(events.filter((event) => event === 'start c')).toHaveLength(1)
+  },
+)
