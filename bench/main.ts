@@ -11,7 +11,7 @@ import { builtProgram } from './cluster.ts'
 import { compareBrokers } from './comparison.ts'
 import { formatRuns } from './figures.ts'
 import { type BenchOptions, parseBenchOptions, type WorkloadName } from './options.ts'
-import { describeMachine, requireRealDisk } from './system.ts'
+import { describeMachine, machineTime, requireRealDisk, stolenTimeWarning } from './system.ts'
 import { absenceWorkload } from './workloads/absence.ts'
 import { backlogWorkload } from './workloads/backlog.ts'
 import { coldStartWorkload } from './workloads/cold-start.ts'
@@ -137,9 +137,12 @@ async function measure(options: BenchOptions): Promise<Row[]> {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopping.abort(new Error('stopped')))
   const compares = options.amqp || options.peers.length > 0
   const rows: Row[] = []
+  const before = machineTime()
   try {
     await (compares ? compareBrokers : measureMeshmq)(options, stopping.signal, rows)
   } finally {
+    const warning = stolenTimeWarning(before, machineTime())
+    if (warning !== undefined) process.stderr.write(`bench: ${warning}\n`)
     if (options.jsonFile !== undefined) {
       const result = { machine: describeMachine(), options, rows }
       writeFileSync(path.resolve(options.jsonFile), `${JSON.stringify(result, undefined, 2)}\n`)

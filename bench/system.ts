@@ -57,12 +57,24 @@ export function residentBytes(pid: number): number {
 export interface MachineTime {
   readonly total: number
   readonly idle: number
+  /** The time in which this virtual machine had work, but its host ran something else. */
+  readonly stolen: number
 }
 
 export function machineTime(): MachineTime {
   const line = readFileSync('/proc/stat', 'utf8').split('\n')[0]!
   const fields = line.trim().split(/\s+/).slice(1, 9).map(Number)
-  return { total: fields.reduce((sum, field) => sum + field, 0), idle: fields[3]! + fields[4]! }
+  return { total: fields.reduce((sum, field) => sum + field, 0), idle: fields[3]! + fields[4]!, stolen: fields[7]! }
+}
+
+/** From this share of stolen time on, the figures of a run say more about the host than about the broker. */
+const STOLEN_SHARE_MAX = 0.05
+
+/** A sentence for the user if the host took much of the machine's time between these two readings. */
+export function stolenTimeWarning(before: MachineTime, after: MachineTime): string | undefined {
+  const share = (after.stolen - before.stolen) / (after.total - before.total)
+  if (!(share >= STOLEN_SHARE_MAX)) return undefined
+  return `the host of this virtual machine took ${Math.round(100 * share)} % of the CPU time, so latencies and stalls are too long`
 }
 
 /** The cache flushes so far of the disk that holds `directory`; NaN if the kernel does not report them. */
