@@ -67,7 +67,7 @@ export function machineTime(): MachineTime {
   return { total: fields.reduce((sum, field) => sum + field, 0), idle: fields[3]! + fields[4]!, stolen: fields[7]! }
 }
 
-/** From this share of stolen time on, the figures of a run say more about the host than about the broker. */
+/** The benchmark warns if the host took at least this share of the CPU time. */
 const STOLEN_SHARE_MAX = 0.05
 
 /** A sentence for the user if the host took much of the machine's time between these two readings. */

@@ -41,7 +41,7 @@ export function decodeRows(bytes: Uint8Array): unknown {
   return readValue(bytes)
 }
 
-/** Whether a decoded value is a list of rows. A list with holes is none. */
+/** Whether a decoded value is a list of rows. A sparse array is not accepted. */
 export function isRows(value: unknown): value is unknown[][] {
   if (!Array.isArray(value)) return false
   for (const row of value) if (!Array.isArray(row)) return false

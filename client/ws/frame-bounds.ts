@@ -4,9 +4,9 @@ import { CONTROL, FINAL, KEY_BYTES, LENGTH_OF_2_BYTES, LENGTH_OF_8_BYTES, MASKED
 export class FrameBounds {
   /** The bytes of a header that is not whole yet, without its key. */
   #header: number[] = []
-  /** The bytes that the frame still lacks behind its length. */
+  /** The number of bytes of the key and the payload that have not arrived yet. */
   #missingBytes = 0
-  /** A message has begun, and its last frame has not. */
+  /** True while the last frame of a fragmented message has not begun. */
   #isFragmented = false
 
   get isBetweenMessages(): boolean {

@@ -1,12 +1,13 @@
 /** The header of a WebSocket frame (RFC 6455 §5.2). */
 
-/** Frames up to this size pass by ws. For larger ones, its native code saves more than its streams cost. */
+/** Frames up to this size bypass ws. ws handles larger frames, because it masks them with native code. */
 export const SMALL_BYTES_MAX = 1024
 
 /** The first byte of a frame that is a whole binary message. */
 export const WHOLE_BINARY = 0x82
-/** Bits of the first byte: the last frame of its message, and a frame that belongs to no message, such as a ping. */
+/** This bit of the first byte marks the last frame of a message. */
 export const FINAL = 0x80
+/** This bit of the first byte marks a frame that belongs to no message, such as a ping. */
 export const CONTROL = 0x08
 
 /** The bit of the second byte which says that a key follows the length. The end that has dialed masks its frames. */

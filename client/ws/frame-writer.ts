@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
-/** Node takes a buffer up to this size from its pool. `bufferedAmount` of the socket does not count the gathered bytes. */
+/** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` leaves out gathered bytes. */
 const GATHERED_BYTES_MAX = 4095
 
 /** Fake timers of a test runner may replace `process.nextTick` while a socket is open. */

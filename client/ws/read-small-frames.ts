@@ -16,7 +16,7 @@ import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } f
  */
 export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: boolean): void {
   const listeners = net.rawListeners('data') as ((bytes: Buffer) => void)[]
-  // Other code listens as well, for example a monitoring agent. Then ws reads everything.
+  // If other code listens too, for example a monitoring agent, ws reads everything.
   if (listeners.length !== 1) return
   const ofWs = listeners[0]!
   const bounds = new FrameBounds()
@@ -27,7 +27,7 @@ export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: bool
     bounds.follow(rest)
     ofWs.call(net, rest)
   }
-  // ws removes its listener after a close or an error. Node then removes the function that names it as `listener`.
+  // ws removes its listener after a close or an error. The field `listener` makes Node remove `read` instead.
   net.off('data', ofWs).on('data', Object.assign(read, { listener: ofWs }))
 }
 
