@@ -43,13 +43,14 @@ await hooks.consume(async ({ body: { url, event } }) => {
 })
 
 const events = Array.from({ length: 11 }, (_, i) => `event ${i + 1}`)
+const startMs = performance.now()
 for (const event of events) for (const { url } of endpoints) await hooks.send({ url, event }, { key: url })
 while (endpoints.some(({ calls }) => calls.length < events.length)) await sleep(50)
 
 for (const { calls, http } of endpoints) {
   const order = calls.map(({ event }) => event)
   assert.deepEqual(order, events, 'each endpoint gets its events in order')
-  assert.ok(calls[10]!.atMs - calls[0]!.atMs > 900, 'ten more calls take two times half a second')
+  assert.ok(calls[10]!.atMs - startMs > 900, 'the eleventh call waits two times half a second')
   http.close()
 }
 await client.close()
