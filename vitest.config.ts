@@ -19,8 +19,8 @@ const ofPrograms = ['test/programs/**/*.test.ts']
 /** Tests that need a browser: `npm run test:dashboard`. */
 const inBrowser = ['test/dashboard/**/*.test.ts']
 
-/** Tests of single parts. Their files share a process, so that the code is loaded and compiled once. */
-const ofParts = ['test/{client,node,queue,raft,storage,wire}/**/*.test.ts']
+/** These files share a process, so that the code is loaded and compiled once. */
+const sharing = ['test/{client,integration,node,queue,raft,storage,wire}/**/*.test.ts']
 /** The files among these that watch or change their whole process. */
 const ofOwnProcess = [
   'test/client/{closing-from-within,floating,logging,sockets}.test.ts',
@@ -43,10 +43,13 @@ export default defineConfig({
         test: {
           name: 'quick',
           include: ['test/**/*.test.ts'],
-          exclude: [...ofParts, ...ofProcesses, ...ofPrograms, ...inBrowser],
+          exclude: [...sharing, ...ofProcesses, ...ofPrograms, ...inBrowser],
         },
       },
-      { extends: true, test: { name: 'quick-parts', include: ofParts, exclude: ofOwnProcess, isolate: false } },
+      {
+        extends: true,
+        test: { name: 'quick-shared', include: sharing, exclude: [...ofOwnProcess, ...ofProcesses], isolate: false },
+      },
       { extends: true, test: { name: 'quick-own-process', include: ofOwnProcess } },
       // Each of these tests starts several Node processes, one behind the other: a slow machine needs a second or two for each.
       { extends: true, test: { name: 'processes', include: ofProcesses, hookTimeout: 90_000 } },

@@ -4,7 +4,7 @@
  * that nothing follows a failed install. The last line is `N passed, N failed`: the tests that vitest counted, plus one
  * for each stage.
  *
- * The first stages keep both cores busy, and run alone. The later ones mostly wait for real time to pass. So the
+ * The first stage keeps both cores busy, and runs alone. The later ones often wait for real time to pass. So the
  * simulations run beside them, with a low priority: simulated time does not depend on the speed of the machine.
  *
  * No stage is skipped, and a skipped test does not count as passed. The script uses only Node, since it installs
@@ -27,13 +27,16 @@ const BUDGET_FACTOR_MAX = 3
 /** The nice value of the simulations. */
 const LOW_PRIORITY = 15
 
-const firstStages = [
+const firstStage = {
+  name: 'install and test',
   // This line is read from the README, so that CI runs exactly what a newcomer types.
-  { name: 'install and test', command: readmeLine('npm ci && npm test'), budgetSeconds: 340, count: countTests },
-  { name: 'tests of processes', command: 'npm run test:processes', budgetSeconds: 460, count: countTests },
-]
+  command: readmeLine('npm ci && npm test'),
+  budgetSeconds: 340,
+  count: countTests,
+}
 
 const laterStages = [
+  { name: 'tests of processes', command: 'npm run test:processes', budgetSeconds: 460, count: countTests },
   {
     name: 'tests with other programs',
     command: 'node scripts/install-programs.js && npm run test:programs',
@@ -79,7 +82,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   })
 }
 
-const results = await runAll(firstStages, run)
+const results = [await run(firstStage)]
 results.push(...(await Promise.all([runAll(laterStages, run), runAll(simulations, runBeside)])).flat())
 process.exitCode = summarise(results)
 rmSync(scratch, { recursive: true, force: true })
@@ -88,7 +91,7 @@ rmSync(scratch, { recursive: true, force: true })
 async function runAll(stages, runOne) {
   const all = []
   for (const stage of stages) {
-    const canRun = stage === firstStages[0] || existsSync(path.join(root, 'node_modules/.package-lock.json'))
+    const canRun = existsSync(path.join(root, 'node_modules/.package-lock.json'))
     all.push(canRun ? await runOne(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 })
   }
   return all

@@ -2,9 +2,10 @@
 import { readFileSync } from 'node:fs'
 import amqp, { type ChannelModel } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { closeAfterTest, TestMesh } from '../integration/mesh.ts'
+import { TestMesh } from '../integration/mesh.ts'
 import { metricOf } from '../support/admin.ts'
 import { TestAuthority } from '../support/certificates.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { header, type Introduction, RawClient } from './raw-client.ts'
 

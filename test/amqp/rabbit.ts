@@ -2,7 +2,8 @@
 import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type GetMessage } from 'amqplib'
 import { afterAll, beforeAll } from 'vitest'
 import type { Client } from '../../client/index.ts'
-import { closeAfterTest, TestMesh } from '../integration/mesh.ts'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { RawClient } from './raw-client.ts'
 

@@ -11,8 +11,6 @@ export interface FrameSocketHarness {
   open(): Promise<readonly [FrameSocket, FrameSocket]>
   /** Lets time pass, if time is simulated. */
   pass?(): Promise<void>
-  /** Closes everything that the harness has opened. */
-  dispose?(): Promise<void>
 }
 
 /** One end of a socket, with the events that it got. */
@@ -47,7 +45,6 @@ export function frameSocketConformance(name: string, makeHarness: () => FrameSoc
     afterEach(async () => {
       one.socket.terminate()
       other.socket.terminate()
-      await harness.dispose?.()
     })
 
     const seen = (end: End, ...events: readonly string[]) =>

@@ -1,6 +1,7 @@
 /** Tests who gets in, and the page of a node whose cluster has no leader. */
 import { expect, it } from 'vitest'
-import { closeAfterTest, TestMesh } from '../integration/mesh.ts'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { logIn, openDashboard } from './browser.ts'
 

@@ -2,7 +2,8 @@
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import { closeAfterTest, TestMesh } from '../integration/mesh.ts'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { logIn, openDashboard } from './browser.ts'
 
 const TOKEN = 'a-token-that-nobody-guesses-in-time'

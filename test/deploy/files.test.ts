@@ -12,8 +12,9 @@ import { parse, parseAllDocuments } from 'yaml'
 import { addStartCommand } from '../../node/cli/start.ts'
 import { gatherOptions } from '../../node/cli/start-options.ts'
 import { type NodeConfig, parseNodeOptions } from '../../node/config.ts'
-import { closeAfterTest, TestMesh } from '../integration/mesh.ts'
+import { TestMesh } from '../integration/mesh.ts'
 import { TestAuthority } from '../support/certificates.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { compile } from '../support/compile.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')

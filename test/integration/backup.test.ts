@@ -4,9 +4,10 @@ import path from 'node:path'
 import { expect, it } from 'vitest'
 import type { Client, PubAck } from '../../client/index.ts'
 import { restoreNode } from '../../node/index.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 async function backupOf(client: Client): Promise<string> {
   const file = path.join(realDiskFolder(), 'cluster.backup')

@@ -4,9 +4,10 @@ import { limits } from '../../wire/limits.ts'
 import { PublishFrameBuilder } from '../../wire/publish-frame.ts'
 import { decodeConfirmFrame } from '../../wire/session-frames.ts'
 import { metricOf, statusOf } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { RawSocket } from '../support/raw-socket.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 describe('a node', () => {
   it('reads messages that are no longer in memory from its log, in order and whole', async () => {

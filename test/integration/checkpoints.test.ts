@@ -4,8 +4,9 @@ import { describe, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { SPARES_MAX } from '../../node/storage/log/segment-spares.ts'
 import { metricOf, statusOf } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 const MIB = 1024 * 1024
 

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { startNode } from '../../node/index.ts'
 import { get, metricOf, statusOf } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/place.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 async function start(...given: Parameters<typeof TestMesh.start>): Promise<TestMesh> {
   return closeAfterTest(await TestMesh.start(...given))

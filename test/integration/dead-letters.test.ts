@@ -1,9 +1,10 @@
 /** Tests retries and dead letters from end to end: handlers fail, and operators look at what is left and send it back. */
 import { expect, it } from 'vitest'
 import { type Message, PermanentError, RetryAfterError } from '../../client/index.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 const DEAD_LETTERS = 'meshmq.dead-letters'
 

@@ -8,8 +8,9 @@ import type { Logger } from '../../node/index.ts'
 import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { writeBoot } from '../../node/storage/store/boot-counter.ts'
 import { get, statusOf } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 interface Line {
   readonly text: string

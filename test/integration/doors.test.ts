@@ -5,9 +5,9 @@ import { expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import type { Door } from '../../node/doors/door.ts'
 import { Node } from '../../node/server.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
-import { closeAfterTest } from './mesh.ts'
 
 /**
  * `pub TOPIC TEXT` is answered with `ok` when the message is confirmed. After `sub TOPIC`, each message comes as

@@ -2,7 +2,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { expect, it } from 'vitest'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { TestMesh } from './mesh.ts'
 
 /** A line to a node, which the test breaks and mends. */
 class Line {

@@ -1,6 +1,7 @@
 /** Tests that a message is found by its id, wherever it is. */
 import { expect, it } from 'vitest'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { TestMesh } from './mesh.ts'
 
 it('A message is found in every queue that has it, in work, delayed and as a dead letter, also after a restart', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))

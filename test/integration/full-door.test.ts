@@ -2,8 +2,9 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
 import { parseNodeOptions } from '../../node/config.ts'
 import { ClientDoor } from '../../node/doors/client-door.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { type OpenDoors, openDoors } from '../support/doors.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 let doors: OpenDoors
 let full: string

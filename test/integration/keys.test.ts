@@ -1,9 +1,10 @@
 /** Tests keys, priorities and shares from end to end, on real nodes. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 let shared: TestMesh
 

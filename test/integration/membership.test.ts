@@ -2,8 +2,9 @@ import { rmSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import type { NodeStatus } from '../../node/index.ts'
 import { agreedLeader, get, statusOf } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 /** Elections are quick, so that a change of the leader takes a test little time. */
 const quick = { heartbeatMs: 30, electionTimeoutMs: 200 }

@@ -4,26 +4,14 @@
  */
 import { rmSync } from 'node:fs'
 import path from 'node:path'
-import { afterEach } from 'vitest'
 import { type Client, type ConnectOptions, connect } from '../../client/index.ts'
 import { type MeshNode, type NodeOptions, startNode } from '../../node/index.ts'
 import { agreedLeader, agreedState } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 
 /** Options of one node or of all nodes. The mesh sets the others itself. */
 export type MeshNodeOptions = Omit<NodeOptions, 'id' | 'listen' | 'dataDir' | 'cluster'>
-
-const open: { close(): Promise<void> }[] = []
-
-afterEach(async () => {
-  // The newest is closed first, so clients are closed before their nodes.
-  for (const each of open.splice(0).reverse()) await each.close()
-})
-
-export function closeAfterTest<T extends { close(): Promise<void> }>(opened: T): T {
-  open.push(opened)
-  return opened
-}
 
 export class TestMesh {
   readonly ids: readonly string[]

@@ -1,6 +1,7 @@
 /** Tests from end to end that a message is stored once, and that it reaches a queue. */
 import { expect, it } from 'vitest'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { TestMesh } from './mesh.ts'
 
 it('A message with a known id is stored once, also if another client publishes it after a restart of all nodes', async () => {
   const mesh = closeAfterTest(await TestMesh.start())

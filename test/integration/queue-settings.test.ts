@@ -1,7 +1,8 @@
 /** Tests settings of queues from end to end: one client declares them, and they apply to the consumers of others. */
 import { describe, expect, it } from 'vitest'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 const SHORT_MS = 300
 

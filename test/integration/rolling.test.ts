@@ -9,8 +9,9 @@ import { type Client, connectWith, type Message, type OpenSocket } from '../../c
 import { openWebSocket } from '../../client/ws-socket.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { CallBook } from '../support/call-book.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 /**
  * Three times the longest time that a call took, on two cores under a load of six. Most of that is the start of the

@@ -7,9 +7,10 @@ import { decodeBody, decodeMessage } from '../../wire/message.ts'
 import { decode } from '../../wire/msgpack.ts'
 import type { HeldDeliveries, OutcomeNotice, Welcome } from '../../wire/session-frames.ts'
 import { statusOf } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { RawSocket } from '../support/raw-socket.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 const DETACH_GRACE_MS = 400
 

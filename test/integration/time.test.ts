@@ -1,7 +1,8 @@
 /** Tests delays and times to live from end to end. */
 import { expect, it } from 'vitest'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 it('A message with a delay comes later, behind those that came meanwhile, also if all nodes restart', async () => {
   const mesh = closeAfterTest(await TestMesh.start())

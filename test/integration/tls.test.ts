@@ -11,8 +11,9 @@ import { type Client, connect, type Message } from '../../client/index.ts'
 import { fetchAdmin } from '../../node/cli/admin-client.ts'
 import { CallBook } from '../support/call-book.ts'
 import { type Certificate, TestAuthority } from '../support/certificates.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 const authority = new TestAuthority()
 const secured = (url: string) => url.replace(/^ws:/, 'wss:')

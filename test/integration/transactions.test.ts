@@ -1,8 +1,9 @@
 /** Tests transactions from end to end: on real nodes, while leaders and connections are lost. */
 import { expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, TestMesh } from './mesh.ts'
+import { TestMesh } from './mesh.ts'
 
 async function declared(client: Client): Promise<void> {
   for (const name of ['orders', 'invoices', 'parcels']) await client.queue(name).declare()

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
-import { closeAfterTest, TestMesh } from '../integration/mesh.ts'
+import { TestMesh } from '../integration/mesh.ts'
 import { get } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 
 it('the counters of a node begin at 0 when it starts, and those of the cluster go on', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))

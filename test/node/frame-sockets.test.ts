@@ -1,8 +1,7 @@
 /** Tests all kinds of message sockets that a node uses, real and simulated. */
 
-import { createServer } from 'node:http'
-import type { AddressInfo, Socket as NetSocket } from 'node:net'
-import { WebSocket, WebSocketServer } from 'ws'
+import type { Socket as NetSocket } from 'node:net'
+import type { WebSocket } from 'ws'
 import { LocalSocket } from '../../node/local-socket.ts'
 import { PeerFrameSocket } from '../../node/peers/peer-sockets.ts'
 import { type FrameSocket, WebFrameSocket } from '../../node/socket.ts'
@@ -10,31 +9,11 @@ import { type FrameSocketHarness, frameSocketConformance } from '../conformance/
 import { NodeClock } from '../simulation/node-clock.ts'
 import { Scheduler } from '../simulation/scheduler.ts'
 import { Random } from '../support/random.ts'
+import { webSocketPair } from '../support/web-socket-pair.ts'
 import { SimulatedSocket } from '../system/socket.ts'
 
-/** The two ends of a WebSocket on loopback. */
 function overTcp(wrap: (socket: WebSocket, net: NetSocket, isAccepted: boolean) => FrameSocket): FrameSocketHarness {
-  const server = createServer()
-  const sockets = new WebSocketServer({ noServer: true })
-  return {
-    open: async () => {
-      await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve))
-      const accepted = new Promise<FrameSocket>((resolve) => {
-        server.once('upgrade', (request, net, head) =>
-          sockets.handleUpgrade(request, net, head, (socket) => resolve(wrap(socket, net as NetSocket, true))),
-        )
-      })
-      const dialing = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`)
-      const dialed = new Promise<FrameSocket>((resolve) => {
-        dialing.once('upgrade', (response) => {
-          const socket = wrap(dialing, response.socket, false)
-          dialing.once('open', () => resolve(socket))
-        })
-      })
-      return Promise.all([dialed, accepted])
-    },
-    dispose: () => new Promise((resolve) => void server.close(() => resolve())),
-  }
+  return { open: () => webSocketPair(({ socket, net, isAccepted }) => wrap(socket, net, isAccepted)) }
 }
 
 function simulated(): FrameSocketHarness {

@@ -1,6 +1,7 @@
 import { beforeAll, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
-import { closeAfterTest, startCluster } from './for-test.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 
 const HOUR_MS = 3_600_000

@@ -1,4 +1,4 @@
-/** Clusters and clients that end with their test, in the reverse order of their start. */
+/** Clusters that end with their test. */
 import { onTestFailed, onTestFinished } from 'vitest'
 import { ProcessCluster } from './process-cluster.ts'
 
@@ -8,9 +8,4 @@ export async function startCluster(...args: Parameters<typeof ProcessCluster.sta
   onTestFailed(() => console.info(cluster.report()))
   onTestFinished(() => cluster.stop())
   return cluster
-}
-
-export function closeAfterTest<T extends { close(): Promise<void> }>(client: T): T {
-  onTestFinished(() => client.close())
-  return client
 }

@@ -1,7 +1,8 @@
 /** Large messages in a cluster of real processes whose nodes are killed. Small messages go on beside them. */
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import { closeAfterTest, startCluster } from './for-test.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 
 const FULL_BYTES = 16 * 1024 * 1024

@@ -1,8 +1,9 @@
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
-import { closeAfterTest, startCluster } from './for-test.ts'
+import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { ProcessCluster } from './process-cluster.ts'
 

@@ -6,8 +6,9 @@
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { CallBook } from '../support/call-book.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { closeAfterTest, startCluster } from './for-test.ts'
+import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 
 async function client(servers: string[]): Promise<Client> {

@@ -7,7 +7,8 @@ import type { Client, Message } from '../../client/index.ts'
 import { writeProperties } from '../../node/amqp/codec/properties.ts'
 import { messageOf } from '../../node/amqp/message.ts'
 import { queueDestination } from '../../wire/destination.ts'
-import { closeAfterTest, TestMesh } from '../integration/mesh.ts'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { releasedPackage } from './released.ts'
 
 let mesh: TestMesh

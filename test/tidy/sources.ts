@@ -64,7 +64,15 @@ function parse(file: string, text: string): Source {
   return { path: file, text, tree: ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true) }
 }
 
-export function importsOf(source: Source): Import[] {
+/** Many rules ask for the imports of each file, and each search visits the whole syntax tree. */
+const knownImports = new WeakMap<Source, readonly Import[]>()
+
+export function importsOf(source: Source): readonly Import[] {
+  if (!knownImports.has(source)) knownImports.set(source, findImports(source))
+  return knownImports.get(source)!
+}
+
+function findImports(source: Source): Import[] {
   const found: Import[] = []
   const add = (specifier: ts.Node, names: readonly string[]) => {
     if (ts.isStringLiteralLike(specifier)) found.push(describe(source.path, specifier.text, names))

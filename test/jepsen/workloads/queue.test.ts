@@ -3,7 +3,8 @@ import type { Json } from '../../../jepsen-lite/history.ts'
 import { seeded } from '../../../jepsen-lite/random.ts'
 import { padded } from '../../../jepsen-lite/workloads/padding.ts'
 import { queue } from '../../../jepsen-lite/workloads/queue.ts'
-import { closeAfterTest, TestMesh } from '../../integration/mesh.ts'
+import { TestMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
 
 it('a receive records its messages, marks changed bodies, and records how each settle ends', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))

@@ -5,7 +5,8 @@ import { OpenCalls } from '../../../jepsen-lite/workers/open-calls.ts'
 import { Drainer } from '../../../jepsen-lite/workloads/draining.ts'
 import { padded } from '../../../jepsen-lite/workloads/padding.ts'
 import { type Fate, Taker } from '../../../jepsen-lite/workloads/taker.ts'
-import { closeAfterTest, TestMesh } from '../../integration/mesh.ts'
+import { TestMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 
 let mesh: TestMesh

@@ -12,7 +12,8 @@ import { linearizable } from '../../../jepsen-lite/workloads/linearizable.ts'
 import { isCorrupt, padded, paddedById } from '../../../jepsen-lite/workloads/padding.ts'
 import { queue } from '../../../jepsen-lite/workloads/queue.ts'
 import { requestReply } from '../../../jepsen-lite/workloads/request-reply.ts'
-import { closeAfterTest, TestMesh } from '../../integration/mesh.ts'
+import { TestMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 
 const CONCURRENCY = 3

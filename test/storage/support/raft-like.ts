@@ -6,6 +6,7 @@
  * order of the calls. What a start finds must be the effect of a prefix of that list that covers every resolved call.
  * Otherwise the start must say what it lacks.
  */
+import assert from 'node:assert/strict'
 import { expect } from 'vitest'
 import type { GroupLog } from '../../../node/storage/group/group-log.ts'
 import { findMisfit } from '../../../node/storage/start/fit.ts'
@@ -324,7 +325,7 @@ export class RaftLike {
     await this.world.settle(Promise.all(this.#unanswered))
   }
 
-  /** Checks that every needed entry is held, and that no held entry is wrong. */
+  /** Checks that every needed entry is held, and that no held entry is wrong. `expect` is too slow for each entry. */
   async checkHeld(): Promise<void> {
     const mark = this.checkpoint?.mark.index ?? 0
     const settled = Math.max(mark, this.#state.hardState.commit)
@@ -333,19 +334,19 @@ export class RaftLike {
       const entries = await this.world.settle(this.log.readHeld(from, 3_000))
       if (entries.length === 0) break
       for (const entry of entries) {
-        expect(entry.index).toBeGreaterThanOrEqual(from)
+        assert(entry.index >= from, 'held entries come in rising order')
         from = entry.index + 1
         found.add(entry.index)
-        expect(this.log.holds(entry.index)).toBe(true)
+        assert(this.log.holds(entry.index), `entry ${entry.index} was read, so it is held`)
         const truth = this.truth[entry.index - 1]
         if (entry.index > settled) continue
         // Only entries that a checkpoint covers may have been cut.
         const isCut = truth !== undefined && entry.index <= mark && entry.data.length < truth.data.length
         const expected = isCut ? this.#cut(truth) : truth
-        expect(text(entry), 'what is held is what was committed').toBe(expected && text(expected))
+        assert.equal(text(entry), expected && text(expected), `held entry ${entry.index} is the committed one`)
       }
     }
-    for (const index of this.needed) expect(found.has(index), `entry ${index} is needed`).toBe(true)
+    for (const index of this.needed) assert(found.has(index), `entry ${index} is needed`)
     expect(await this.log.missing([...this.needed])).toEqual([])
   }
 
