@@ -54,6 +54,10 @@ export function residentBytes(pid: number): number {
   return Number(line?.[1] ?? Number.NaN) * 1024
 }
 
+export function totalResidentBytes(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + residentBytes(pid), 0)
+}
+
 export interface MachineTime {
   readonly total: number
   readonly idle: number
@@ -61,8 +65,9 @@ export interface MachineTime {
   readonly stolen: number
 }
 
-export function machineTime(): MachineTime {
-  const line = readFileSync('/proc/stat', 'utf8').split('\n')[0]!
+/** `stat` is the text of /proc/stat. */
+export function machineTime(stat = readFileSync('/proc/stat', 'utf8')): MachineTime {
+  const line = stat.split('\n')[0]!
   const fields = line.trim().split(/\s+/).slice(1, 9).map(Number)
   return { total: fields.reduce((sum, field) => sum + field, 0), idle: fields[3]! + fields[4]!, stolen: fields[7]! }
 }

@@ -27,8 +27,7 @@ async function publishOnce(bench: BrokerBench, size: number, window: number): Pr
   })
   const { acked, errors, lastError, rate, latency, cpuSeconds } = measured.result
   if (errors > 0) bench.problem(`${errors} publishes failed: ${lastError}`)
-  const stored = await bench.messagesIn(queues[0]!)
-  if (stored !== acked) bench.problem(`${acked} publishes were confirmed, the queue holds ${stored}`)
+  await bench.checkStored(queues[0]!, acked)
   await bench.deleteQueues(queues)
   return {
     'msgs/s': rate,

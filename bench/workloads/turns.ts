@@ -1,7 +1,7 @@
 /** `--turns`: one broker's part in a workload that is measured in short turns. */
 import type { RoleProcess } from '../role-process.ts'
 import type { TurnTakerParams } from '../roles/turn-taker.ts'
-import { cpuSeconds, residentBytes } from '../system.ts'
+import { cpuSeconds, totalResidentBytes } from '../system.ts'
 import type { BrokerBench, Figures, Turns } from './workload.ts'
 
 /** A shared machine keeps its speed for some seconds, so a round of all brokers must be shorter than that. */
@@ -35,14 +35,11 @@ export class BrokerTurns implements Turns {
       'p50 ms': latency.p50Ms,
       'p99 ms': latency.p99Ms,
       'node CPU s/M': ((cpuSeconds(pids) - cpuBefore) / acked) * 1e6,
-      'node MB': pids.reduce((sum, pid) => sum + residentBytes(pid), 0) / 1e6,
+      'node MB': totalResidentBytes(pids) / 1e6,
     }
   }
 
   async check(): Promise<void> {
-    if (this.#queue === undefined) return
-    const stored = await this.#bench.messagesIn(this.#queue)
-    if (stored !== this.#acked)
-      this.#bench.problem(`${this.#acked} publishes were confirmed, the queue holds ${stored}`)
+    if (this.#queue !== undefined) await this.#bench.checkStored(this.#queue, this.#acked)
   }
 }

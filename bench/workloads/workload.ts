@@ -8,7 +8,7 @@ import { sleep } from '../figures.ts'
 import type { BenchOptions } from '../options.ts'
 import { RoleProcess } from '../role-process.ts'
 import type { RoleName, Roles } from '../roles/roles.ts'
-import { cpuSeconds, diskFlushes, machineTime, residentBytes } from '../system.ts'
+import { cpuSeconds, diskFlushes, machineTime, totalResidentBytes } from '../system.ts'
 
 export type Figures = Readonly<Record<string, number>>
 
@@ -60,7 +60,7 @@ export async function measure<T>(
   const before = { cpu: cpuSeconds(pids), flushes: diskFlushes(directory), machine: machineTime() }
   const result = await run()
   const machine = machineTime()
-  const nodeBytes = pids.reduce((sum, pid) => sum + residentBytes(pid), 0)
+  const nodeBytes = totalResidentBytes(pids)
   await sleep(SETTLING_MS)
   const idle = machine.idle - before.machine.idle
   return {
@@ -99,6 +99,12 @@ export class BrokerBench {
 
   messagesIn(queue: string): Promise<number> {
     return this.broker.messagesIn(queue)
+  }
+
+  /** Reports a problem unless the queue holds as many messages as were confirmed. */
+  async checkStored(queue: string, confirmed: number): Promise<void> {
+    const stored = await this.messagesIn(queue)
+    if (stored !== confirmed) this.problem(`${confirmed} publishes were confirmed, the queue holds ${stored}`)
   }
 
   /** Starts a role in its own process; resolves when the role is connected. */

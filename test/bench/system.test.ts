@@ -8,8 +8,7 @@ it('warns if the host took a twentieth of the time of a run, whatever it took be
   expect(stolenTimeWarning(before, before)).toBeUndefined()
 })
 
-it.runIf(process.platform === 'linux')('reads the stolen time as a part of the whole', () => {
-  const { total, idle, stolen } = machineTime()
-  expect(stolen).toBeGreaterThanOrEqual(0)
-  expect(idle + stolen).toBeLessThan(total)
+it('reads the idle and the stolen time of all cores, and does not count the time of guests twice', () => {
+  const stat = 'cpu  1 2 4 8 16 32 64 128 256 512\ncpu0 1 1 1 1 1 1 1 1 1 1\n'
+  expect(machineTime(stat)).toEqual({ total: 255, idle: 24, stolen: 128 })
 })
