@@ -130,6 +130,16 @@ export class Connection {
     this.#line!.send(frame)
   }
 
+  /** Frames that were sent leave now, and not at the end of the turn. */
+  flush(): void {
+    this.#line?.flush()
+  }
+
+  /** Calls back before the next event. Returns false, and never calls back, if there is no socket that can. */
+  soon(callback: () => void): boolean {
+    return this.#line?.soon(callback) ?? false
+  }
+
   /** Why there is no connection. */
   get problem(): MeshError {
     return this.#failures.problem

@@ -55,6 +55,16 @@ export class Line {
     this.#socket.send(frame)
   }
 
+  flush(): void {
+    this.#socket.flush?.()
+  }
+
+  /** Returns false, and never calls back, if the socket has no such way. */
+  soon(callback: () => void): boolean {
+    this.#socket.soon?.(callback)
+    return this.#socket.soon !== undefined
+  }
+
   /** Ends the socket. From now on nobody hears it. */
   drop(how: 'close' | 'terminate' | 'none'): void {
     this.#user = undefined

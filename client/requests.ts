@@ -1,6 +1,6 @@
 /**
  * Requests and queries that are under way. Each gets one answer, or fails at its deadline. The requests of one turn
- * travel in one frame.
+ * travel together.
  */
 import { MeshError } from '../wire/errors.ts'
 import { FrameKind } from '../wire/frame.ts'
@@ -34,6 +34,11 @@ import { thrownError } from './thrown.ts'
 const REQUESTS_MAX = 65_536
 /** The list of unsent requests may always keep this many requests that are over. */
 const UNSENT_OVER_MAX = 1024
+/**
+ * This many requests leave before their turn ends, so that the node and the responders work while the program makes
+ * more. Each further frame of the turn is twice as large, so a long burst takes few writes.
+ */
+const EARLY_REQUESTS = 16
 
 export interface RequestOptions {
   // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
@@ -58,6 +63,12 @@ const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [
 const WITHDRAWN_AT_ONCE_MAX = 1_024
 const nothing = new Uint8Array(0)
 
+interface RequestsHost extends PublisherHost {
+  wake(isUrgent?: boolean): number
+  /** Sends everything that waits, without waiting for the end of the turn. */
+  sendNow(): void
+}
+
 interface Waiting {
   readonly what: string
   /** The topic of a request; empty for a query. */
@@ -71,7 +82,7 @@ interface Waiting {
 export class Requests {
   readonly #timeoutMs: number
   readonly #clock: Clock
-  readonly #host: PublisherHost
+  readonly #host: RequestsHost
   readonly #telemetry: Telemetry | undefined
   readonly #deadlines: Deadlines
   readonly #topics = new KnownNames(checkTopic)
@@ -79,6 +90,8 @@ export class Requests {
   /** Queries change nothing, so they are sent again on each new attachment. */
   readonly #queries = new Map<number, Query>()
   #unsentRequests: RequestItem[] = []
+  /** The unsent requests leave at once when there are this many. */
+  #earlyCount = EARLY_REQUESTS
   #unsentQueries: Query[] = []
   /** Requests that were aborted after they were sent. The node is told, since it need not remember them. */
   #withdrawn: number[] = []
@@ -88,7 +101,7 @@ export class Requests {
   #lastNumber = 0
   #closed: MeshError | undefined
 
-  constructor(timeoutMs: number, clock: Clock, host: PublisherHost, telemetry?: Telemetry) {
+  constructor(timeoutMs: number, clock: Clock, host: RequestsHost, telemetry?: Telemetry) {
     this.#timeoutMs = timeoutMs
     this.#telemetry = telemetry
     this.#clock = clock
@@ -142,7 +155,14 @@ export class Requests {
     const number = ++this.#lastNumber
     this.#pushUnsent([number, topic, timeoutMs, message])
     const replied = this.#wait<Message>(number, `request to '${topic}'`, topic, timeoutMs)
+    if (this.#unsentRequests.length === this.#earlyCount) this.#sendEarly()
     return signal === undefined ? replied : this.#abortable(number, replied, signal)
+  }
+
+  #sendEarly(): void {
+    const count = this.#earlyCount
+    this.#host.sendNow()
+    this.#earlyCount = 2 * count
   }
 
   /** Resolves with the answer's value. */
@@ -171,6 +191,7 @@ export class Requests {
 
   /** Sends everything that waits. Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
+    this.#earlyCount = EARLY_REQUESTS
     if (this.#isHeld) return
     const queries = this.#unsentQueries
     this.#unsentQueries = []
@@ -203,6 +224,7 @@ export class Requests {
   }
 
   replied(items: readonly RepliedItem[]): void {
+    const wallMs = this.#clock.wallMs()
     for (const [number, bytes, code, text, thrown] of items) {
       const waiting = this.#take(number)
       if (waiting === undefined) continue
@@ -212,7 +234,7 @@ export class Requests {
         const cause = error === 'Remote' ? thrownError(text ?? '', thrown) : undefined
         waiting.reject(meshErrorOf(error, `${waiting.what}: ${text ?? error}`, { cause }))
       } else {
-        const fields = { id: `reply-${number}`, topic: waiting.topic, wallMs: this.#clock.wallMs(), bytes }
+        const fields = { id: `reply-${number}`, topic: waiting.topic, wallMs, bytes }
         const reply = new VolatileMessage(fields)
         if (reply.problem === undefined) waiting.resolve(reply as never)
         else
@@ -251,7 +273,8 @@ export class Requests {
   }
 
   #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
-    const deadlineMs = this.#host.wake() + timeoutMs
+    // If no other call is under way, it is unlikely that the next events make more of them.
+    const deadlineMs = this.#host.wake(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
     return new Promise<T>((resolve, reject) => {
       this.#waiting.set(number, {

@@ -45,7 +45,7 @@ export interface RespondersHost extends Omit<ClaimHost, 'enroll' | 'dismiss'> {
   /** Identifies the client for tasks.ts. */
   readonly client: object
   readonly telemetry: Telemetry | undefined
-  wake(): number
+  wake(isUrgent: boolean): number
   /** The responder could not be made again after its session was lost. */
   ended(pattern: string, error: MeshError): void
   handlerFailed(pattern: string, error: unknown): void
@@ -103,12 +103,17 @@ export class Responders {
     return responder
   }
 
-  /** A request that was sent to this client. */
-  requested([token, topic, bytes]: RequestedItem): void {
+  /** Takes requests that were sent to this client. */
+  requested(items: readonly RequestedItem[]): void {
+    const wallMs = this.#host.clock.wallMs()
+    for (const item of items) this.#take(item, wallMs)
+  }
+
+  #take([token, topic, bytes]: RequestedItem, wallMs: number): void {
     const responder = this.#responderFor(topic)
     if (responder === undefined) return this.#refuse(token, `no responder for '${topic}' here`)
     if (this.#running.length >= RUNNING_MAX) return this.#refuse(token, 'the responder is overloaded')
-    const message = new VolatileMessage({ id: token, topic, wallMs: this.#host.clock.wallMs(), bytes })
+    const message = new VolatileMessage({ id: token, topic, wallMs, bytes })
     const { problem } = message
     if (problem !== undefined)
       return this.#reply([token, null, `the request cannot be decoded: ${errorText(problem.cause)}`])
@@ -244,7 +249,8 @@ export class Responders {
   }
 
   #reply(item: ReplyItem): void {
-    if (this.#replies.length === 0) this.#host.wake()
+    // If no other request is being answered, no later event adds a reply.
+    if (this.#replies.length === 0) this.#host.wake(this.#running.length <= 1)
     this.#replies.push(item)
   }
 

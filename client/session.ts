@@ -89,7 +89,11 @@ export class Session implements ConnectionUser {
     this.feed = new StatusFeed(clock, settings.logger)
     this.#onStart = onStart
     this.#connection = new Connection(settings, clock.wokenBy(openSocket), clock, this.feed, this)
-    const host = { wake: () => this.#wake(), problem: () => this.#problem() }
+    const host = {
+      wake: (isUrgent?: boolean) => this.#wake(isUrgent),
+      problem: () => this.#problem(),
+      sendNow: () => this.#sendNow(),
+    }
     this.publisher = new Publisher(this.#identity, settings, clock, host, {
       isInForce: (version) => this.machineVersion.isInForce(version),
       until: (...args) => this.machineVersion.until(...args),
@@ -330,8 +334,7 @@ export class Session implements ConnectionUser {
       case FrameKind.replied:
         return this.requests.replied(decodeRowFrame(frame) as RepliedItem[])
       case FrameKind.requested:
-        for (const item of decodeRowFrame(frame) as RequestedItem[]) this.responders.requested(item)
-        return
+        return this.responders.requested(decodeRowFrame(frame) as RequestedItem[])
       case FrameKind.outcome:
         this.publisher.sequencer.outcome(decodeSessionFrame(frame) as OutcomeNotice)
         return this.#goOn()
@@ -350,11 +353,14 @@ export class Session implements ConnectionUser {
     }
   }
 
-  /** Asks for a flush: what one turn of the event loop produces is sent when the turn ends. */
-  #wake(): number {
+  /**
+   * Asks for a flush: what one turn of the event loop produces is sent when the turn ends. An urgent flush does not wait
+   * for the other events of the turn.
+   */
+  #wake(isUrgent = false): number {
     if (this.#turnMs === undefined) {
       this.#turnMs = this.#clock.now()
-      this.#clock.defer(this.#flush)
+      if (!isUrgent || !this.#connection.soon(this.#flush)) this.#clock.defer(this.#flush)
     }
     return this.#turnMs
   }
@@ -381,6 +387,11 @@ export class Session implements ConnectionUser {
     if (this.publisher.sequencer.owesSeen) this.settles.tellSeen(this.#send)
     this.requests.flush(this.#send)
     this.responders.flush(this.#send)
+  }
+
+  #sendNow(): void {
+    this.#flush()
+    this.#connection.flush()
   }
 
   readonly #send = (frame: Uint8Array): void => this.#connection.send(frame)

@@ -8,6 +8,10 @@ export interface Socket {
   readonly bytesRead?: number | undefined
   /** Never throws. Does nothing after the close. From now on the frame's bytes belong to the socket. */
   send(frame: Uint8Array): void
+  /** Writes the frames that were sent. Only a socket that gathers the frames of a turn has this method. */
+  flush?(): void
+  /** Calls back after the running code, and before the next event. The frames that the callback sends leave at once. */
+  soon?(callback: () => void): void
   /** Closes in an orderly way: frames that were sent still leave. `onClose` follows. */
   close(): void
   /** Ends the socket at once, for a peer that no longer answers. `onClose` follows. */

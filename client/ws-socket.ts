@@ -7,7 +7,9 @@ import { clientUrl } from './server-url.ts'
 import type { Socket, SocketHandlers } from './socket.ts'
 import type { ClientTlsOptions } from './tls-options.ts'
 import { FrameWriter } from './ws/frame-writer.ts'
+import { readInTurns } from './ws/read-in-turns.ts'
 import { readSmallFrames } from './ws/read-small-frames.ts'
+import { soon } from './ws/turn-end.ts'
 
 /** How long the node may take to answer a close, milliseconds. */
 const CLOSE_MS = 1_000
@@ -31,6 +33,7 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
     if (net !== undefined) {
       writer = new FrameWriter(socket, net, false)
       readSmallFrames(socket, net, false)
+      readInTurns(net)
     }
     handlers.onOpen()
   })
@@ -52,6 +55,8 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
       if (writer !== undefined) writer.send(frame)
       else if (socket.readyState === WebSocket.OPEN) socket.send(frame)
     },
+    flush: () => writer?.flush(),
+    soon,
     close() {
       const closer = writer ?? socket
       closer.close(1000)

@@ -7,6 +7,7 @@ import type { Socket as NetSocket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RawData, WebSocket } from 'ws'
 import { FrameWriter } from '../client/ws/frame-writer.ts'
+import { readInTurns } from '../client/ws/read-in-turns.ts'
 import { readSmallFrames } from '../client/ws/read-small-frames.ts'
 import { isInvariantError } from '../raft/index.ts'
 
@@ -70,6 +71,7 @@ export class WebFrameSocket implements FrameSocket {
     this.#writer = new FrameWriter(socket, net, isAccepted)
     if (isAccepted) readSmallFrames(socket, net, true)
     else socket.once('open', () => readSmallFrames(socket, net, false))
+    readInTurns(net)
     net.setNoDelay(true)
     // An error of ws (a bad or oversized frame, a reset) is always followed by a close. Without a listener it would end
     // the process.

@@ -37,10 +37,6 @@ export function decodeRowFrame(frame: Uint8Array): unknown {
   return readValue(frame, 1)
 }
 
-export function decodeRows(bytes: Uint8Array): unknown {
-  return readValue(bytes)
-}
-
 /** Whether a decoded value is a list of rows. A sparse array is not accepted. */
 export function isRows(value: unknown): value is unknown[][] {
   if (!Array.isArray(value)) return false

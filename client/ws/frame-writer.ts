@@ -6,12 +6,10 @@ import { randomFillSync } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
+import { atTurnEnd } from './turn-end.ts'
 
 /** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` leaves out gathered bytes. */
 const GATHERED_BYTES_MAX = 4095
-
-/** Fake timers of a test runner may replace `process.nextTick` while a socket is open. */
-const { nextTick } = process
 
 /** Random bytes for the keys of masks. Each key is used once. */
 const keys = new Uint8Array(8192)
@@ -39,7 +37,7 @@ export class FrameWriter {
     if (!this.#isOpen()) return
     if (!this.#isScheduled) {
       this.#isScheduled = true
-      nextTick(this.#endTurn)
+      atTurnEnd(this.#endTurn)
     }
     const { length } = frame
     if (length > SMALL_BYTES_MAX) {
@@ -50,6 +48,14 @@ export class FrameWriter {
     if (this.#gatheredBytes + bytes > GATHERED_BYTES_MAX) this.#makeRoom()
     this.#gathered.push(frame)
     this.#gatheredBytes += bytes
+  }
+
+  /** Writes the frames that were sent, without waiting for the end of the turn. */
+  flush(): void {
+    this.#writeGathered()
+    if (!this.#isCorked) return
+    this.#isCorked = false
+    this.#net.uncork()
   }
 
   /** Closes the socket in good order: the frames that were sent still leave. */
@@ -71,10 +77,7 @@ export class FrameWriter {
 
   readonly #endTurn = (): void => {
     this.#isScheduled = false
-    this.#writeGathered()
-    if (!this.#isCorked) return
-    this.#isCorked = false
-    this.#net.uncork()
+    this.flush()
   }
 
   #writeGathered(): void {

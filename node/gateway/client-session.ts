@@ -3,6 +3,8 @@
  * the router, unread. It sends the client confirms, outcomes and deliveries. All decisions about queues are the
  * machine's.
  */
+
+import { atTurnEnd } from '../../client/ws/turn-end.ts'
 import { type Clock, isInvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
@@ -24,7 +26,6 @@ import {
   type Resumed,
 } from '../../wire/session-frames.ts'
 import type { Access, User } from '../access.ts'
-import { nextTick } from '../clock.ts'
 import type { Bodies } from '../group/bodies.ts'
 import type { Router } from '../group/router.ts'
 import type { Logger } from '../logging/logger.ts'
@@ -268,7 +269,7 @@ export class ClientSession {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    nextTick(() => {
+    atTurnEnd(() => {
       this.#scheduled = false
       try {
         this.#flush()

@@ -1,4 +1,5 @@
 /** One authenticated socket to a peer. All that is written in one turn of the event loop leaves in as few messages as possible. */
+import { atTurnEnd } from '../../client/ws/turn-end.ts'
 import { limits } from '../../wire/limits.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { PeerSocket } from './mesh-options.ts'
@@ -44,7 +45,7 @@ export class Link {
     else if (!this.#scheduled) {
       this.#scheduled = true
       // This runs after the turn's synchronous work (a driver's flush, an apply), and before the next event.
-      process.nextTick(() => {
+      atTurnEnd(() => {
         this.#scheduled = false
         this.#flush()
       })

@@ -1,7 +1,8 @@
 /** Encodes volatile requests, replies and notes between nodes. Those of one turn go into one parcel, as a MessagePack array. */
 import { type ErrorCode, isErrorCode } from '../../wire/errors.ts'
-import { decodeRows, encodeRows, isRows } from '../../wire/row-frames.ts'
+import { encodeRows, isRows } from '../../wire/row-frames.ts'
 import { readThrownFacts, type ThrownFacts } from '../../wire/session-frames.ts'
+import { readValue } from '../../wire/value-reader.ts'
 
 /** A request on its way to a responder's node. */
 export interface VolatileRequest {
@@ -171,7 +172,7 @@ export function decodeNotes(payload: Uint8Array): VolatileNote[] {
 }
 
 function rows(payload: Uint8Array): unknown[][] {
-  const value = decodeRows(payload)
+  const value = readValue(payload)
   if (!isRows(value)) throw new RangeError('not a list of rows')
   return value
 }

@@ -4,8 +4,9 @@
  * This class holds only what one turn gathers. Requests and replies that a link does not take go back to `UnsentDesk`
  * at once, without a retry.
  */
+
+import { atTurnEnd } from '../../client/ws/turn-end.ts'
 import { inFrames, rowBytes } from '../../wire/in-frames.ts'
-import { nextTick } from '../clock.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { VolatileReply, VolatileRequest } from '../peers/volatile-codec.ts'
 import type { Farewell } from './farewell.ts'
@@ -77,7 +78,7 @@ export class Outgoing {
     else items.push(item)
     if (this.#scheduled) return
     this.#scheduled = true
-    nextTick(() => this.flush())
+    atTurnEnd(() => this.flush())
   }
 }
 

@@ -129,6 +129,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   /** Takes the requests of a client of this node. */
   ask(session: ClientSession, items: readonly RequestItem[]): void {
     const asker = session.attachment.session
+    const nowMs = this.#options.clock.now()
     for (const item of items) {
       const [request, topic, timeoutMs, message] = item
       // A request without a topic and a timeout takes the earlier request of this number back.
@@ -141,11 +142,11 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
         session.replied([request, null, ...problem])
         continue
       }
-      const expiresMs = this.#options.clock.now() + Math.min(timeoutMs, REQUEST_MS_MAX)
+      const expiresMs = nowMs + Math.min(timeoutMs, REQUEST_MS_MAX)
       const waiting = new Waiting(topic, message, expiresMs)
       if (!this.#waiting.add(asker, request, waiting)) {
         session.replied([request, null, 'Overloaded', 'too many requests are waiting for replies'])
-      } else if (!this.#tryResponder(asker, request, waiting)) this.#lookAgain(asker, request, waiting)
+      } else if (!this.#tryResponder(asker, request, waiting, nowMs)) this.#lookAgain(asker, request, waiting)
     }
   }
 
@@ -253,12 +254,12 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /** Picks a responder and sends the request. Returns false when no responder takes it now. */
-  #tryResponder(asker: number, request: number, waiting: Waiting): boolean {
-    const { clock, mintNonce, node } = this.#options
+  #tryResponder(asker: number, request: number, waiting: Waiting, nowMs = this.#options.clock.now()): boolean {
+    const { mintNonce, node } = this.#options
     const { message, topic } = waiting
     if (message === undefined) return false
     const nonce = mintNonce()
-    const to = this.#choice.pick(waiting, nonce, clock.now())
+    const to = this.#choice.pick(waiting, nonce, nowMs)
     if (to === undefined) return false
     waiting.sentTo(to, nonce)
     const sent = { asker, request, nonce, responder: to.session, epoch: to.epoch, origin: '', topic, message }
@@ -304,8 +305,8 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     else this.#out.reply(node, reply)
   }
 
-  /** Takes a reply for an asker of this node. The reply may wait here until `untilMs` for the asker to be found. */
-  #receive(reply: VolatileReply, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS): void {
+  /** Takes a reply for an asker of this node. `untilMs` is given if the reply has been held before. */
+  #receive(reply: VolatileReply, untilMs?: number): void {
     const { asker, request } = reply
     if (reply.checked) return this.#tell(reply, untilMs)
     const waiting = this.#waiting.get(asker, request)
@@ -323,11 +324,11 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
 
   #finish(reply: VolatileReply): void {
     this.#waiting.delete(reply.asker, reply.request)
-    this.#tell(reply, this.#options.clock.now() + BETWEEN_NODES_MS)
+    this.#tell(reply)
   }
 
   /** Gives a reply that was checked to its asker, wherever the asker is. */
-  #tell(reply: VolatileReply, untilMs: number): void {
+  #tell(reply: VolatileReply, untilMs?: number): void {
     const { asker, request, message, code, error, thrown } = reply
     const session = this.#options.gateway.session(asker)
     if (session?.socket.open) {
@@ -352,7 +353,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /** Keeps a reply whose asker is between two nodes, or will be found elsewhere once this node has caught up. */
-  #hold(reply: VolatileReply, untilMs: number): void {
+  #hold(reply: VolatileReply, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS): void {
     this.#strays.hold(reply.asker, {
       bytes: reply.message?.length ?? 0,
       expiresMs: untilMs,
@@ -413,7 +414,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   unsentReply(gone: string, reply: VolatileReply): void {
     if (reply.epoch !== undefined) return
     const at = this.#options.group.machine.session(reply.asker)?.attachment
-    if (at === undefined || at.node === gone) this.#hold(reply, this.#options.clock.now() + BETWEEN_NODES_MS)
+    if (at === undefined || at.node === gone) this.#hold(reply)
     else this.reply(at.node, { ...reply, epoch: at.epoch })
   }
 }

@@ -49,6 +49,35 @@ const adapters: [string, OpenSocket, () => void][] = [
   ],
 ]
 
+it.each([1, 2_000])('the socket of ws writes a frame of %i bytes at a flush, before its turn ends', async (bytes) => {
+  const accepted = once(server, 'connection')
+  const { told, socket } = opened(openWebSocket, url)
+  const [peer] = (await accepted) as [WebSocket]
+  await eventually(() => told.includes('open'))
+  const received: number[] = []
+  peer.on('message', ({ length }: Buffer) => received.push(length))
+  socket.send(new Uint8Array(bytes))
+  socket.flush!()
+  socket.terminate()
+  await once(peer, 'close')
+  expect(received).toEqual([bytes])
+})
+
+it('the socket of ws calls back soon after a frame, before any tick', async () => {
+  server.on('connection', (peer) => peer.once('message', (data) => peer.send(data)))
+  const events: string[] = []
+  const socket = openWebSocket(url, {
+    onOpen: () => socket.send(Uint8Array.of(1)),
+    onFrame: () => {
+      process.nextTick(() => events.push('tick'))
+      socket.soon!(() => events.push('soon'))
+    },
+    onClose: () => {},
+  })
+  await eventually(() => events.length === 2)
+  expect(events).toEqual(['soon', 'tick'])
+})
+
 describe.each(adapters)('the socket of %s', (_, openSocket, prepare) => {
   beforeEach(prepare)
 

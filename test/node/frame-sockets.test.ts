@@ -1,6 +1,7 @@
 /** Tests all kinds of message sockets that a node uses, real and simulated. */
 
 import type { Socket as NetSocket } from 'node:net'
+import { expect, it } from 'vitest'
 import type { WebSocket } from 'ws'
 import { LocalSocket } from '../../node/local-socket.ts'
 import { PeerFrameSocket } from '../../node/peers/peer-sockets.ts'
@@ -8,6 +9,7 @@ import { type FrameSocket, WebFrameSocket } from '../../node/socket.ts'
 import { type FrameSocketHarness, frameSocketConformance } from '../conformance/frame-socket.ts'
 import { NodeClock } from '../simulation/node-clock.ts'
 import { Scheduler } from '../simulation/scheduler.ts'
+import { eventually } from '../support/eventually.ts'
 import { Random } from '../support/random.ts'
 import { webSocketPair } from '../support/web-socket-pair.ts'
 import { SimulatedSocket } from '../system/socket.ts'
@@ -37,3 +39,18 @@ frameSocketConformance('of a client, over TCP', () => overTcp((...ends) => new W
 frameSocketConformance('of a peer, over TCP', () => overTcp((...ends) => new PeerFrameSocket(...ends, {})))
 frameSocketConformance('within the process', () => ({ open: async () => LocalSocket.pair() }))
 frameSocketConformance('of the simulator', simulated)
+
+it('a socket over TCP has written its answer to a frame before any tick', async () => {
+  const [asking, answering] = await webSocketPair(({ socket, net, isAccepted }) => {
+    return { net, frames: new WebFrameSocket(socket, net, isAccepted) }
+  })
+  const written = [answering.net.bytesWritten]
+  answering.frames.receive = (frame) => {
+    process.nextTick(() => written.push(answering.net.bytesWritten))
+    answering.frames.send(frame)
+  }
+  asking.frames.send(new Uint8Array(10))
+  await eventually(() => written.length === 2)
+  for (const { frames } of [asking, answering]) frames.terminate()
+  expect(written[1]! - written[0]!).toBe(12)
+})

@@ -77,7 +77,7 @@ export const areas: readonly Area[] = [
   {
     name: 'peers',
     holds: ['node/peers'],
-    may: ['raft', 'wire', 'basics', 'socket'],
+    may: ['raft', 'wire', 'ws', 'basics', 'socket'],
     packages: {
       node: ['node/peers/handshake.ts', 'node/peers/peer-sockets.ts'],
       ws: ['node/peers/peer-clocks.ts', 'node/peers/peer-sockets.ts'],
@@ -101,7 +101,7 @@ export const areas: readonly Area[] = [
   {
     name: 'gateway',
     holds: ['node/gateway'],
-    may: ['raft', 'wire', 'queue', 'basics', 'socket', 'group', 'peers'],
+    may: ['raft', 'wire', 'ws', 'queue', 'basics', 'socket', 'group', 'peers'],
     packages: {
       zod: ['node'],
     },
@@ -109,7 +109,7 @@ export const areas: readonly Area[] = [
   {
     name: 'requests',
     holds: ['node/requests'],
-    may: ['raft', 'wire', 'queue', 'basics', 'peers', 'group', 'gateway'],
+    may: ['raft', 'wire', 'ws', 'queue', 'basics', 'peers', 'group', 'gateway'],
     packages: { node: ['node/requests/nonces.ts'] },
   },
   {
