@@ -3,6 +3,7 @@
  * Meanwhile another program reads a backlog from the disk, and the nodes make checkpoints and compact their logs.
  */
 import path from 'node:path'
+import { limits } from '../../wire/limits.ts'
 import type { LoadPath } from '../options.ts'
 import { PACED_BYTES_MIN } from '../roles/paced-publisher.ts'
 import { Sampler, WARM_UP_SECONDS } from '../sampling.ts'
@@ -30,9 +31,18 @@ export async function loadWorkload(bench: Bench, size: number, like: LoadPath): 
   return rows
 }
 
+/** W1 keeps all its messages in one queue. A full queue would look like a stall. */
+export function checkRoom(perSecond: number, minutes: number): void {
+  const minutesMax = (limits.queueMessagesMax / perSecond - WARM_UP_SECONDS) / 60
+  if (minutes <= minutesMax) return
+  const full = `at ${perSecond} messages a second, the queue of W1 is full after ${minutesMax.toFixed(1)} minutes`
+  throw new Error(`${full}: choose fewer --minutes or a lower --load`)
+}
+
 async function loadOnce(bench: Bench, size: number, like: LoadPath, perSecond: number): Promise<Row> {
   const { cluster, options } = bench
   const { minutes = MINUTES, prefetch, backlog } = options
+  if (like === 'W1') checkRoom(perSecond, minutes)
   const old = await bench.declareQueues(1)
   await publishBacklog(bench, old.topic, size)
   const { topic, queues } = await bench.declareQueues(1)

@@ -6,17 +6,23 @@ const STALLS_NAMED = 20
 /** Something that took a smaller share of the stall did not cause it. */
 const CAUSE_SHARE = 0.3
 
-/** One sentence for each sample with a stall, the longest stalls first. */
+/** One sentence for each sample in which a stall ended, the longest stalls first. */
 export function explainStalls(samples: readonly Sample[]): string[] {
   const stalls = samples.flatMap((sample, i) => {
     const before = samples[i - 1]
     const { stallMs } = sample.publisher
-    return before === undefined || stallMs <= STALL_MS ? [] : [{ stallMs, text: explain(sample, before) }]
+    if (before === undefined || stallMs <= STALL_MS || goesOn(sample, samples[i + 1])) return []
+    return [{ stallMs, text: explain(sample, before) }]
   })
   return stalls
     .sort((a, b) => b.stallMs - a.stallMs)
     .slice(0, STALLS_NAMED)
     .map(({ text }) => text)
+}
+
+/** A stall that is longer than the next sample has begun before that sample. */
+function goesOn(sample: Sample, next: Sample | undefined): boolean {
+  return next !== undefined && next.publisher.stallMs > 1_000 * (next.atSeconds - sample.atSeconds)
 }
 
 function explain(sample: Sample, before: Sample): string {

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { Pace } from '../../bench/pacing.ts'
 import { countOf, subtract, Tally } from '../../bench/tally.ts'
 import { trendOf } from '../../bench/trend.ts'
+import { checkRoom } from '../../bench/workloads/load.ts'
 import { explainStalls } from '../../bench/workloads/stalls.ts'
 import { upkeepOf } from '../../bench/workloads/upkeep.ts'
 
@@ -122,6 +123,23 @@ describe('the texts about stalls', () => {
       '1–2 s: nothing was confirmed for 200 ms: n1 had 2 slow syncs; n1 started an election; n1 made a checkpoint; n1 shortened its log',
     ])
   })
+})
+
+it('a stall of several seconds is named once, so that it does not hide the others', () => {
+  const samples = [0, 150, 600, 1_600, 2_600, 0].map((stallMs, atSeconds) => ({
+    atSeconds,
+    nodes: [],
+    publisher: { stallMs, loopStallMs: 0 },
+  }))
+  expect(explainStalls(samples as unknown as Parameters<typeof explainStalls>[0])).toEqual([
+    '3–4 s: nothing was confirmed for 2600 ms: no cause is known',
+    '0–1 s: nothing was confirmed for 150 ms: no cause is known',
+  ])
+})
+
+it('a run like W1 is refused if its messages do not fit into one queue', () => {
+  expect(() => checkRoom(36_000, 9)).not.toThrow()
+  expect(() => checkRoom(36_000, 10)).toThrow('the queue of W1 is full after 9.2 minutes')
 })
 
 describe('the upkeep of a run', () => {
