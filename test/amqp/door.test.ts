@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import amqp, { type ChannelModel } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { connect as connectSdk } from '../../client/index.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { metricOf } from '../support/admin.ts'
 import { TestAuthority } from '../support/certificates.ts'
@@ -91,9 +92,11 @@ describe('users and tokens', () => {
   beforeAll(async () => {
     mesh = await TestMesh.start({ ...listen, tokens: ['the-token-of-the-node'] }, 1)
     port = mesh.node('n1').amqpPort!
-    const { admin } = await mesh.client('n1', { token: 'the-token-of-the-node' })
+    const client = await connectSdk({ servers: mesh.urls, token: 'the-token-of-the-node' })
+    const { admin } = client
     await admin.setUser('root', { password: 'a password', rights: { admin: true } })
     await admin.setUser('ann', { password: 'p:ss w@rd', tokens: { main: 'a-token-of-ann-with-enough-characters' } })
+    await client.close()
   })
 
   afterAll(() => mesh.close())
