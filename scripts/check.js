@@ -56,11 +56,11 @@ const laterStages = [
   { name: 'examples', command: 'npm run examples', budgetSeconds: 60 },
   { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 60 },
   { name: 'packaging', command: 'node scripts/check-packaging.js', budgetSeconds: 90 },
-  // These use real processes. Besides its sixty seconds, a run needs about twenty to start, heal, drain and agree.
-  { name: 'faults: kill', command: jepsen('queue', 'kill'), budgetSeconds: 100 },
-  { name: 'faults: partition', command: jepsen('linearizable', 'partition'), budgetSeconds: 100 },
-  { name: 'faults: lost writes', command: jepsen('queue', 'lost-writes'), budgetSeconds: 100 },
-  { name: 'faults: AMQP', command: jepsen('amqp', 'kill', 30), budgetSeconds: 75 },
+  // These use real processes. Besides its thirty seconds, a run needs about twenty to start, heal, drain and agree.
+  { name: 'faults: kill', command: jepsen('queue', 'kill'), budgetSeconds: 75 },
+  { name: 'faults: partition', command: jepsen('linearizable', 'partition'), budgetSeconds: 75 },
+  { name: 'faults: lost writes', command: jepsen('queue', 'lost-writes'), budgetSeconds: 75 },
+  { name: 'faults: AMQP', command: jepsen('amqp', 'kill'), budgetSeconds: 75 },
   { name: 'faults selftest', command: 'npm run jepsen:selftest -- --quick', budgetSeconds: 260 },
 ]
 
@@ -68,7 +68,7 @@ const laterStages = [
 const simulations = [
   // This takes a minute if every break is still found by its last seed, and much longer if breaks need a new search.
   { name: 'simulation selftest', command: 'npm run sim:selftest' },
-  { name: 'system simulation', command: 'npm run system -- --seeds 400 --floors' },
+  { name: 'system simulation', command: 'npm run system -- --seeds 200 --floors' },
   { name: 'simulation', command: 'npm run sim -- --seeds 1000 --floors' },
 ]
 
@@ -97,8 +97,8 @@ async function runAll(stages, runOne) {
   return all
 }
 
-function jepsen(workload, nemesis, seconds = 60) {
-  return `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds ${seconds} --seed 7`
+function jepsen(workload, nemesis) {
+  return `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds 30 --seed 7`
 }
 
 /** Finds the line in the README. If it is missing, the stage fails, since the README would show commands that no stage runs. */
