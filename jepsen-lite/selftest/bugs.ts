@@ -111,7 +111,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
     finder: { workload: 'queue', nemesis: 'failing-sync', seconds: 12, seed: 3 },
     anomalies: ['survived'],
-    quick: true,
+    quick: false,
   },
   {
     name: 'stale ack accepted',
@@ -125,7 +125,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
     finder: { workload: 'consumers', nemesis: 'clients', seconds: 30, seed: 1 },
     anomalies: ['resurrected', 'prefetch'],
-    quick: true,
+    quick: false,
   },
   {
     name: 'session table missing from the checkpoint',
