@@ -135,7 +135,7 @@ export class Connection {
     this.#line?.flush()
   }
 
-  /** Calls back before the next event. Returns false, and never calls back, if there is no socket that can. */
+  /** Calls back before the next event. Returns false, and never calls back, unless the socket has the method `soon`. */
   soon(callback: () => void): boolean {
     return this.#line?.soon(callback) ?? false
   }

@@ -59,7 +59,7 @@ export class Line {
     this.#socket.flush?.()
   }
 
-  /** Returns false, and never calls back, if the socket has no such way. */
+  /** Returns false, and never calls back, if the socket has no method `soon`. */
   soon(callback: () => void): boolean {
     this.#socket.soon?.(callback)
     return this.#socket.soon !== undefined

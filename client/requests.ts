@@ -273,7 +273,7 @@ export class Requests {
   }
 
   #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
-    // If no other call is under way, it is unlikely that the next events make more of them.
+    // If no other call is under way, the next events are unlikely to add calls. So this call is urgent.
     const deadlineMs = this.#host.wake(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
     return new Promise<T>((resolve, reject) => {

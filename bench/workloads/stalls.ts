@@ -20,7 +20,7 @@ export function explainStalls(samples: readonly Sample[]): string[] {
     .map(({ text }) => text)
 }
 
-/** A stall that is longer than the next sample has begun before that sample. */
+/** The stall of a sample goes on if the next sample reports a stall that is longer than its own interval. */
 function goesOn(sample: Sample, next: Sample | undefined): boolean {
   return next !== undefined && next.publisher.stallMs > 1_000 * (next.atSeconds - sample.atSeconds)
 }

@@ -31,7 +31,7 @@ export function atTurnEnd(callback: () => void): void {
   else nextTick(callback)
 }
 
-/** Like `atTurnEnd`, but begins a turn in a microtask if none runs. */
+/** Calls back at the end of the running turn. If no turn runs, a microtask begins one for the callback. */
 export function soon(callback: () => void): void {
   if (isInTurn) waiting.push(callback)
   else void resolved.then(() => runTurn(callback))
