@@ -7,4 +7,4 @@
 /** The rules of a cluster whose version was never raised, and of programs that do not say which rules they know. */
 export const FIRST_MACHINE_VERSION = 3
 /** The newest rules that this program knows. */
-export const MACHINE_VERSION = 4
+export const MACHINE_VERSION = 5

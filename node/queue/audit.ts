@@ -35,7 +35,7 @@ export function auditOf(
 ): ((code: string | undefined) => void) | undefined {
   const field = subjects[fields.type as ControlCommand['type']]
   const subject = field === undefined ? undefined : fields[field]
-  if (typeof subject !== 'string' || state.machineVersion < 4) return undefined
+  if (typeof subject !== 'string' || !state.rules.hasUsers) return undefined
   // Clients make and delete queues of their own all the time. Such a queue may have gone before the command.
   if (state.queues.get(subject)?.owner === session || isSubscription(state, subject)) return undefined
   const settings = settingsOf(state, subject)

@@ -2,7 +2,6 @@
  * Consumers: their beginning and end, and the ways in which open deliveries come back to their places other than by a settle:
  * the consumer or its session is gone, or a deadline has passed.
  */
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { grantCredit, mark, shareRoom, stepDown } from './credit.ts'
 import { comeBack } from './deliveries.ts'
 import { countUse } from './disuse.ts'
@@ -130,7 +129,7 @@ export function startReturn(state: State, consumer: Consumer, held: Runs, loss: 
     return
   }
   consumer.held = held
-  if (state.machineVersion > FIRST_MACHINE_VERSION) {
+  if (state.rules.countsFailures) {
     consumer.touched = loss.touched
     consumer.isDead = loss.isDeath === true
   }
@@ -173,7 +172,7 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
   const end = open.endRow
   const how = { why: 'expired', dueMs: 0, fault: 'failure', isByRule: true } as const
   // Since version 4, deliveries that are about to return for another reason cannot expire as well.
-  const held = state.machineVersion === FIRST_MACHINE_VERSION ? undefined : consumer.held
+  const held = state.rules.countsFailures ? consumer.held : undefined
   const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
   let nextMs = Number.POSITIVE_INFINITY
   for (let row = open.startRow; row < end; row++) {

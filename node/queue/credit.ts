@@ -5,7 +5,6 @@
  * Never: a message for a consumer whose session is not attached, or while returns to the queue are pending, since the messages
  * that come back have older places.
  */
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ATTEMPTS_MAX } from './constants.ts'
 import { type Death, isSuspect } from './history.ts'
 import type { MessageRun } from './order.ts'
@@ -260,7 +259,7 @@ function give(state: State, batch: Batch, run: MessageRun, figures: Figures): nu
   const { consumer, indexes, positions, attempts, deaths } = batch
   const { index, position, count, history } = run
   const attempt = Math.min(run.attempts + 1, ATTEMPTS_MAX)
-  const startMs = state.machineVersion === FIRST_MACHINE_VERSION ? 0 : state.timeMs
+  const startMs = state.rules.storesDeliveryTimes ? state.timeMs : 0
   consumer.open.add(consumer.nextDelivery, run, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
   for (let i = 0; i < count; i++) {

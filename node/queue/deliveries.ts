@@ -4,7 +4,6 @@
  *
  * After all deliveries that end now, the caller updates the consumer's credit (`lighten` in consumers.ts).
  */
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { RetryRule } from '../../wire/queue-settings.ts'
 import { FAILURES_REPORTED } from './constants.ts'
 import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
@@ -43,7 +42,7 @@ export function comeBack(step: Step, consumer: Consumer, firstRow: number, endRo
     const isTouched = touched === undefined || holdsRun(touched, open.deliveryAt(row))
     const run = open.runAt(row, touched === undefined ? endRow : alikeEnd(open, touched, row, endRow))
     if (!isTouched) giveBack(step, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
-    else if (step.state.machineVersion === FIRST_MACHINE_VERSION) giveBack(step, queue, run, how.dueMs)
+    else if (!step.state.rules.countsFailures) giveBack(step, queue, run, how.dueMs)
     else judge(step, queue, run, how)
     row += run.count
   }
@@ -60,7 +59,7 @@ export function leave(
   error?: ErrorPlace,
 ): void {
   const { open, queue } = consumer
-  const isRejected = why === 'rejected' && step.state.machineVersion > FIRST_MACHINE_VERSION
+  const isRejected = why === 'rejected' && step.state.rules.countsFailures
   for (let row = firstRow; isRejected && row < endRow; ) {
     const run = open.runAt(row, endRow)
     queue.backlog.release(run.history, run.count)

@@ -5,7 +5,6 @@
  * millisecond later, behind all that are due. It goes on in this entry if there is room left, or else in a later one. So work that lasts for many
  * entries, such as the return of a million delayed messages, holds up nothing but its own queue.
  */
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { TIMER_RUN_MAX } from './constants.ts'
 import { endConsumer, expireDeliveries } from './consumers.ts'
 import { endReservation, mark } from './credit.ts'
@@ -96,8 +95,8 @@ function runTimers(step: Step, timers: TimerHeap<Due>, nowMs: number): void {
 }
 
 /** In the first version a timer goes on until it has nothing more to do, and those behind it wait. */
-function doTimersTakeTurns({ machineVersion }: State): boolean {
-  return machineVersion > FIRST_MACHINE_VERSION
+function doTimersTakeTurns({ rules }: State): boolean {
+  return rules.sharesTimerWork
 }
 
 function run<T extends Due['type']>(step: Step, due: Due & { readonly type: T }, most: number): number {

@@ -14,7 +14,7 @@ import { takersOf } from './turns.ts'
 
 export function hashState(state: State): string {
   const hash = new Hash()
-  if (state.machineVersion === FIRST_MACHINE_VERSION) hashFirstVersion(hash, state)
+  if (!state.rules.extendsCheckpoints) hashFirstVersion(hash, state)
   else for (const chunk of new MachineCheckpoint(state, 0).chunks()) hash.bytes(chunk)
   return hash.digest()
 }

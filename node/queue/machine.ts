@@ -6,7 +6,7 @@
  * dice, a socket, a promise, the body of a message.
  */
 import { FrameKind, LOG_FRAME_VERSION, logHeader } from '../../wire/frame.ts'
-import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { Definitions, ExchangeRow, ExchangeState, QueueConsumer } from '../../wire/session-frames.ts'
 import { MachineCheckpoint } from './checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint-format.ts'
@@ -76,7 +76,7 @@ export class Machine {
     if (entry === undefined || isTooHigh(entry.stamp)) return []
     state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
     state.wallMs = Math.max(state.wallMs, entry.stamp.wallMs)
-    state.clockMs = state.machineVersion === FIRST_MACHINE_VERSION ? state.wallMs : entry.stamp.clockMs
+    state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
     const step = new Step(state, index)
     continueWork(step)
     runDueTimers(step)

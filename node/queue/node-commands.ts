@@ -36,7 +36,7 @@ type AskerFields = BootFields & { readonly nonce: number; readonly connection: n
 function askForAttachment(step: Step, fields: Fields, ask: (step: Step, asker: AskerFields) => Refusal | undefined) {
   if (!isBoot(fields) || !isNumber(fields.nonce)) return
   const { node, bootId, nonce } = fields
-  const user = step.state.machineVersion >= 4 ? (fields.user ?? '') : ''
+  const user = step.state.rules.hasUsers ? (fields.user ?? '') : ''
   const asker = { ...fields, user }
   const refusal = !isUser(user)
     ? invalid('the user has no valid name')

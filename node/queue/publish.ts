@@ -5,7 +5,6 @@
  * them.
  */
 import { logHeader } from '../../wire/frame.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { type PublishFrame, readPublishFrame } from '../../wire/publish-frame.ts'
 import { readRefusedPublishFrame } from '../../wire/refused-publish-frame.ts'
 import { dedupPlace, dedupProblem, duplicateOf, remember } from './dedup.ts'
@@ -34,7 +33,7 @@ export function applyPublish(
   at: number,
   length: number,
 ): void {
-  const isFirstVersion = step.state.machineVersion === FIRST_MACHINE_VERSION
+  const isFirstVersion = !step.state.rules.hasAttributes
   const frame = readPublishFrame(bytes, view, at, length, isFirstVersion)
   judgeFrame(step, session, to, view, at, frame?.count, (from) => {
     const acks = frame!.acks
@@ -55,7 +54,7 @@ export function applyRefusedPublish(
   at: number,
   length: number,
 ): void {
-  const isFirstVersion = step.state.machineVersion === FIRST_MACHINE_VERSION
+  const isFirstVersion = !step.state.rules.hasAttributes
   const frame = readRefusedPublishFrame(view, at, length, isFirstVersion)
   judgeFrame(step, session, to, view, at, frame?.count, (from) => {
     const { count, code, isTransaction } = frame!

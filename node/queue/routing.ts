@@ -14,11 +14,11 @@ import type { Route, State } from './state.ts'
 export function route(state: State, destination: string): Route | RoutingRejection {
   const known = state.routes.get(destination)
   if (known !== undefined) return known
-  if (state.machineVersion >= 4) {
+  if (state.rules.hasDestinations) {
     const queue = destinedQueue(destination)
     if (queue !== undefined) return routeToQueue(state, queue)
   }
-  const exchange = state.machineVersion >= 4 ? destinedExchange(destination) : undefined
+  const exchange = state.rules.hasDestinations ? destinedExchange(destination) : undefined
   // This way changes with each queue that comes or goes, and is short.
   if (exchange?.exchange === DEFAULT_EXCHANGE) return routePublished(state, exchange)
   // Headers differ from message to message, so the ways through exchanges are remembered without them.
@@ -33,7 +33,7 @@ export function route(state: State, destination: string): Route | RoutingRejecti
 
 /** Finds the way of a topic or an exchange anew. */
 export function findRoute(state: State, destination: string): Route | RoutingRejection {
-  const exchange = state.machineVersion >= 4 ? destinedExchange(destination) : undefined
+  const exchange = state.rules.hasDestinations ? destinedExchange(destination) : undefined
   if (exchange !== undefined) return routePublished(state, exchange)
   const problem = topicProblem(destination)
   if (problem !== undefined) return { code: 'Validation', message: problem }

@@ -7,7 +7,6 @@
  */
 import { logHeader } from '../../wire/frame.ts'
 import { limits } from '../../wire/limits.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { type ReadSettleItem, readSettleItem, SettleOutcome, settleItemCount } from '../../wire/settle-frame.ts'
 import { SETTLE_ROWS_EXTRA_MAX } from './constants.ts'
 import { lighten } from './consumers.ts'
@@ -31,7 +30,7 @@ export function applySettle(
   at: number,
   length: number,
 ): void {
-  const isFirstVersion = step.state.machineVersion === FIRST_MACHINE_VERSION
+  const isFirstVersion = !step.state.rules.countsFailures
   const lastOutcome = isFirstVersion ? SettleOutcome.extended : SettleOutcome.kept
   const items = settleItemCount(view, at, length, !isFirstVersion)
   if (items === undefined) {

@@ -22,6 +22,7 @@ import { Fifo } from './fifo.ts'
 import { OpenDeliveries } from './open-deliveries.ts'
 import { Overrides } from './overrides.ts'
 import type { Pace } from './pace.ts'
+import { type Rules, rulesOf } from './rules.ts'
 import type { Runs } from './runs.ts'
 import { Timer, TimerHeap } from './timers.ts'
 import { TopicCache } from './topic-cache.ts'
@@ -435,9 +436,9 @@ export interface Totals {
 const FIRST_TOTALS = 11
 
 /** Returns the names of the totals that the machine version has, in their order. */
-export function totalNames({ totals, machineVersion }: State): (keyof Totals)[] {
+export function totalNames({ totals, rules }: State): (keyof Totals)[] {
   const names = Object.keys(totals) as (keyof Totals)[]
-  return machineVersion === FIRST_MACHINE_VERSION ? names.slice(0, FIRST_TOTALS) : names
+  return rules.extendsCheckpoints ? names : names.slice(0, FIRST_TOTALS)
 }
 
 export class State {
@@ -499,6 +500,10 @@ export class State {
   readonly routes = new TopicCache<Route>()
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
   readonly heard = new TopicCache<readonly Listener[]>()
+
+  get rules(): Rules {
+    return rulesOf(this.machineVersion)
+  }
 }
 
 /** The attachment that effects for the session go to; undefined while it is detached or its boot is over. */

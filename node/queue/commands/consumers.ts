@@ -65,21 +65,22 @@ function startedConsumer(
   prefetch: number,
   waitMs?: number,
 ): Verdict {
-  const mayDiffer = step.state.machineVersion >= 4 && fields.isDefaultTimeout === true
+  const mayDiffer = step.state.rules.hasConsumerOptions && fields.isDefaultTimeout === true
   const ofQueue = mayDiffer ? settingOf(step.state, queue, 'visibilityTimeoutMs') : undefined
   const visibilityTimeoutMs = ofQueue ?? fields.visibilityTimeoutMs
   if (!isIn(visibilityTimeoutMs, limits.delayMsMax)) {
     return invalid(`visibilityTimeoutMs is not from 1 to ${limits.delayMsMax}`)
   }
-  const mostOfSession =
-    step.state.machineVersion >= 4 ? limits.consumersPerSessionMax : FORMER_CONSUMERS_PER_SESSION_MAX
+  const mostOfSession = step.state.rules.hasConsumerOptions
+    ? limits.consumersPerSessionMax
+    : FORMER_CONSUMERS_PER_SESSION_MAX
   if (session.consumers.size >= mostOfSession) {
     return limitExceeded(`the session has ${mostOfSession} consumers already`)
   }
   if (step.state.consumers.size >= limits.consumersMax) {
     return limitExceeded(`there are ${limits.consumersMax} consumers already`)
   }
-  const claim = step.state.machineVersion >= 4 && waitMs === undefined ? claimOf(session, queue, fields) : {}
+  const claim = step.state.rules.hasConsumerOptions && waitMs === undefined ? claimOf(session, queue, fields) : {}
   if ('code' in claim) return claim
   const consumer = startConsumer(step, session, queue, prefetch, visibilityTimeoutMs, waitMs, claim).id
   return { result: ofQueue === undefined ? { consumer } : { consumer, visibilityTimeoutMs } }
@@ -106,7 +107,7 @@ export function cancel(step: Step, session: Session, fields: Fields): Verdict {
   if (consumer === undefined || consumer.queue.deleted) {
     return { code: 'NotFound', message: 'the session has no such consumer' }
   }
-  if (step.state.machineVersion >= 4 && fields.keeps === true) retireConsumer(step.state, consumer)
+  if (step.state.rules.hasConsumerOptions && fields.keeps === true) retireConsumer(step.state, consumer)
   else endConsumer(step.state, consumer, { touched: readRuns(fields.touched) })
   return undefined
 }

@@ -112,7 +112,7 @@ function differenceOf(
 function takeOver(state: State, name: string, heir: Session, durable: boolean | undefined): void {
   const queue = state.queues.get(name)
   const owner = queue?.owner
-  if (queue === undefined || owner === undefined || owner === heir || state.machineVersion < 4) return
+  if (queue === undefined || owner === undefined || owner === heir || !state.rules.hasQueueConditions) return
   if (durable !== undefined && durable !== queue.durable) return
   const isGone = owner.attached === undefined && owner.grace.slot < 0
   if (
@@ -140,7 +140,7 @@ function settingsProblem(settings: Fields): string | undefined {
 
 export const removeQueue = onQueue(({ state }, queue, _session, { ifUnused, ifEmpty }) => {
   const refusal =
-    deletionRefusal(state, queue) ?? (state.machineVersion >= 4 ? useRefusal(queue, ifUnused, ifEmpty) : undefined)
+    deletionRefusal(state, queue) ?? (state.rules.hasQueueConditions ? useRefusal(queue, ifUnused, ifEmpty) : undefined)
   if (refusal === undefined) deleteQueue(state, queue)
   return refusal
 })

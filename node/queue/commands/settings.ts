@@ -1,5 +1,4 @@
 /** Changes of the settings of queues: how they are read, and which of them do not fit the other queues. */
-import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import {
   type FixedSettings,
   type KeptSettings,
@@ -70,7 +69,7 @@ export function circleRefusal(state: State, first: string): Rejection | undefine
 /** Says why the queue must stay. */
 export function deletionRefusal(state: State, queue: Queue): Rejection | undefined {
   const { name } = queue
-  if (state.machineVersion === FIRST_MACHINE_VERSION) return undefined
+  if (!state.rules.countsFailures) return undefined
   if (name === DEAD_LETTERS) return unfit(`the queue '${name}' belongs to the cluster and cannot be deleted`)
   return isWanted(state, queue)
     ? unfit(`the queue '${name}' gets the dead letters of others, whose deadLetter names it`)

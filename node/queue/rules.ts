@@ -1,0 +1,40 @@
+/**
+ * The differences between machine versions, each with a name. Old logs replay by the rules of their time, so a changed
+ * rule keeps both of its forms. Other files ask `state.rules`, and compare no version numbers. Commands, settings and
+ * stored columns name their first version in their own tables.
+ */
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+
+/** The first machine version in which each rule holds. */
+const firstVersions = {
+  /** Messages may have attributes, and frames may be transactions. */
+  hasAttributes: 4,
+  /** A message may go to a queue or an exchange by name. */
+  hasDestinations: 4,
+  /** Failures are counted, and messages become dead letters. A delivery that no handler got is no attempt. */
+  countsFailures: 4,
+  /** A delivery remembers when it began. */
+  storesDeliveryTimes: 4,
+  /** Scheduled messages follow a clock that may go back. */
+  hasClock: 4,
+  /** Timers that are due together share the work of an entry. */
+  sharesTimerWork: 4,
+  hasUsers: 4,
+  /** Consumers have options such as a priority and a channel, and a session may have more of them. */
+  hasConsumerOptions: 4,
+  /** A deletion may have conditions, and a session may take over the exclusive queue of a lost one. */
+  hasQueueConditions: 4,
+  /** Checkpoints have places of any order and of cut entries, and more totals. The state's hash is that of its checkpoint. */
+  extendsCheckpoints: 4,
+} as const satisfies Record<string, number>
+
+export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }
+
+const rulesByVersion: readonly Rules[] = Array.from({ length: MACHINE_VERSION + 1 }, (_, version) => {
+  const entries = Object.entries(firstVersions).map(([name, first]) => [name, version >= first])
+  return Object.fromEntries(entries) as Rules
+})
+
+export function rulesOf(machineVersion: number): Rules {
+  return rulesByVersion[machineVersion]!
+}
