@@ -8,7 +8,7 @@
  */
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { CapturedBacklog } from './backlog.ts'
-import { CHECKPOINT_VERSION, Section } from './checkpoint-format.ts'
+import { CHECKPOINT_VERSION, inSectionOrder, Section } from './checkpoint-format.ts'
 import {
   DedupRows,
   HeapRows,
@@ -21,6 +21,7 @@ import {
 } from './checkpoint-rows.ts'
 import type { Pace } from './pace.ts'
 import type { References } from './references.ts'
+import type { SortedMessages } from './sorted-messages.ts'
 import { BootState, type Consumer, type Queue, type Session, type State, totalNames, workSubjects } from './state.ts'
 import { captureExchanges } from './stored-exchanges.ts'
 import { PlaceWriter } from './stored-places.ts'
@@ -68,7 +69,7 @@ export class Capture {
     this.#queues = [...state.queues.values(), ...byId(queues, ({ deleted }) => deleted)]
     this.#backlogs = this.#queues.flatMap(({ id, backlog }) => (backlog.length > 0 ? [[id, backlog.capture()]] : []))
     this.#sessions = [...state.sessions.values(), ...byId(sessions, ({ id }) => !state.sessions.has(id))]
-    this.rows = [
+    this.rows = inSectionOrder([
       this.#machine(group),
       ...this.#bootRows(),
       ...captureUsers(state, this.#sessions),
@@ -82,10 +83,9 @@ export class Capture {
       storedOverrides.capture(Section.overrides, [...state.overrides], state),
       ...this.#deliveryRows(),
       storedRedrives.capture(Section.redrives, [...state.redrives.values()], state),
-      ...this.#comingRows(),
       ...this.#dedupRows(),
-      ...this.#keyedRows(),
-    ]
+      this.#rankRows(),
+    ])
   }
 
   #machine(group: number): Rows {
@@ -279,31 +279,22 @@ export class Capture {
   }
 
   #messageRows(): Rows[] {
-    const returned: Rows[] = []
-    const delayed: Rows[] = []
-    const ready: Rows[] = []
-    for (const [id, captured] of this.#backlogs) {
-      for (const messages of [...captured.lines.map((line) => line.returned), ...captured.suspects]) {
-        if (messages !== undefined) returned.push(new HeapRows(Section.returned, id, messages, this.#places()))
-      }
-      if (captured.delayed !== undefined) {
-        delayed.push(new HeapRows(Section.delayed, id, captured.delayed, this.#places()))
-      }
-      for (const line of captured.lines) {
-        if (line.ready !== undefined) ready.push(new ReadyRows(id, line.ready, this.#places(true)))
-      }
-    }
-    return [...returned, ...delayed, ...ready]
-  }
-
-  #comingRows(): Rows[] {
     const rows: Rows[] = []
-    const later: Rows[] = []
-    for (const [id, { coming, scheduled }] of this.#backlogs) {
-      if (coming !== undefined) rows.push(new HeapRows(Section.coming, id, coming, this.#places()))
-      if (scheduled !== undefined) later.push(new HeapRows(Section.scheduled, id, scheduled, this.#places()))
+    for (const [id, { lines, suspects, delayed, coming, scheduled, keyed }] of this.#backlogs) {
+      const addHeap = (section: Section, messages: SortedMessages | undefined) => {
+        if (messages !== undefined) rows.push(new HeapRows(section, id, messages, this.#places()))
+      }
+      for (const { returned, ready } of lines) {
+        addHeap(Section.returned, returned)
+        if (ready !== undefined) rows.push(new ReadyRows(id, ready, this.#places(true)))
+      }
+      for (const messages of suspects) addHeap(Section.returned, messages)
+      addHeap(Section.delayed, delayed)
+      addHeap(Section.coming, coming)
+      addHeap(Section.scheduled, scheduled)
+      if (keyed !== undefined) rows.push(new KeyedRows(id, keyed, this.#places()))
     }
-    return [...rows, ...later]
+    return rows
   }
 
   #dedupRows(): Rows[] {
@@ -311,12 +302,8 @@ export class Capture {
     return dedup.size === 0 ? [] : [new DedupRows(forgetting.atMs, dedup)]
   }
 
-  #keyedRows(): Rows[] {
-    const rows: Rows[] = []
+  #rankRows(): Rows {
     const ranks = new TableRows(Section.ranks, 4)
-    for (const [id, { keyed }] of this.#backlogs) {
-      if (keyed !== undefined) rows.push(new KeyedRows(id, keyed, this.#places()))
-    }
     for (const { id, backlog } of this.#queues) {
       const { last, ranks: all } = backlog.turns
       for (const { priority, turn } of all) {
@@ -324,7 +311,7 @@ export class Capture {
         for (const value of [id, priority, turn, last]) ranks.put(value)
       }
     }
-    return [...rows, ranks]
+    return ranks
   }
 
   #places(isReady = false): PlaceWriter {

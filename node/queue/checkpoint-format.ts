@@ -22,7 +22,8 @@ export class CheckpointFormatError extends Error {
 }
 
 /**
- * The sections in the order in which they follow each other. A number never gets another meaning, so newer sections have
+ * The sections in the order in which they follow each other. The writer sorts by this table and the reader checks against
+ * it. A section stands behind those that its rows refer to. A number never gets another meaning, so newer sections have
  * higher numbers wherever they stand.
  */
 export const Section = {
@@ -78,8 +79,17 @@ export type Section = (typeof Section)[keyof typeof Section]
 
 const sectionOrder: readonly number[] = Object.values(Section)
 
+/** Sorts by section. Items of the same section keep their order. */
+export function inSectionOrder<T extends { readonly section: Section }>(items: readonly T[]): T[] {
+  const groups = new Map(sectionOrder.map((section): [number, T[]] => [section, []]))
+  for (const item of items) groups.get(item.section)!.push(item)
+  return [...groups.values()].flat()
+}
+
 /** Whether a piece of the section may follow one of the section `before`. */
 export function mayFollow(section: number, before: number): boolean {
+  // Release 0.2.0 wrote `disuse` before the exchanges. Neither refers to the other, so both orders can be read.
+  if (before === Section.disuse && (section === Section.exchanges || section === Section.exchangeBindings)) return true
   return sectionOrder.indexOf(section) >= sectionOrder.indexOf(before)
 }
 
