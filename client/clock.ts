@@ -7,8 +7,13 @@ export interface Clock {
   now(): number
   /** Wall clock. Used only for the timestamps of requests and replies. */
   wallMs(): number
-  /** Calls `callback` once after `ms`. The returned function cancels the timer. */
-  setTimer(ms: number, callback: () => void): () => void
+  /**
+   * Calls `callback` once after `ms`. The returned function cancels the timer. A `periodic` timer belongs to a check that
+   * repeats for ever; a virtual clock may postpone it while nothing else happens.
+   */
+  setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void
+  /** Only on a virtual clock, whose time stands still: moves it by `ms`, and resolves when the due work is done. */
+  readonly advance?: ((ms: number) => Promise<void>) | undefined
   /** Calls `callback` once, soon, after the pending events. The client gathers the output of one turn this way. */
   defer(callback: () => void): void
   /** A random number in [0, 1). */

@@ -15,6 +15,7 @@ interface Timer {
 }
 
 export class PunctualClock implements Clock {
+  readonly advance: Clock['advance']
   readonly #clock: Clock
   readonly #timers = new Set<Timer>()
   /** No timer is due before this time. */
@@ -23,6 +24,7 @@ export class PunctualClock implements Clock {
 
   constructor(clock: Clock) {
     this.#clock = clock
+    this.advance = clock.advance?.bind(clock)
   }
 
   now(): number {
@@ -41,7 +43,7 @@ export class PunctualClock implements Clock {
     this.#clock.defer(callback)
   }
 
-  setTimer(ms: number, callback: () => void): () => void {
+  setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void {
     const cancel = () => {
       this.#timers.delete(timer)
       cancelTimer()
@@ -53,7 +55,9 @@ export class PunctualClock implements Clock {
         callback()
       },
     }
-    const cancelTimer = this.#clock.setTimer(ms, timer.fire)
+    const cancelTimer = this.#clock.setTimer(ms, timer.fire, kind)
+    // A virtual clock postpones periodic timers on purpose.
+    if (kind !== undefined && this.advance !== undefined) return cancel
     this.#timers.add(timer)
     this.#earliestMs = Math.min(this.#earliestMs, timer.atMs)
     return cancel

@@ -38,7 +38,7 @@ export class Watchdog {
   /** Begins the checks, after each new attachment. */
   start(): void {
     this.stop()
-    this.#cancel = this.#clock.setTimer(LOOK_MS, () => this.#look())
+    this.#cancel = this.#clock.setTimer(LOOK_MS, () => this.#look(), 'periodic')
   }
 
   stop(): void {
@@ -56,7 +56,7 @@ export class Watchdog {
       if (look?.lastDelivery === lastDelivery) this.#suspect(consumer, look)
       this.#looks.set(consumer, look?.lastDelivery === lastDelivery ? look : { lastDelivery, strikes: 0 })
     }
-    this.#cancel = this.#clock.setTimer(LOOK_MS, () => this.#look())
+    this.#cancel = this.#clock.setTimer(LOOK_MS, () => this.#look(), 'periodic')
   }
 
   #suspect(consumer: Consumer, look: Look): void {

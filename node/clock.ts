@@ -31,23 +31,31 @@ export const backgroundClock: Clock = {
   },
 }
 
+/** What a virtual clock, which a test moves, adds to a clock. Every other clock fits this type too. */
+export interface NodeClock extends Clock {
+  /** A virtual clock may postpone a `periodic` timer while nothing else happens. */
+  setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void
+  /** True: a pause that only limits the load of the node would make a test wait for no reason. */
+  readonly isVirtual?: boolean
+}
+
 /**
  * Calls back every `ms` until the returned function is called. If a stall made it miss several calls, it calls back once.
  *
  * The calls come at whole multiples of `ms`, so that all who want to be called each second share one wake-up of the
  * process. An idle node would otherwise wake up for each of them.
  */
-export function every(clock: Clock, ms: number, callback: () => void): () => void {
+export function every(clock: NodeClock, ms: number, callback: () => void): () => void {
   const untilNext = () => {
     const restMs = ms - (clock.now() % ms)
     // A timer may fire a moment early.
     return restMs < ms / 2 ? restMs + ms : restMs
   }
   const tick = () => {
-    cancel = clock.setTimer(untilNext(), tick)
+    cancel = clock.setTimer(untilNext(), tick, 'periodic')
     callback()
   }
-  let cancel = clock.setTimer(untilNext(), tick)
+  let cancel = clock.setTimer(untilNext(), tick, 'periodic')
   return () => cancel()
 }
 

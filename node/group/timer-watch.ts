@@ -2,7 +2,7 @@
  * Waits until a clock shows the time at which the machine has something to do. The leader has one for the machine's time
  * and one for the wall clock.
  */
-import type { Clock } from '../../raft/index.ts'
+import type { NodeClock } from '../clock.ts'
 
 /** The shortest pause, milliseconds. So timers cost at most 100 entries a second, whatever clients ask for. */
 const PAUSE_MS_MIN = 10
@@ -14,7 +14,7 @@ const PAUSE_MS_MIN = 10
 const PAUSE_MS_MAX = 3_600_000
 
 export class TimerWatch {
-  readonly #clock: Clock
+  readonly #clock: NodeClock
   readonly #now: () => number
   readonly #onDue: () => void
   #cancel: (() => void) | undefined
@@ -22,7 +22,7 @@ export class TimerWatch {
   #dueMs = Number.POSITIVE_INFINITY
 
   /** `now` is the clock that counts. */
-  constructor(clock: Clock, now: () => number, onDue: () => void) {
+  constructor(clock: NodeClock, now: () => number, onDue: () => void) {
     this.#clock = clock
     this.#now = now
     this.#onDue = onDue
@@ -50,7 +50,7 @@ export class TimerWatch {
   #arm(dueMs: number): void {
     this.stop()
     this.#dueMs = dueMs
-    const pauseMs = Math.max(PAUSE_MS_MIN, dueMs - this.#now())
+    const pauseMs = Math.max(this.#clock.isVirtual ? 0 : PAUSE_MS_MIN, dueMs - this.#now())
     this.#cancel = this.#clock.setTimer(Math.min(pauseMs, PAUSE_MS_MAX), () => {
       this.stop()
       if (pauseMs > PAUSE_MS_MAX) this.#arm(dueMs)

@@ -2,6 +2,9 @@
  * Time that a test moves. It stands still, and a timer fires only when the test moves time that far. Work that takes no
  * time goes on by itself, in turns of the real event loop, and so does the code of the test.
  *
+ * Node and clients have checks that repeat every second or so. In an idle mesh they find nothing, and a month has
+ * millions of them. So they are postponed until something else happens, and then run once, as after a stall.
+ *
  * Test runners replace timers by fake ones. The clock keeps the real functions, and so works with both.
  */
 import { setImmediate } from 'node:timers'
@@ -16,14 +19,23 @@ const inNextTurn = setImmediate
 const FREE_TURNS = 10
 /** The most time that the start or the end of a mesh may take, milliseconds. */
 const TASK_MS_MAX = 60_000
+/**
+ * Periodic timers fire on time for this long after the last other event, milliseconds. It is longer than any wait that
+ * such a timer ends, for example that of a request for a responder that has just left.
+ */
+const IDLE_AFTER_MS = 15_000
 
 interface Timer {
   readonly atMs: number
+  readonly isPeriodic: boolean
   readonly fire: () => void
 }
 
 export class TestClock implements Clock {
+  readonly isVirtual = true
   #nowMs = 0
+  /** The last time at which the test ran, or a timer fired that is not periodic. */
+  #activeMs = 0
   /** The wall clock shows this until `startWall`, and goes on from there. */
   readonly #wallStartMs = Date.now()
   /** When the wall clock began to go. */
@@ -50,8 +62,8 @@ export class TestClock implements Clock {
     return Math.random()
   }
 
-  setTimer(ms: number, callback: () => void): () => void {
-    const timer: Timer = { atMs: this.#nowMs + Math.max(0, ms), fire: callback }
+  setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void {
+    const timer: Timer = { atMs: this.#nowMs + Math.max(0, ms), isPeriodic: kind === 'periodic', fire: callback }
     const after = this.#timers.findLastIndex(({ atMs }) => atMs <= timer.atMs)
     this.#timers.splice(after + 1, 0, timer)
     // A timer that is due already needs no time to pass.
@@ -78,6 +90,8 @@ export class TestClock implements Clock {
     await this.#run(endMs)
     // If the mesh was closed meanwhile, more time may have passed.
     this.#nowMs = Math.max(this.#nowMs, endMs)
+    // The postponed timers fire now.
+    await this.rest()
   }
 
   /** Moves time until the promise settles, and returns its result. */
@@ -99,6 +113,7 @@ export class TestClock implements Clock {
 
   /** Fires the timers up to `endMs`. */
   #run(endMs: number, isOver: () => boolean = () => false): Promise<void> {
+    this.#activeMs = this.#nowMs
     return new Promise((resolve) => {
       let freeTurns = FREE_TURNS
       const goOn = (): void => {
@@ -108,9 +123,11 @@ export class TestClock implements Clock {
         inNextTurn(goOn)
       }
       const fireNext = (): void => {
-        const [timer] = this.#timers
+        const idleFromMs = this.#activeMs + IDLE_AFTER_MS
+        const timer = this.#timers.find(({ atMs, isPeriodic }) => !isPeriodic || atMs <= idleFromMs)
         if (timer === undefined || timer.atMs > endMs) return resolve()
-        this.#nowMs = timer.atMs
+        this.#nowMs = Math.max(this.#nowMs, timer.atMs)
+        if (!timer.isPeriodic) this.#activeMs = this.#nowMs
         // If the callback throws, the process hears of it, as with any timer.
         inNextTurn(goOn)
         this.#fire(timer)
