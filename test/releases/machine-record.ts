@@ -1,34 +1,53 @@
 /**
  * Records what a machine does with logs: the hashes of its state, of its checkpoint and of its effects, at some of the
  * entries. Each release was recorded once (record-machine.ts). Every later build must have the same hashes for the same
- * entries.
+ * entries. The exception is a checkpoint that the release itself could not read: later builds read it, but write another.
  */
 import { createHash } from 'node:crypto'
-import { type Effect, Machine } from '../../node/queue/index.ts'
+import { CheckpointReader, type Effect, Machine } from '../../node/queue/index.ts'
 
 export interface MachineRecord {
   /** The entries, in base64. */
   readonly entries: readonly string[]
+  /** The machine version that holds from the entry at `index` on. Undefined: the first version holds throughout. */
+  readonly raise?: { readonly index: number; readonly version: number }
   /** One line for every LOOK_EVERY entries, and one for the end. */
   readonly told: readonly string[]
+  /** A checkpoint as the release wrote it, at an index that has a line in `told`. The chunks are in base64. */
+  readonly checkpoint?: { readonly index: number; readonly chunks: readonly string[] }
 }
 
 const LOOK_EVERY = 8
 
-export function tell(entries: readonly Uint8Array[]): string[] {
-  const machine = new Machine()
+/**
+ * Applies the entries that `machine` lacks, and returns the lines for them. `look` sees each checkpoint. If it returns
+ * false, the line has dashes for the checkpoint and the state, whose hash is made from the same bytes.
+ */
+export function tell(
+  { entries, raise }: Pick<MachineRecord, 'entries' | 'raise'>,
+  look: (index: number, chunks: () => readonly Uint8Array[]) => boolean,
+  machine = new Machine(),
+): string[] {
   const told: string[] = []
   let effects: Effect[] = []
-  for (const [i, entry] of entries.entries()) {
-    effects.push(...machine.apply(i + 1, 1, entry))
-    if ((i + 1) % LOOK_EVERY > 0 && i + 1 < entries.length) continue
-    const checkpoint = digest(...machine.checkpoint().chunks())
-    told.push(
-      `${i + 1} state ${machine.stateHash()} checkpoint ${checkpoint} effects ${digest(JSON.stringify(effects, sorted))}`,
-    )
+  for (let index = machine.appliedIndex + 1; index <= entries.length; index++) {
+    if (index === raise?.index) machine.raise(raise.version)
+    effects.push(...machine.apply(index, 1, Buffer.from(entries[index - 1]!, 'base64')))
+    if (index % LOOK_EVERY > 0 && index < entries.length) continue
+    const chunks = () => [...machine.checkpoint().chunks()]
+    const [state, checkpoint] = look(index, chunks) ? [machine.stateHash(), digest(...chunks())] : ['-', '-']
+    told.push(`${index} state ${state} checkpoint ${checkpoint} effects ${digest(JSON.stringify(effects, sorted))}`)
     effects = []
   }
   return told
+}
+
+export function machineOf(chunks: readonly Uint8Array[]): Machine {
+  const reader = new CheckpointReader()
+  for (const chunk of chunks) reader.push(chunk)
+  const machine = new Machine()
+  machine.restore(reader.finish())
+  return machine
 }
 
 /** Hashes effects regardless of the order of their fields. */

@@ -7,16 +7,40 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { type MachineRecord, tell } from './machine-record.ts'
+import { type MachineRecord, machineOf, tell } from './machine-record.ts'
 
-const records = readdirSync(import.meta.dirname)
-  .map((release) => ({ release, file: path.join(import.meta.dirname, release, 'machine.json.gz') }))
-  .filter(({ file }) => existsSync(file))
+const LOGS_PER_TEST = 30
 
-test.each(records)('states, checkpoints and effects are those of release $release', ({ file }) => {
+/** The logs of each release, in parts. */
+const parts = readdirSync(import.meta.dirname).flatMap((release) => {
+  const file = path.join(import.meta.dirname, release, 'machine.json.gz')
+  if (!existsSync(file)) return []
   const logs = JSON.parse(gunzipSync(readFileSync(file)).toString()) as MachineRecord[]
-  expect(logs.length).toBeGreaterThan(0)
-  for (const { entries, told } of logs) {
-    expect(tell(entries.map((entry) => Buffer.from(entry, 'base64')))).toEqual(told)
-  }
+  return Array.from({ length: Math.ceil(logs.length / LOGS_PER_TEST) }, (_, i) => {
+    const first = i * LOGS_PER_TEST
+    return { release, first, logs: logs.slice(first, first + LOGS_PER_TEST) }
+  })
 })
+
+/** Whether the record has the hash of the checkpoint at an index. */
+function isHashedIn({ told }: MachineRecord): (index: number) => boolean {
+  return (index) => !told.some((line) => line.startsWith(`${index} state -`))
+}
+
+test.each(parts)(
+  'states, checkpoints and effects are those of release $release, from log $first',
+  ({ first, logs }) => {
+    for (const [i, log] of logs.entries()) expect(tell(log, isHashedIn(log)), `log ${first + i}`).toEqual(log.told)
+  },
+)
+
+test.each(parts.filter(({ logs }) => logs.some(({ checkpoint }) => checkpoint)))(
+  'a checkpoint of release $release leads to the same last state, from log $first',
+  ({ first, logs }) => {
+    for (const [i, log] of logs.entries()) {
+      const machine = machineOf(log.checkpoint!.chunks.map((chunk) => Buffer.from(chunk, 'base64')))
+      const isLast = (index: number) => index === log.entries.length && isHashedIn(log)(index)
+      expect(tell(log, isLast, machine).at(-1), `log ${first + i}`).toBe(log.told.at(-1))
+    }
+  },
+)

@@ -2,7 +2,7 @@
  * Opens data directories that earlier releases wrote (write.js), and expects all their data. Each folder beside this
  * file is one release. The directories of a release are never written again; a later release adds its own.
  */
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, describe, expect, test } from 'vitest'
@@ -20,7 +20,9 @@ interface Told {
 /** Longer than the time after which messages of a client that is gone return to their queue, milliseconds. */
 const HELD_MS = 20_000
 
-const releases = readdirSync(import.meta.dirname, { withFileTypes: true }).filter((entry) => entry.isDirectory())
+const releases = readdirSync(import.meta.dirname, { withFileTypes: true }).filter(({ name }) =>
+  existsSync(path.join(import.meta.dirname, name, 'sole')),
+)
 const closing: (() => unknown)[] = []
 
 afterEach(async () => {

@@ -5,17 +5,64 @@
 import { writeFileSync } from 'node:fs'
 import process from 'node:process'
 import { gzipSync } from 'node:zlib'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { applyToBoth } from '../queue/beside-model.ts'
-import { randomLog } from '../queue/random-log.ts'
+import { type LogEntry, randomLog } from '../queue/random-log.ts'
 import { fc } from '../support/property.ts'
-import { type MachineRecord, tell } from './machine-record.ts'
+import { combinedLog } from './combined-log.ts'
+import { type MachineRecord, machineOf, tell } from './machine-record.ts'
 
-const LOGS = 60
+const RANDOM_LOGS = 90
+const COMBINED_LOGS = 40
 
 const [file] = process.argv.slice(2)
 if (file === undefined) throw new Error('usage: tsx test/releases/record-machine.ts FILE')
-const records = fc.sample(randomLog, { numRuns: LOGS, seed: 41 }).map((log): MachineRecord => {
-  const { entries } = applyToBoth(log)
-  return { entries: entries.map((entry) => Buffer.from(entry).toString('base64')), told: tell(entries) }
-})
+const records = [
+  // Most logs follow the release's newest rules from the start. Every sixth is upgraded on the way.
+  ...fc
+    .sample(randomLog, { numRuns: RANDOM_LOGS, seed: 41 })
+    .map((log, i) => recordRandom(log, i % 6 === 5 ? 17 + (i % 31) : 1)),
+  ...Array.from({ length: COMBINED_LOGS }, (_, i) => recordOf(combinedLog(i), { index: 1, version: MACHINE_VERSION })),
+]
 writeFileSync(file, gzipSync(JSON.stringify(records), { level: 9 }))
+
+function recordRandom(log: readonly LogEntry[], raisedAt: number): MachineRecord {
+  let raise: MachineRecord['raise']
+  const { entries } = applyToBoth(
+    log,
+    ({ version }, _, index) => {
+      if (version === MACHINE_VERSION) raise ??= { index, version }
+    },
+    raisedAt,
+  )
+  return recordOf(entries, raise)
+}
+
+function recordOf(log: readonly Uint8Array[], raise: MachineRecord['raise']): MachineRecord {
+  const entries = log.map(base64)
+  let checkpoint: MachineRecord['checkpoint']
+  let hasUnreadable = false
+  const told = tell({ entries, ...(raise && { raise }) }, (index, write) => {
+    const chunks = write()
+    const isReadable = canRead(chunks)
+    // The record keeps the first checkpoint that the release cannot read, or else one from the middle of the log.
+    if (!hasUnreadable && (!isReadable || index <= entries.length / 2))
+      checkpoint = { index, chunks: chunks.map(base64) }
+    hasUnreadable ||= !isReadable
+    return isReadable
+  })
+  return { entries, ...(raise && { raise }), told, ...(checkpoint && { checkpoint }) }
+}
+
+function canRead(chunks: readonly Uint8Array[]): boolean {
+  try {
+    machineOf(chunks)
+    return true
+  } catch {
+    return false
+  }
+}
+
+function base64(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('base64')
+}
