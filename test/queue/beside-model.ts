@@ -171,14 +171,13 @@ function followTexts(expected: readonly Effect[], effects: readonly Effect[]): v
 function compareQueues(machine: Machine, model: Model): void {
   expectEqual(machine.queueNames(), model.queues.map((each) => each.name).sort())
   for (const queue of model.queues) {
-    const consumers = model.consumers.filter((each) => each.queue === queue && each.waitUntilMs === undefined)
     expectFields(machine.queueStats(queue.name)!, {
       durable: queue.durable,
       exclusive: queue.owner !== undefined,
       ready: model.waitingIn(queue, 'ready').length,
       unsettled: model.messages.filter((each) => each.queue === queue && each.state.is === 'open').length,
       delayed: model.waitingIn(queue, 'delayed').length,
-      consumers: consumers.filter(({ session }) => session.to !== undefined || !session.graceOver).length,
+      consumers: model.presentIn(queue).length,
       bindings: [...queue.patterns].sort(),
     })
     if (model.machineVersion >= 4) compareNewFigures(machine, model, queue)

@@ -1,7 +1,7 @@
 /** The commands of clients in the naive model. */
 import type { ControlCommand } from '../../wire/control-frame.ts'
-import { patternProblem, queueNameProblem } from '../../wire/names.ts'
 import { isExchangeCommand, judgeExchange } from './model-exchanges.ts'
+import { patternProblem, queueNameProblem } from './model-names.ts'
 import {
   configure,
   declare,
@@ -25,6 +25,7 @@ const sinceVersion4: readonly ControlCommand['type'][] = [
   'configureQueue',
   'overrideSettings',
   'purgeQueue',
+  'countQueue',
   'redrive',
   'move',
   'endRedrive',
@@ -46,7 +47,7 @@ export function judge(model: ModelState, session: ModelSession, command: Control
     case 'declareQueue':
       return declare(model, session, command.queue, command)
     case 'configureQueue':
-      return configure(model, session, command.queue, command.settings)
+      return configure(model, session, command.queue, command.settings, command.mustMatch)
     case 'overrideSettings': {
       const problem = patternProblem(command.queues)
       return problem === undefined ? override(model, command.queues, command.settings) : invalid(problem)
@@ -74,8 +75,6 @@ export function judge(model: ModelState, session: ModelSession, command: Control
       return setUser(model, session, command)
     case 'removeUser':
       return removeUser(model, session, command)
-    case 'countQueue':
-      throw new Error('the model counts nothing')
     default: {
       const queue = model.queueNamed(command.queue)
       const problem = queueNameProblem(command.queue)
@@ -112,10 +111,7 @@ function judgeOnQueue(
   model: ModelState,
   session: ModelSession,
   queue: ModelQueue,
-  command: Exclude<
-    Extract<ControlCommand, { queue: string }>,
-    CommandOf<'declareQueue' | 'configureQueue' | 'countQueue'>
-  >,
+  command: Exclude<Extract<ControlCommand, { queue: string }>, CommandOf<'declareQueue' | 'configureQueue'>>,
 ): Verdict | undefined {
   switch (command.type) {
     case 'bind': {
@@ -127,10 +123,17 @@ function judgeOnQueue(
     case 'unbind':
       queue.patterns.delete(command.pattern)
       return undefined
-    case 'deleteQueue':
-      if (isTarget(model, queue)) return { code: 'Precondition', message: ANY_TEXT }
+    case 'deleteQueue': {
+      const { ready, consumers } = countsOf(model, queue)
+      const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready > 0)
+      if (isTarget(model, queue) || (isInUse && model.machineVersion >= 4))
+        return { code: 'Precondition', message: ANY_TEXT }
       deleteQueue(model, queue)
       return undefined
+    }
+    case 'countQueue':
+      queue.usedMs = model.timeMs
+      return { result: countsOf(model, queue) }
     case 'purgeQueue':
       return { result: purge(model, queue) }
     case 'pauseQueue':
@@ -154,6 +157,10 @@ function judgeOnQueue(
   }
 }
 
+function countsOf(model: ModelState, queue: ModelQueue): { ready: number; consumers: number } {
+  return { ready: model.waitingIn(queue, 'ready').length, consumers: model.presentIn(queue).length }
+}
+
 function consume(
   model: ModelState,
   session: ModelSession,
@@ -166,8 +173,12 @@ function consume(
   const id = model.minted()
   const prefetch = command.type === 'consume' ? command.prefetch : command.max
   const waitUntilMs = command.type === 'consume' ? undefined : model.timeMs + command.waitMs
-  const channel = command.type === 'consume' && model.machineVersion >= 4 ? command.channel : undefined
-  const fields = { id, session, queue, prefetch, visibilityTimeoutMs, waitUntilMs, channel }
+  const hasOptions = command.type === 'consume' && model.machineVersion >= 4
+  const { channel, priority = 0, exclusive: isExclusive = false } = hasOptions ? command : {}
+  if (hasOptions && model.presentIn(queue).some((each) => isExclusive || each.isExclusive)) {
+    return { code: 'Forbidden', message: ANY_TEXT }
+  }
+  const fields = { id, session, queue, prefetch, visibilityTimeoutMs, waitUntilMs, channel, priority, isExclusive }
   model.consumers.push({ ...fields, served: false, lastDelivery: 0, makesRoom: false })
   return { result: ofQueue === undefined ? { consumer: id } : { consumer: id, visibilityTimeoutMs } }
 }

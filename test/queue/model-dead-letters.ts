@@ -1,9 +1,9 @@
 /** Dead letters in the naive model: how deaths are counted, and which queues get a message that is published again. */
 
 import type { DeathReason } from '../../wire/deliver-frame.ts'
-import { destinedExchange, destinedQueue, exchangeDestination } from '../../wire/destination.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../wire/queue-settings.ts'
 import { needsHeaders, queuesReached } from './model-exchanges.ts'
+import { destinedExchange, destinedQueue, exchangeDestination } from './model-names.ts'
 import { DEAD_LETTERS, type ModelDeath, type ModelMessage, type ModelQueue, type ModelState } from './model-state.ts'
 
 type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent'>

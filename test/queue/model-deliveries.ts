@@ -237,14 +237,16 @@ function isIdle({ credit, got }: Taker): boolean {
   return got.length < credit && !got.some(isSuspect)
 }
 
-/** Consumers get equally many messages, as far as they have credit. */
+/** Consumers with a higher priority get messages first. Equals get equally many, as far as they have credit. */
 function judgeFairness(ready: readonly ModelMessage[], takers: readonly Taker[], problems: string[]): void {
   // One that makes room for a suspect gets less.
   const isCalm = !ready.some(isSuspect)
   for (const a of takers) {
     for (const b of takers) {
       const [most, least] = [a.got.length, b.got.length]
-      if (isCalm && most > least + 1 && least < b.credit) problems.push(`${most} and ${least} is not fair`)
+      const lead = b.consumer.priority - a.consumer.priority
+      const isUnfair = lead === 0 ? most > least + 1 : lead > 0 && most > 0
+      if (isCalm && isUnfair && least < b.credit) problems.push(`${most} and ${least} is not fair`)
     }
   }
 }

@@ -1,9 +1,8 @@
 /** How deliveries end in the naive model: messages come back, become dead letters, or are gone. */
-import { retryPauseMs } from '../../node/queue/retry-pause.ts'
 import type { DeathReason } from '../../wire/deliver-frame.ts'
-import { defaultRetryRule } from '../../wire/queue-settings.ts'
 import { type SettleItem, SettleOutcome } from '../../wire/settle-frame.ts'
 import { graveOf, lastingPriority, withDeath } from './model-dead-letters.ts'
+import { backoffMs } from './model-settings.ts'
 import {
   type ComingState,
   DEAD_LETTERS,
@@ -98,14 +97,9 @@ export function expire(model: ModelState, message: ModelMessage): void {
   die(model, message, 'expired')
 }
 
-/** The machine chooses the pause after a failure. The rule for retries says how short and how long it may be. */
 function pause(model: ModelState, message: ModelMessage): void {
   const { failures, index, position, queue } = message
-  const rule = { ...defaultRetryRule, ...model.settingOf(queue, 'retry') }
-  const longestMs = Math.min(rule.maxMs, rule.initialMs * rule.factor ** (failures - 1))
-  const ms = retryPauseMs(rule, failures, index, position)
-  if (ms < longestMs / 2 || ms > longestMs) throw new Error(`a pause of ${ms} ms instead of ${longestMs} ms`)
-  wait(model, message, ms)
+  wait(model, message, backoffMs(model.settingOf(queue, 'retry'), failures, index, position))
 }
 
 function remove(model: ModelState, message: ModelMessage): void {

@@ -1,8 +1,8 @@
 /** Exchanges of the naive model: lists that are searched anew for each message. */
 import type { ControlCommand, ExchangeBinding } from '../../wire/control-frame.ts'
 import type { ExchangeDestination } from '../../wire/destination.ts'
-import { patternProblem } from '../../wire/names.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
+import { patternProblem } from './model-names.ts'
 import {
   ANY_TEXT,
   type ModelExchange,

@@ -1,11 +1,13 @@
 /** Queues and consumers of the naive model: how they begin and end, and the settings that queues can have. */
-import { queueNameProblem } from '../../wire/names.ts'
+
+import { isDeepStrictEqual } from 'node:util'
 import type { FixedSettings, KeptSettings, Overflow, QueueSettings, SettingChanges } from '../../wire/queue-settings.ts'
-import { isQueueSetting, queueSettingProblem } from '../../wire/queue-settings.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
 import { canGetDeadLetters } from './model-dead-letters.ts'
 import { comeBack, type Return } from './model-endings.ts'
 import { removeWays } from './model-exchanges.ts'
+import { queueNameProblem } from './model-names.ts'
+import { areSettings, FIXED_SETTINGS } from './model-settings.ts'
 import {
   ANY_TEXT,
   DEAD_LETTERS,
@@ -116,27 +118,33 @@ export function configure(
   session: ModelSession,
   name: string,
   given: FixedSettings & SettingChanges,
+  mustMatch = false,
 ): Verdict | undefined {
-  const problem = queueNameProblem(name) ?? settingsProblem(given)
+  const problem = queueNameProblem(name) ?? (areSettings(given) ? undefined : ANY_TEXT)
   if (problem !== undefined) return { code: 'Validation', message: problem }
   const { durable, exclusive, ...changes } = given
   const known = model.queueNamed(name)
-  const settings = changed(known?.settings, changes)
+  const isKept = mustMatch && known !== undefined
+  const settings = changed(isKept ? {} : known?.settings, changes)
   // A refused command does nothing, so the heir of an exclusive queue gets it after this.
   const refusal = refusalOf(model, settings) ?? (known && circleRefusal(model, known, settings))
-  if (refusal !== undefined) return refusal
+  if (refusal !== undefined && !isKept) return refusal
   if (exclusive) takeOver(model, name, session, durable)
   const existing = model.queueNamed(name)
   if (existing !== undefined) {
     if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
-    const is = { durable: existing.durable, exclusive: existing.owner !== undefined }
-    const { maxPriority } = existing.settings
-    for (const [fixed, present] of Object.entries({ ...is, maxPriority })) {
-      const wanted = given[fixed as keyof FixedSettings]
-      if (wanted === undefined || wanted === present) continue
-      const message = `the queue '${name}' has ${fixed}: ${present ?? 'none'}, which cannot become ${wanted}`
-      return { code: 'Precondition', message }
+    const is: QueueSettings = {
+      durable: existing.durable,
+      exclusive: existing.owner !== undefined,
+      ...existing.settings,
     }
+    const fixed = Object.entries(given).filter(([setting]) => FIXED_SETTINGS.includes(setting))
+    const wanted = isKept
+      ? { durable: durable ?? true, exclusive: exclusive ?? false, ...settings }
+      : { ...is, ...Object.fromEntries(fixed) }
+    if (!isDeepStrictEqual(is, wanted)) return { code: 'Precondition', message: ANY_TEXT }
+    existing.usedMs = model.timeMs
+    if (isKept) return undefined
   }
   const queue = existing ?? create(model, name, durable, exclusive ? session : undefined)
   queue.settings = settings
@@ -156,8 +164,8 @@ function circleRefusal(model: ModelState, queue: ModelQueue, settings: KeptSetti
 
 /** What operators set for all queues whose names match the pattern. */
 export function override(model: ModelState, pattern: string, changes: SettingChanges | null): Verdict | undefined {
-  const problem = settingsProblem(changes ?? {})
-  if (problem !== undefined) return { code: 'Validation', message: problem }
+  const hasFixed = FIXED_SETTINGS.some((name) => name in (changes ?? {}))
+  if (hasFixed || !areSettings(changes ?? {})) return { code: 'Validation', message: ANY_TEXT }
   const former = model.overrides
   const known = former.find((each) => each.pattern === pattern)
   const settings = changes === null ? {} : changed(known?.settings, changes)
@@ -174,14 +182,6 @@ export function override(model: ModelState, pattern: string, changes: SettingCha
     queue.usedMs = model.timeMs
     queue.mayBeFull = true
     forgetUnlimited(model, queue)
-  }
-  return undefined
-}
-
-function settingsProblem(changes: Readonly<Record<string, unknown>>): string | undefined {
-  for (const [name, value] of Object.entries(changes)) {
-    const problem = isQueueSetting(name) && value !== null ? queueSettingProblem(name, value) : undefined
-    if (problem !== undefined) return problem
   }
   return undefined
 }

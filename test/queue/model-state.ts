@@ -4,7 +4,7 @@
  */
 import type { Attachment, Effect } from '../../node/queue/index.ts'
 import type { DeathReason } from '../../wire/deliver-frame.ts'
-import { type ExchangeSettings, standingExchanges } from '../../wire/exchange.ts'
+import type { ExchangeSettings } from '../../wire/exchange.ts'
 import type { ChangeableSettings, KeptSettings } from '../../wire/queue-settings.ts'
 import type { UserRights } from '../../wire/rights.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
@@ -121,6 +121,10 @@ export interface ModelConsumer {
   waitUntilMs: number | undefined
   /** The channel of its session whose limit it shares. */
   readonly channel?: number | undefined
+  /** Consumers with a higher one get messages first. */
+  readonly priority: number
+  /** The queue takes no other consumer beside it. */
+  readonly isExclusive: boolean
   /** A receive that has got something, or a consumer that was cancelled and keeps what it has. */
   served: boolean
   lastDelivery: number
@@ -221,7 +225,10 @@ export class ModelState {
   /** All copies that are in queues, in the order in which they joined. */
   messages: ModelMessage[] = []
   redrives: ModelRedrive[] = []
-  exchanges: ModelExchange[] = Object.entries(standingExchanges).map(([name, kind]) => ({ name, kind }))
+  exchanges: ModelExchange[] = [
+    ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),
+    { name: 'amq.match', kind: 'headers' },
+  ]
   /** Bindings that lead from exchanges. Queues have those of topics. */
   ways: ModelWay[] = []
   /** Messages with a `dedupId`, by destination and id, and how long they count. */
@@ -262,6 +269,12 @@ export class ModelState {
 
   openOfSession(session: ModelSession): OpenMessage[] {
     return this.consumers.filter((each) => each.session === session).flatMap((each) => this.openOf(each))
+  }
+
+  /** The consumers of the queue whose clients are connected or within their grace. Receives do not count. */
+  presentIn(queue: ModelQueue): ModelConsumer[] {
+    const all = this.consumers.filter((each) => each.queue === queue && each.waitUntilMs === undefined)
+    return all.filter(({ session }) => session.to !== undefined || !session.graceOver)
   }
 
   /** The messages that are in the queue and that nobody holds. */

@@ -1,11 +1,18 @@
 /** Users of the naive model: who is there, what each session may do, and what ends when that changes. */
 import type { ControlCommand, ExchangeBinding } from '../../wire/control-frame.ts'
-import { destinedExchange, destinedQueue } from '../../wire/destination.ts'
-import { exchangeNameProblem, patternProblem, queueNameProblem } from '../../wire/names.ts'
 import type { DeadLetterRoute } from '../../wire/queue-settings.ts'
-import { loginNameProblem, type Right, rightProblem } from '../../wire/rights.ts'
+import type { Right } from '../../wire/rights.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
 import { removeWays } from './model-exchanges.ts'
+import {
+  destinedExchange,
+  destinedQueue,
+  exchangeNameProblem,
+  isLoginName,
+  isRight,
+  patternProblem,
+  queueNameProblem,
+} from './model-names.ts'
 import { endConsumer } from './model-queues.ts'
 import {
   ANY_TEXT,
@@ -167,8 +174,8 @@ export function setUser(
   { user: name, password, tokens = {}, rights = {} }: CommandOf<'setUser'>,
 ): Verdict | undefined {
   const isHash = password === undefined || password === null || HASHES.includes(password)
-  const problems = Object.entries(rights).map(([right, value]) => rightProblem(right, value))
-  if (loginNameProblem('user', name) !== undefined || !isHash || problems.some(Boolean)) return refused('Validation')
+  const areRights = Object.entries(rights).every(([right, value]) => isRight(right, value))
+  if (!isLoginName(name) || !isHash || !areRights) return refused('Validation')
   const known = model.users.find((each) => each.name === name)
   const all = model.users.flatMap((each) => Object.entries(each.tokens).map((token) => [each.name, ...token].join(' ')))
   for (const [token, digest] of Object.entries(tokens)) {

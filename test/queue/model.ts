@@ -2,16 +2,14 @@
  * The queue machine once more, as arrays and plain loops. The property tests run it beside the machine.
  *
  * The model predicts every effect. Where the machine has a choice, the model judges it by the rules that must hold, and
- * follows: who gets a message (model-deliveries.ts), how long a pause is within its bounds, and the texts of some refusals.
+ * follows: who gets a message (model-deliveries.ts), and the texts of some refusals.
  *
  * Not modelled: the numbered limits and the bound on work per entry, which the random logs never reach.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Attachment, Effect } from '../../node/queue/index.ts'
 import type { ControlCommand } from '../../wire/control-frame.ts'
-import { destinedExchange, destinedQueue, exchangeDestination } from '../../wire/destination.ts'
 import type { MessageAttributes } from '../../wire/message-attributes.ts'
-import { queueNameProblem, topicProblem } from '../../wire/names.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
 import { type SettleItem, SettleOutcome } from '../../wire/settle-frame.ts'
 import type { DeliveryAck } from '../../wire/transaction-acks.ts'
@@ -22,6 +20,7 @@ import { acceptDeliveries, judgeReceives } from './model-deliveries.ts'
 import { arrive, bury, comeBack, continueRedrive, expire, join, joinLater, settle } from './model-endings.ts'
 import { queuesReached, refusalOfExchange } from './model-exchanges.ts'
 import { dropOldest, hasArrivals, isFull, overflowOf, refuses, roundedBytes } from './model-limits.ts'
+import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './model-names.ts'
 import { create, deleteQueue, endConsumer, isTarget, type Verdict } from './model-queues.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './model-sessions.ts'
 import {

@@ -1,0 +1,44 @@
+/**
+ * Checks that the naive model of the queue machine runs no code of the product. A fault in shared code would be on both
+ * sides of the comparison, and no random test could find it. Types may be shared.
+ */
+import ts from 'typescript'
+import { importsOf, type Source, type Sources } from './sources.ts'
+
+/** The values that the model may import from other files than its own. None of them decides anything. */
+const allowed: Readonly<Record<string, readonly string[]>> = {
+  'node:util': ['isDeepStrictEqual'],
+  'wire/settle-frame.ts': ['SettleOutcome'],
+  'test/queue/frames.ts': ['attributesOf', 'errorsOf', 'WALL_AHEAD_MS'],
+}
+
+function isModel(file: string): boolean {
+  return /^test\/queue\/model(-[\w-]+)?\.ts$/.test(file)
+}
+
+export function checkModelImports(sources: Sources): string[] {
+  return [...sources.values()].filter(({ path }) => isModel(path)).flatMap(sharedValues)
+}
+
+function sharedValues(source: Source): string[] {
+  const types = importedTypes(source)
+  return importsOf(source).flatMap(({ specifier, file = specifier, names }) => {
+    if (isModel(file)) return []
+    const values = (names.length === 0 ? ['*'] : names).filter((name) => !types.has(`${specifier} ${name}`))
+    const shared = values.filter((name) => !allowed[file]?.includes(name))
+    return shared.map((name) => `${source.path} takes ${name} from ${file}; the model needs a version of its own`)
+  })
+}
+
+/** Each as its specifier and its name. */
+function importedTypes({ tree }: Source): Set<string> {
+  const types = new Set<string>()
+  for (const { importClause, moduleSpecifier } of tree.statements.filter(ts.isImportDeclaration)) {
+    const bindings = importClause?.namedBindings
+    if (bindings === undefined || !ts.isNamedImports(bindings) || !ts.isStringLiteral(moduleSpecifier)) continue
+    for (const element of bindings.elements.filter(ts.isTypeOnlyImportDeclaration)) {
+      types.add(`${moduleSpecifier.text} ${(element.propertyName ?? element.name).text}`)
+    }
+  }
+  return types
+}
