@@ -18,6 +18,8 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
   const socket = new WebSocket(clientUrl(url), {
     perMessageDeflate: false,
     maxPayload: CLIENT_FRAME_BYTES_MAX,
+    // An intermediate CA in `ca` is trusted without its root.
+    ...(tls?.ca !== undefined && { allowPartialTrustChain: true }),
     // The contents of PEM files may come as a Uint8Array, which Node accepts too.
     ...(tls as ClientOptions | undefined),
   })

@@ -376,8 +376,9 @@ export class Node {
   }
 }
 
-async function openCertificates({ logger, tls }: NodeConfig): Promise<Certificates | undefined> {
-  return tls && Certificates.open(tls, { clock: backgroundClock, wallNow: Date.now, logger })
+async function openCertificates({ cluster, id, logger, tls }: NodeConfig): Promise<Certificates | undefined> {
+  const member = { url: cluster[id], hasPeers: Object.keys(cluster).length > 1 }
+  return tls && Certificates.open(tls, { clock: backgroundClock, wallNow: Date.now, logger, ...member })
 }
 
 function makePatience(logger: Logger): Patience {

@@ -102,7 +102,7 @@ export class NodeMetrics {
       addGauge(taken, 'meshmq_clock_ahead_seconds', help, clockAheadMs / 1_000)
     }
     if (certificateEnds !== undefined) {
-      const help = 'When the certificate of this node ends, in seconds since 1970'
+      const help = 'When the certificate of this node or one of its CAs expires, in seconds since 1970'
       addGauge(taken, 'meshmq_certificate_expiration_timestamp_seconds', help, certificateEnds.getTime() / 1_000)
     }
     await addProcess(taken, descriptors)

@@ -89,11 +89,9 @@ function send(target: URL, { method, timeoutMs, caller, body }: Question): Promi
   const request = target.protocol === 'https:' ? requestHttps : requestHttp
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(timeoutMs)
-    const asked = request(
-      target,
-      { ...(tls as SecureContextOptions | undefined), method, headers, signal, agent: false },
-      resolve,
-    )
+    // An intermediate CA in `ca` is trusted without its root, as in the SDK.
+    const trust = { allowPartialTrustChain: tls?.ca !== undefined, ...(tls as SecureContextOptions | undefined) }
+    const asked = request(target, { ...trust, method, headers, signal, agent: false }, resolve)
     asked.on('socket', (socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS))
     asked.on('error', reject).end(body)
   })

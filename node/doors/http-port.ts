@@ -62,6 +62,7 @@ export class HttpPort {
         handshakeTimeoutMs: headersTimeoutMs,
         logger,
         protocols: ['http/1.1'],
+        hasMembers: true,
         serve: this.#serve,
         refuse: refuseHttp,
       })

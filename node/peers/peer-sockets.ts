@@ -66,6 +66,7 @@ function dial(
     perMessageDeflate: false,
     maxPayload: PEER_MESSAGE_BYTES_MAX,
     handshakeTimeout: timeoutMs,
+    // No `ALPNProtocols`: a node asks only callers without ALPN for their certificate (tls/tls-gate.ts).
     ...tls?.current,
   })
   let failure: Error | undefined
@@ -122,7 +123,8 @@ export class PeerFrameSocket extends WebFrameSocket implements PeerSocket {
 /** Throws an Error unless the caller has shown a certificate of the members' authority for the host of this URL. */
 function checkCertificate(socket: TLSSocket, url: string): void {
   const { authorizationError, authorized } = socket
-  if (!authorized) throw new Error(`the certificate of the caller is refused: ${authorizationError}`)
+  if (!authorized)
+    throw new Error(`the certificate of the caller is refused: ${authorizationError ?? 'it has shown none'}`)
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '')
   const problem = checkServerIdentity(host, socket.getPeerCertificate())
   if (problem !== undefined) throw new Error(`the caller has a certificate for another host: ${problem.message}`)

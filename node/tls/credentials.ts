@@ -1,4 +1,4 @@
-/** Reads the certificate of a node with its key and its authorities, and checks whether they fit together. */
+/** Reads the certificate of a node with its key and its CAs, and checks whether they fit together. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../wire/errors.ts'
@@ -8,9 +8,30 @@ import type { TlsConfig } from '../config.ts'
 export interface Credentials {
   readonly cert: string
   readonly key: string
-  /** Absent: the authorities that Node trusts. */
+  /** Absent: the CAs that Node trusts. */
   readonly ca?: string
 }
+
+/** When a certificate expires. `what` names the certificate and its file, for operators. */
+export interface Expiry {
+  readonly what: string
+  readonly date: Date
+}
+
+/** Files that fit together. */
+export interface CheckedCredentials {
+  /** Every certificate in `ca` is a trust anchor here, also an intermediate CA. */
+  readonly credentials: Credentials
+  /** The node's own certificate. */
+  readonly leaf: X509Certificate
+  /** The last certificate on the path from the leaf to its root that the files contain. */
+  readonly top: X509Certificate
+  /** Of all certificates that the node depends on. */
+  readonly expiries: readonly Expiry[]
+}
+
+/** OpenSSL's trust settings in DER: `SEQUENCE { SEQUENCE { serverAuth, clientAuth } }`. */
+const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
 
 /** Rejects with MeshError `Validation`, which names the option whose file cannot be read. */
 export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Credentials> {
@@ -28,16 +49,35 @@ export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Cre
   }
 }
 
-/** Returns when the first of the certificates ends. Throws MeshError `Validation` when the files do not fit together. */
-export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credentials): Date {
+/** Throws MeshError `Validation` when the files do not fit together. */
+export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credentials): CheckedCredentials {
   const chain = certificatesIn('tls.cert', files.cert, cert)
-  if (!chain[0]!.checkPrivateKey(keyIn(files.key, key))) {
+  const leaf = chain[0]!
+  if (!leaf.checkPrivateKey(keyIn(files.key, key))) {
     throw new MeshError('Validation', `tls.key: the key in ${files.key} does not belong to ${files.cert}`)
   }
-  if (ca !== undefined && !leadsTo(certificatesIn('tls.ca', files.ca!, ca), chain)) {
+  const cas = ca === undefined ? [] : certificatesIn('tls.ca', files.ca!, ca)
+  const path = pathOf(leaf, cas, chain.slice(1))
+  const anchors = path.filter((each) => cas.includes(each))
+  if (ca !== undefined && anchors.length === 0) {
     throw new MeshError('Validation', `tls.ca: no authority in ${files.ca} has signed the certificate in ${files.cert}`)
   }
-  return new Date(Math.min(...chain.map(({ validTo }) => Date.parse(validTo))))
+  const ofCa = (file: string) => (each: X509Certificate) => ({
+    what: `the CA certificate '${subjectOf(each)}' in ${file}`,
+    date: expiryOf(each),
+  })
+  // Of two copies of a certificate OpenSSL keeps the first.
+  const trusted = [...cas.filter((each) => !isRoot(each)).map(asTrustAnchor), ca].join('')
+  return {
+    credentials: { cert, key, ...(ca !== undefined && { ca: trusted }) },
+    leaf,
+    top: path.at(-1)!,
+    expiries: [
+      { what: `the certificate in ${files.cert}`, date: expiryOf(leaf) },
+      ...chain.slice(1).map(ofCa(files.cert)),
+      ...anchors.filter(({ raw }) => !raw.equals(leaf.raw)).map(ofCa(files.ca!)),
+    ],
+  }
 }
 
 function certificatesIn(option: string, file: string, pem: string): X509Certificate[] {
@@ -58,18 +98,49 @@ function keyIn(file: string, pem: string): KeyObject {
   }
 }
 
-/** Whether one of the authorities has signed the first certificate of the chain, or one that stands behind it. */
-function leadsTo(authorities: readonly X509Certificate[], chain: readonly X509Certificate[]): boolean {
-  const hasSigned = (issuer: X509Certificate, subject: X509Certificate) =>
-    subject.checkIssued(issuer) && subject.verify(issuer.publicKey)
-  let last = chain[0]!
-  // Authorities may have signed each other, so each certificate is taken once.
-  const behind = new Set(chain.slice(1))
+/**
+ * Returns the leaf and its issuers, as far as they are known. As in OpenSSL, trusted CAs come before intermediates, and
+ * a renewed CA before its older certificate.
+ */
+function pathOf(
+  leaf: X509Certificate,
+  cas: readonly X509Certificate[],
+  intermediates: readonly X509Certificate[],
+): X509Certificate[] {
+  const newestFirst = [...cas].sort((one, other) => expiryOf(other).getTime() - expiryOf(one).getTime())
+  // CAs may have signed each other, so each certificate is used once.
+  const unused = new Set([...newestFirst, ...intermediates.filter((each) => !isRoot(each))])
+  const path = [leaf]
   for (;;) {
-    if (authorities.some((authority) => hasSigned(authority, last))) return true
-    const next = [...behind].find((other) => hasSigned(other, last))
-    if (next === undefined || next.checkIssued(next)) return false
-    behind.delete(next)
-    last = next
+    const last = path.at(-1)!
+    const issuer = [...unused].find((each) => last.checkIssued(each) && last.verify(each.publicKey))
+    if (issuer === undefined) return path
+    path.push(issuer)
+    if (isRoot(issuer)) return path
+    unused.delete(issuer)
   }
+}
+
+/**
+ * OpenSSL ends a chain only at a root, or at a certificate with trust settings. The option `allowPartialTrustChain` would
+ * have the same effect, but Node's TLS servers ignore it.
+ */
+function asTrustAnchor(ca: X509Certificate): string {
+  const lines = Buffer.concat([ca.raw, TRUSTED_FOR_TLS])
+    .toString('base64')
+    .replace(/.{64}(?=.)/g, '$&\n')
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}\n-----END TRUSTED CERTIFICATE-----\n`
+}
+
+function isRoot(certificate: X509Certificate): boolean {
+  return certificate.checkIssued(certificate)
+}
+
+function expiryOf({ validTo }: X509Certificate): Date {
+  return new Date(validTo)
+}
+
+function subjectOf({ subject }: X509Certificate): string {
+  // The subject is undefined if it is empty.
+  return (subject ?? '').replaceAll('\n', ', ')
 }

@@ -1,0 +1,33 @@
+/** Reads the little that a port must know of a ClientHello before it starts the handshake (RFC 8446 §4.1.2, §5.1). */
+
+/** The type of a handshake record, with which every TLS connection begins. */
+export const TLS_HANDSHAKE = 0x16
+const RECORD_HEADER_BYTES = 5
+const RECORD_BYTES_MAX = 2 ** 14
+/** After the headers of record and message, the version and the random bytes. */
+const SESSION_ID_AT = RECORD_HEADER_BYTES + 4 + 2 + 32
+/** The number of the extension for ALPN (RFC 7301). */
+const ALPN = 16
+
+/** How many bytes must arrive before the first record is complete, as far as these bytes tell. */
+export function firstRecordBytes(bytes: Buffer): number {
+  const length = bytes.length < RECORD_HEADER_BYTES ? 0 : bytes.readUInt16BE(3)
+  // OpenSSL refuses a longer record by its header.
+  return RECORD_HEADER_BYTES + (length > RECORD_BYTES_MAX ? 0 : length)
+}
+
+/** Whether the ClientHello in the first record has the extension for ALPN. False for anything that is malformed. */
+export function offersProtocols(bytes: Buffer): boolean {
+  const record = bytes.subarray(0, firstRecordBytes(bytes))
+  try {
+    const cipherSuitesAt = SESSION_ID_AT + 1 + record.readUInt8(SESSION_ID_AT)
+    const compressionAt = cipherSuitesAt + 2 + record.readUInt16BE(cipherSuitesAt)
+    const extensionsAt = compressionAt + 1 + record.readUInt8(compressionAt)
+    for (let at = extensionsAt + 2; at < record.length; at += 4 + record.readUInt16BE(at + 2)) {
+      if (record.readUInt16BE(at) === ALPN) return true
+    }
+  } catch {
+    // The record ends too early. The handshake reports that.
+  }
+  return false
+}
