@@ -119,7 +119,10 @@ async function checkHealth(options: SessionOptions): Promise<Finding> {
   if (seen.leader === undefined) return { state: 2, text: 'the cluster has no leader' }
   const problems = members.flatMap(({ id, role, status }) => {
     if (role === 'none') return []
-    return status === undefined ? [`${id} does not answer`] : problemsOf(status).map((problem) => `${id} ${problem}`)
+    if (status === undefined) return [`${id} does not answer`]
+    // Nodes of 0.1.0 report no alarms. A `|` would begin the figures.
+    const alarms = (status.alarms ?? []).map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
+    return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarms]
   })
   const isFull = members.some(({ status }) => status?.role === 'leader' && status.diskFull)
   const figures = { members: [members.length], silent: [members.filter(({ status }) => !status).length] }

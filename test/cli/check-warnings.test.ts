@@ -1,0 +1,19 @@
+import { expect, it } from 'vitest'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { issue, TlsFiles } from '../support/company-ca.ts'
+import { runCli } from './run-cli.ts'
+
+const files = new TlsFiles()
+
+it('`check health` reports the warnings of /readyz, and keeps `|` for its figures', async () => {
+  const ca = await issue('a|b', { days: [-1, 2.5] })
+  const tls = files.write('node', [await issue('node', { by: ca })], [ca])
+  const mesh = closeAfterTest(await TestMesh.start({ tls }, 1))
+  expect(await runCli(['check', 'health', '--server', mesh.node('n1').url, '--tls-ca', tls.ca!])).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(
+      /^WARNING: n1: the CA certificate 'CN=a b' in [^|]* ends in 2 days [^|]*\| members=1/,
+    ),
+  })
+})
