@@ -64,7 +64,8 @@ function packageDoors(): string[] {
 }
 
 function isStarted(file: string): boolean {
-  const text = [...Object.values(manifest.scripts), readText('.ci/run'), readText('scripts/check.js')].join('\n')
+  const starters = ['.ci/run', 'scripts/check.js', 'vitest.config.ts']
+  const text = [...Object.values(manifest.scripts), ...starters.map((starter) => readText(starter))].join('\n')
   return text.includes(file)
 }
 

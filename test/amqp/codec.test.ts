@@ -6,7 +6,7 @@ import { FrameWriter } from '../../node/amqp/codec/frame-writer.ts'
 import { editHeaders, editProperties, readProperties, writeProperties } from '../../node/amqp/codec/properties.ts'
 import { methodTable } from '../../node/amqp/codec/specification.ts'
 import { type Content, Decimal, type Method, type Table, type Value } from '../../node/amqp/codec/types.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 
 const FRAME_MAX = 4096
 const MIB = 1024 * 1024
@@ -106,7 +106,7 @@ describe('methods', () => {
       fc.property(commands, fc.integer({ min: 1, max: 10_000 }), (all, chunkBytes) => {
         expect(read(write(...all), chunkBytes)).toEqual(all)
       }),
-      { numRuns: 30 },
+      { numRuns: runs(30) },
     )
   })
 })

@@ -1,25 +1,16 @@
-/**
- * Runs the command line as users do: in a process of its own, from a bundle of the sources. Each test file makes the
- * bundle once, which takes less time than a single process that compiles the sources itself.
- */
+/** Runs the command line as users do: in a process of its own, from the bundle that global-setup.ts makes. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
+import os from 'node:os'
 import path from 'node:path'
-import { afterAll } from 'vitest'
+import { afterAll, inject } from 'vitest'
 
-const root = path.resolve(import.meta.dirname, '../..')
-/** Inside the package, so that the bundle finds its dependencies. */
-const data = path.join(root, 'data')
-mkdirSync(data, { recursive: true })
-const folder = mkdtempSync(path.join(data, 'test-cli-'))
+const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-cli-'))
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-const { bundleCommand } = (await import(path.join(root, 'scripts/bundle-command.js'))) as {
-  bundleCommand(folder: string): Promise<string>
-}
 /** The program to start with Node. */
-export const program = await bundleCommand(folder)
+export const program = inject('cliProgram')
 
 export interface CliResult {
   readonly code: number | null

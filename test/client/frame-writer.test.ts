@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { FrameWriter } from '../../client/ws/frame-writer.ts'
 import { eventually } from '../support/eventually.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { webSocketPair } from '../support/web-socket-pair.ts'
 
 async function opened(isAccepted: boolean) {
@@ -35,7 +35,7 @@ describe.each([
         expect(received.splice(0)).toEqual(sent)
         expect(texts()).toEqual(sent)
       }),
-      { numRuns: 50 },
+      { numRuns: runs(50) },
     )
   })
 

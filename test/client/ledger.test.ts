@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { type Client, connectWith, type MeshError } from '../../client/index.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { Judge } from './support/judge.ts'
 import { ManualClock } from './support/manual-clock.ts'
 import { watched } from './support/scene.ts'
@@ -128,7 +128,7 @@ it('whatever breaks, confirmed messages were applied once and in order, "not app
         expect(run.clock.timers).toBe(0)
       },
     ),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   )
   // If the property never met one of these cases, it would say nothing about it.
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(10)

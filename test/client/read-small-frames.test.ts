@@ -1,7 +1,7 @@
 /** ws alone is the reference: with the reader of small frames, a socket must emit the same events for the same bytes. */
 import { describe, expect, it } from 'vitest'
 import { readSmallFrames } from '../../client/ws/read-small-frames.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { type WebSocketEnd, webSocketPair } from '../support/web-socket-pair.ts'
 
 const [CONTINUATION, TEXT, BINARY, CLOSE, PING, FINAL, RESERVED] = [0, 1, 2, 8, 9, 0x80, 0x40]
@@ -93,7 +93,7 @@ describe.each([
         const chunks = bounds.slice(1).map((end, i) => bytes.subarray(bounds[i], end))
         expect(await eventsOf(chunks, isAccepted, withReader)).toEqual(await eventsOf(chunks, isAccepted, () => {}))
       }),
-      { numRuns: 200 },
+      { numRuns: runs(200) },
     )
   }, 60_000)
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { type CapturedIds, DedupIds } from '../../node/queue/dedup-ids.ts'
 import { DedupName, nameText } from '../../node/queue/dedup-name.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 
 interface Known {
   readonly sequence: number
@@ -61,5 +61,5 @@ it('Ids are found until their time is over, and forgotten in the second after it
     }
     for (const [captured, expected] of captures) expect(namesIn(captured)).toEqual(expected)
   }
-  fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), check), { numRuns: 60 })
+  fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), check), { numRuns: runs(60) })
 })

@@ -12,7 +12,7 @@ import { Queue, State } from '../../node/queue/state.ts'
 import { Step } from '../../node/queue/step.ts'
 import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { bytesOf, hexOf } from './checkpoints.ts'
 import { type Client, deliveriesOf, World } from './world.ts'
 
@@ -150,7 +150,7 @@ describe('a message that moved behind newer ones', () => {
           } else world.restoreTwin()
         }
       }),
-      { numRuns: 60 },
+      { numRuns: runs(60) },
     )
   })
 })

@@ -10,7 +10,7 @@ import { type Entry, EntryType } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { PublishFrameBuilder } from '../../wire/publish-frame.ts'
 import { encodeSettleFrame } from '../../wire/settle-frame.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { entriesOf } from './beside-model.ts'
 import { randomLog } from './random-log.ts'
 
@@ -88,7 +88,7 @@ describe('the references of a state', () => {
           }
         }
       }),
-      { numRuns: 50 },
+      { numRuns: runs(50) },
     )
   })
 })

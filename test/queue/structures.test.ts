@@ -7,7 +7,7 @@ import { ReadyMessages } from '../../node/queue/ready-messages.ts'
 import { holdsRun, intersectRuns, normalizeRuns, type Run } from '../../node/queue/runs.ts'
 import { SortedMessages } from '../../node/queue/sorted-messages.ts'
 import { Timer, TimerHeap } from '../../node/queue/timers.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 
 /** Messages that stand where they were published. */
 function published(index: number, position: number, count = 1, attempts = 0): MessageRun {
@@ -36,7 +36,7 @@ describe('ready messages', () => {
           expected = left
         }
       }),
-      { numRuns: 20 },
+      { numRuns: runs(20) },
     )
   })
 
@@ -214,7 +214,7 @@ describe('open deliveries', () => {
             if (!areEqual(numbersOf(captured), then)) expect(numbersOf(captured)).toEqual(then)
         }
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     )
   })
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { TopicTrie } from '../../node/queue/topics.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { matches } from './model-state.ts'
 
 const word = fc.constantFrom('a', 'b', 'c')
@@ -28,7 +28,7 @@ describe('a topic trie', () => {
           expect(found.sort()).toEqual(expected.sort())
         }
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     )
   })
 

@@ -12,12 +12,13 @@
  */
 import { expect, test } from 'vitest'
 import { decodeMembership, EntryType, type Message } from '../../raft/index.ts'
+import { runs } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { Cluster } from './support/cluster.ts'
 import { doQuorumsMeet, MembershipNemesis } from './support/membership-nemesis.ts'
 import type { TestNode } from './support/test-node.ts'
 
-const SEEDS = 60
+const SEEDS = runs(120)
 const STEPS = 250
 const TUNING = { electionTicks: 10, heartbeatTicks: 2, inflightBytesMax: 600, appendBytesMax: 300, cacheBytesMax: 800 }
 

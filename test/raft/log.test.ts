@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Entry } from '../../raft/index.ts'
 import { entryBytes, RaftLog } from '../../raft/log.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { appendCutting, recoveredLog, textEntry } from './support/entries.ts'
 
 function logOf(
@@ -233,6 +233,6 @@ test('the log always gives the same answers as a plain array', () => {
       const inMemory = log.entriesFrom(log.lastIndex, 0) ?? []
       expect(inMemory.length).toBe(log.entry(log.lastIndex) === undefined ? 0 : 1)
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   )
 })

@@ -1,13 +1,8 @@
-import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { hunt } from '../simulation/selftest.ts'
-import { breaks as systemBreaks } from '../system/breaks.ts'
 import { breaks, coreWorker } from './breaks.ts'
 
-/**
- * One of each kind, those that a few seeds find. All of them are hunted by `npm run sim -- --selftest`, which CI runs as a stage of
- * its own.
- */
+/** One of each kind, those that a few seeds find. `npm run sim -- --selftest` hunts all of them. */
 const quick = [
   'campaign without a pre-vote',
   'commit with less than a majority',
@@ -37,18 +32,6 @@ describe('a planted break', () => {
     expect(first).toBeGreaterThan(1)
     expect((await hunt(planted!, { ...hunting, seeds: 1, witness: first })).found?.seed).toBe(first)
     expect((await hunt(planted!, { ...hunting, witness: 1 })).found?.seed).toBe(first)
-  })
-
-  it.each([
-    ['test/sim/witnesses.json', breaks],
-    ['test/system/witnesses.json', systemBreaks],
-  ])('has a witness: %s names one for each, and for no other', (file, planted) => {
-    const named = Object.keys(JSON.parse(readFileSync(file, 'utf8')) as object)
-    expect(named.toSorted()).toEqual(planted.map(({ name }) => name).toSorted())
-  })
-
-  it.each([...breaks, ...systemBreaks])('can still be planted: $name', ({ edits }) => {
-    for (const { file, find } of edits) expect(readFileSync(file, 'utf8').split(find), file).toHaveLength(2)
   })
 
   it('whose text is no longer in the sources is an error, not a pass', async () => {

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import { DamagedCheckpointError, StorageFailedError } from '../../node/storage/errors.ts'
 import { type CheckpointInfo, Checkpoints } from '../../node/storage/store/checkpoints.ts'
 import { SimulatedStore } from '../simulation/simulated-store.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { chunkOf, markAt, simulatedStore, withStore } from './support/store.ts'
 import { World } from './support/world.ts'
@@ -334,6 +334,6 @@ test('after a power loss at any moment the old checkpoint or the new one is ther
         disk.crash()
       }
     }),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   )
 })

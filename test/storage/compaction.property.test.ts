@@ -5,10 +5,10 @@
  */
 
 import { expect, test } from 'vitest'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { RaftLike } from './support/raft-like.ts'
 
-const runs = 300
+const RUNS = runs(300)
 
 const size = fc.oneof(fc.integer({ min: 0, max: 60 }), fc.integer({ min: 0, max: 2_500 }))
 const sizes = fc.array(size, { minLength: 1, maxLength: 6 })
@@ -120,13 +120,13 @@ const lives = (damaged: boolean) =>
 
 test('a log that is compacted and crashes keeps all needed entries, and reports no damage', async () => {
   const property = fc.asyncProperty(fc.nat(), lives(false), (seed, all) => play(seed, all as never))
-  await fc.assert(property, { numRuns: runs })
+  await fc.assert(property, { numRuns: RUNS })
   expect(seen).toMatchObject({ damages: 0, repaired: 0 })
   for (const what of ['removed', 'rewritten', 'installs', 'torn']) expect(seen[what], what).toBeGreaterThan(0)
 }, 300_000)
 
 test('a log that rots or loses files reports it, holds no wrong entry, and is whole again once it was repaired', async () => {
   const property = fc.asyncProperty(fc.nat(), lives(true), (seed, all) => play(seed, all as never))
-  await fc.assert(property, { numRuns: runs })
+  await fc.assert(property, { numRuns: RUNS })
   for (const what of ['damages', 'forgets', 'repaired', 'misfits']) expect(seen[what], what).toBeGreaterThan(0)
 }, 300_000)

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { KeptTable } from '../../node/storage/group/kept-table.ts'
 import { LogIndexTable } from '../../node/storage/log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../../node/storage/log/record.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 
 /** Enough for several chunks. */
 const INDEX_MAX = 15_000
@@ -111,7 +111,7 @@ test('after any puts, takeovers and drops a scan finds every row that is left, o
       }
       run.finish()
     }),
-    { numRuns: 60 },
+    { numRuns: runs(60) },
   )
 }, 60_000)
 

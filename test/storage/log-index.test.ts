@@ -4,7 +4,7 @@ import { LogIndexTable, PlacementBuilder, SEQUENCES_MAX } from '../../node/stora
 import { RECORD_HEADER_BYTES } from '../../node/storage/log/record.ts'
 import { TermRuns } from '../../node/storage/log/term-runs.ts'
 import { InvariantError } from '../../raft/index.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 
 type Step = { type: 'push'; count: number; newTerm: boolean } | { type: 'truncate' | 'drop' | 'restart'; share: number }
 
@@ -76,7 +76,7 @@ test('a table and its terms that grow, are cut and dropped from the front agree 
         expect([table.has(first - 1), table.has(first + rows.length)]).toEqual([false, false])
       }
     }),
-    { numRuns: 120 },
+    { numRuns: runs(120) },
   )
 })
 

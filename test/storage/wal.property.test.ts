@@ -8,7 +8,7 @@
 import { expect, test } from 'vitest'
 import type { Wal } from '../../node/storage/wal.ts'
 import { type Entry, EntryType, type HardState, type LogStorage } from '../../raft/index.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { group, otherGroup, readWhole, World } from './support/world.ts'
 
 /** Bytes of an entry. One of twenty is larger than a segment. */
@@ -233,6 +233,6 @@ test('after any history of appends, cuts, crashes and restarts every resolved ap
       for (const each of operations) await run.step(each)
       await run.finish()
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   )
 }, 120_000)

@@ -2,13 +2,12 @@
  * fast-check with a fixed seed. CI runs the same cases every day, so a property only fails because of a change. To look
  * for new cases, set MESHMQ_PROPERTY_SEED to `random` or a number. A property that fails reports its seed and its path.
  *
- * Random tests do a tenth of their runs, unless MESHMQ_RUNS is `all`, as in `npm run check:full`.
+ * A test that takes its number of runs from `runs` does a tenth of them, unless MESHMQ_RUNS is `all`.
  */
 import process from 'node:process'
 import fc from 'fast-check'
 
 const FIXED_SEED = 7
-const FAST_CHECK_DEFAULT_RUNS = 100
 const { MESHMQ_PROPERTY_SEED: wanted, MESHMQ_RUNS: share } = process.env
 
 if (share !== undefined && share !== 'all') throw new Error(`MESHMQ_RUNS is \`all\` or not set, not: ${share}`)
@@ -17,8 +16,6 @@ if (share !== undefined && share !== 'all') throw new Error(`MESHMQ_RUNS is \`al
 export function runs(all: number): number {
   return Math.ceil(share === 'all' ? all : all / 10)
 }
-
-fc.configureGlobal({ ...fc.readConfigureGlobal(), numRuns: runs(FAST_CHECK_DEFAULT_RUNS) })
 
 if (wanted !== 'random') {
   const seed = wanted === undefined ? FIXED_SEED : Number(wanted)

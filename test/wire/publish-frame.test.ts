@@ -4,7 +4,7 @@ import { LOG_HEADER_BYTES, logHeader, restampLogFrame, viewOf } from '../../wire
 import { limits } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message-attributes.ts'
 import { onlyAcknowledges, PublishFrame, PublishFrameBuilder, readPublishFrame } from '../../wire/publish-frame.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { flips, hex, prefixes } from './support.ts'
 
 const stamp = { group: 0, session: 4097, epoch: 8192, sequence: 7, seen: 6 }
@@ -96,7 +96,7 @@ describe('a publish frame', () => {
         view.setUint32(4, bytes.length, true)
         expect(() => read(bytes)).not.toThrow()
       }),
-      { numRuns: 500 },
+      { numRuns: runs(500) },
     )
   })
 

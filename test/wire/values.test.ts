@@ -5,7 +5,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../wire/message.ts'
 import { decode, encode } from '../../wire/msgpack.ts'
-import { fc } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 import { flips, prefixes } from './support.ts'
 
 const bytesOf = (body: unknown) => decodeMessage(encodeMessage(body, undefined)).body
@@ -79,7 +79,7 @@ describe('a body', () => {
         expect(problem).toMatch(/^Validation: body.*__proto__.* has a name that a field cannot have$/)
         refused++
       }),
-      { numRuns: 3_000 },
+      { numRuns: runs(3_000) },
     )
     expect(refused).toBeLessThan(300)
   })
@@ -89,7 +89,7 @@ describe('a body', () => {
       fc.property(anything, (body) => {
         if (problemOf(body) === 'none') carriedToOldClient(body)
       }),
-      { numRuns: 1_000 },
+      { numRuns: runs(1_000) },
     )
     const json = fc.jsonValue().filter((value) => !JSON.stringify(value).includes('__proto__'))
     fc.assert(fc.property(json, (body) => expectSame(carriedToOldClient(body), body)))
@@ -356,7 +356,7 @@ describe('bytes from anybody', () => {
           expect(error).toBeInstanceOf(Error)
         }
       }),
-      { numRuns: 5_000 },
+      { numRuns: runs(5_000) },
     )
   })
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { Budget, type Interval, linearize, type Model } from '../../../jepsen-lite/check/linearizable.ts'
-import { fc } from '../../support/property.ts'
+import { fc, runs } from '../../support/property.ts'
 
 /** A register: a read returns the last value written. */
 type Access = { readonly write: number } | { readonly read: number }
@@ -175,7 +175,7 @@ describe('random histories', () => {
           expect(verdict.prefix).not.toContain(verdict.stuck)
         }
       }),
-      { numRuns: 3000 },
+      { numRuns: runs(3000) },
     )
     expect(Math.min(valid, invalid)).toBeGreaterThan(200)
   })
@@ -193,7 +193,7 @@ describe('random histories', () => {
         )
         expect(linearize(register, intervals).valid).toBe(bruteForce(register, intervals))
       }),
-      { numRuns: 2000 },
+      { numRuns: runs(2000) },
     )
   })
 })

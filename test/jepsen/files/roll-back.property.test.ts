@@ -7,7 +7,7 @@ import { Descriptors } from '../../../jepsen-lite/files/shim-descriptors.ts'
 import { ShimFaults } from '../../../jepsen-lite/files/shim-faults.ts'
 import { Names } from '../../../jepsen-lite/files/shim-names.ts'
 import { type Random, seeded } from '../../../jepsen-lite/random.ts'
-import { fc } from '../../support/property.ts'
+import { fc, runs } from '../../support/property.ts'
 
 const scratch = mkdtempSync(join(import.meta.dirname, '../../../.shim-'))
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
@@ -204,10 +204,10 @@ async function perform(disk: Disk, model: Model, step: Operation): Promise<void>
 
 describe('a loss of power', () => {
   it('leaves a state that the model of a file system allows, with all synced data', async () => {
-    let runs = 0
+    let cases = 0
     await fc.assert(
       fc.asyncProperty(fc.array(operation, { maxLength: 40, size: 'max' }), fc.nat(), async (steps, seed) => {
-        const root = join(scratch, `case-${++runs}`)
+        const root = join(scratch, `case-${++cases}`)
         const disk = new Disk(root)
         const model = new Model()
         for (const step of steps) await perform(disk, model, step)
@@ -223,7 +223,7 @@ describe('a loss of power', () => {
         expect(readdirSync(disk.dataDir).map((name) => readFileSync(join(disk.dataDir, name), 'latin1'))).toEqual(left)
         rmSync(root, { recursive: true })
       }),
-      { numRuns: 150 },
+      { numRuns: runs(150) },
     )
   }, 120_000)
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Point, thin } from '../../../jepsen-lite/report/thinning.ts'
-import { fc } from '../../support/property.ts'
+import { fc, runs } from '../../support/property.ts'
 
 const points = fc.array(
   fc.record({
@@ -31,7 +31,7 @@ describe('Thinning', () => {
           expect([...kept].some((each) => Math.floor(each.x) === column && each.y === y)).toBe(true)
         }
       }),
-      { numRuns: 30 },
+      { numRuns: runs(30) },
     )
   })
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Nemesis } from '../../../jepsen-lite/nemesis.ts'
 import { seeded } from '../../../jepsen-lite/random.ts'
 import { planSchedule, type ScheduledFault } from '../../../jepsen-lite/run/schedule.ts'
-import { fc } from '../../support/property.ts'
+import { fc, runs } from '../../support/property.ts'
 
 const nodes = ['n1', 'n2', 'n3']
 
@@ -46,7 +46,7 @@ describe('a schedule', () => {
           expect(atMs + holdMs).toBeLessThanOrEqual(seconds * 1_000 - edgeMs + 1)
         })
       }),
-      { numRuns: 200 },
+      { numRuns: runs(200) },
     )
   })
 

@@ -1,0 +1,18 @@
+import { readFileSync } from 'node:fs'
+import { describe, expect, it } from 'vitest'
+import { breaks as systemBreaks } from '../system/breaks.ts'
+import { breaks } from './breaks.ts'
+
+describe('a planted break', () => {
+  it.each([
+    ['test/sim/witnesses.json', breaks],
+    ['test/system/witnesses.json', systemBreaks],
+  ])('has a witness: %s names one for each, and for no other', (file, planted) => {
+    const named = Object.keys(JSON.parse(readFileSync(file, 'utf8')) as object)
+    expect(named.toSorted()).toEqual(planted.map(({ name }) => name).toSorted())
+  })
+
+  it.each([...breaks, ...systemBreaks])('can still be planted: $name', ({ edits }) => {
+    for (const { file, find } of edits) expect(readFileSync(file, 'utf8').split(find), file).toHaveLength(2)
+  })
+})
