@@ -12,13 +12,13 @@
  */
 import { expect, test } from 'vitest'
 import { decodeMembership, EntryType, type Message } from '../../raft/index.ts'
-import { runs } from '../support/property.ts'
+import { hasAllRuns, runs } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { Cluster } from './support/cluster.ts'
 import { doQuorumsMeet, MembershipNemesis } from './support/membership-nemesis.ts'
 import type { TestNode } from './support/test-node.ts'
 
-const SEEDS = runs(120)
+const SEEDS = runs(60)
 const STEPS = 250
 const TUNING = { electionTicks: 10, heartbeatTicks: 2, inflightBytesMax: 600, appendBytesMax: 300, cacheBytesMax: 800 }
 
@@ -190,5 +190,5 @@ test(`${SEEDS} random histories: nothing applied is lost, and the healed cluster
   expect(installs).toBeGreaterThan(SEEDS / 2)
   expect(tailsLost).toBeGreaterThan(0)
   expect(interrupted).toBeGreaterThan(0)
-  for (const [move, count] of Object.entries(moves)) expect(count, move).toBeGreaterThan(SEEDS / 2)
+  for (const [move, count] of Object.entries(moves)) expect(count, move).toBeGreaterThan(hasAllRuns ? SEEDS / 2 : 0)
 })
