@@ -17,6 +17,7 @@
 import { type ControlCommand, encodeControlFrame } from '../wire/control-frame.ts'
 import { MeshError } from '../wire/errors.ts'
 import { restampLogFrame } from '../wire/frame.ts'
+import { limits } from '../wire/limits.ts'
 import type { MessageAttributes } from '../wire/message-attributes.ts'
 import { PublishFrameBuilder } from '../wire/publish-frame.ts'
 import type { OutcomeNotice } from '../wire/session-frames.ts'
@@ -33,6 +34,9 @@ const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024
  * is far below the cluster's bound.
  */
 const SEEN_WORTH_TELLING = 1024
+
+/** After many outcomes, this many further messages are sent with no more in flight than the cluster keeps outcomes. */
+const LIMITED_MESSAGES = 8 * limits.outcomesPerSessionMax
 
 /** The most withdrawn items that may stay in the queue of unsent items. */
 const WITHDRAWN_MAX = 1024
@@ -96,6 +100,11 @@ export class Sequencer {
    * outcomes that came twice.
    */
   #kept: number[] = []
+  /** The number of outcomes since the sequence `#countedFrom`. */
+  #outcomes = 0
+  #countedFrom = 0
+  /** Up to this sequence fewer messages may be in flight (`#window`). */
+  #limitedUntil = 0
   readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
   #onProgress: (() => void)[] = []
 
@@ -198,7 +207,7 @@ export class Sequencer {
       this.#resend = false
       for (const { bytes } of this.#frames) send(restampLogFrame(bytes, this.#identity.epoch, this.tellSeen()))
     }
-    while (this.#inFlight < this.#inFlightMax && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) {
+    while (this.#inFlight < this.#window && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) {
       const item = this.#unsent.first
       if (item === undefined) return
       if (item.isOver) this.#unsent.shift()
@@ -229,7 +238,7 @@ export class Sequencer {
       const item = frame.items[sequence - frame.first]
       if (item === undefined) continue
       const error = code === undefined ? undefined : meshErrorOf(code, message, { outcome: 'not-applied' })
-      if (code !== undefined || result !== undefined) this.#kept.push(sequence)
+      if (code !== undefined || result !== undefined) this.#countOutcome(sequence)
       item.judged(sequence, error, result)
       if (frame.isControl) this.#judge(frame, sequence)
       this.#trim()
@@ -263,6 +272,8 @@ export class Sequencer {
     this.#frames.clear()
     this.#kept = []
     this.#lastSequence = 0
+    this.#countedFrom = 0
+    this.#limitedUntil = 0
     this.#inFlight = 0
     this.#inFlightBytes = 0
     this.#isDoubting = false
@@ -282,6 +293,24 @@ export class Sequencer {
   *outstanding(): IterableIterator<{ readonly item: Outgoing; readonly isSent: boolean }> {
     for (const { items } of this.#frames) for (const item of items) yield { item, isSent: true }
     for (const item of this.#unsent) yield { item, isSent: false }
+  }
+
+  /**
+   * The most items in flight. Each duplicate and each refused message has an outcome, and the cluster keeps a limited
+   * number of those. Messages beyond that number would be written to the log without effect, and sent again.
+   */
+  get #window(): number {
+    if (this.#lastSequence >= this.#limitedUntil) return this.#inFlightMax
+    return Math.min(this.#inFlightMax, limits.outcomesPerSessionMax)
+  }
+
+  #countOutcome(sequence: number): void {
+    this.#kept.push(sequence)
+    if (sequence - this.#countedFrom >= limits.outcomesPerSessionMax) {
+      this.#countedFrom = sequence
+      this.#outcomes = 0
+    }
+    if (++this.#outcomes >= SEEN_WORTH_TELLING) this.#limitedUntil = this.#lastSequence + LIMITED_MESSAGES
   }
 
   #sendAlone(frame: SentFrame, send: (frame: Uint8Array) => void): void {
@@ -317,7 +346,7 @@ export class Sequencer {
   #publishFrame(): SentFrame {
     const builder = new PublishFrameBuilder()
     const items: Outgoing[] = []
-    const room = this.#inFlightMax - this.#inFlight
+    const room = this.#window - this.#inFlight
     for (let item = this.#unsent.first; item !== undefined && items.length < room; item = this.#unsent.first) {
       if (!item.isOver) {
         if (item.command !== undefined || item.builder !== undefined || !builder.fits(item.topic, item.message!.length))

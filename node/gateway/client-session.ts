@@ -156,6 +156,7 @@ export class ClientSession {
     const sequence = logHeader.sequence(view, 0)
     if (!Number.isSafeInteger(sequence) || sequence < 1)
       throw new MeshError('Protocol', 'the sequence is not a positive integer')
+    this.#options.router.onSeen(session, logHeader.seen(view, 0))
     if (frame[0] === FrameKind.settle) return this.#options.router.submitSettle(session, sequence, frame)
     const count = frame[0] === FrameKind.control ? 1 : logHeader.count(view, 0)
     if (count < 1 || count > limits.frameMessagesMax)

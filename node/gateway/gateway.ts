@@ -474,6 +474,20 @@ export class Gateway implements ClientEffects {
 
   #heartbeat(): void {
     for (const session of this.#sessions.values()) session.heartbeat()
+    if (this.#isFull) this.#breakDeadlock()
+  }
+
+  /**
+   * While no socket is read, no client can report which outcomes it has seen. Frames that wait for such a report would
+   * keep the router full for ever. Their clients connect again, and send them again together with the report.
+   */
+  #breakDeadlock(): void {
+    const { router } = this.#options.group
+    for (const [id, session] of [...this.#sessions]) {
+      if (!this.#isFull || !router.awaitsClient(id)) continue
+      dismiss(session, 'the node has no capacity for further frames of this connection')
+      router.close(id)
+    }
   }
 }
 

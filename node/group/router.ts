@@ -9,14 +9,18 @@
  * seldom. Frames reach the log in the order in which they were sent. If the frames in between were lost, the last one
  * shows it: the machine reports a gap, or settles it before older settles.
  *
+ * After a gap the frames follow only as fast as the machine can apply them (send-window.ts).
+ *
  * `pendingBytesMax` bounds what the router holds. Above it the gateway stops reading from its clients.
  */
+import { restampLogFrame } from '../../wire/frame.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { FrameSender } from '../peers/ports.ts'
 import type { Attachment, Effect } from '../queue/index.ts'
 import type { ClientEffects } from './ports.ts'
 import type { Proposer } from './proposer.ts'
 import { ResendPace } from './resend-pace.ts'
+import { SendWindow } from './send-window.ts'
 
 export interface RouterOptions {
   /** This node's id. */
@@ -40,6 +44,9 @@ interface PendingFrame {
 interface SessionFrames {
   readonly epoch: number
   readonly sequenced: PendingFrame[]
+  /** How many of the sequenced frames are on their way. The others wait for the window. */
+  sent: number
+  readonly window: SendWindow
   /** Settle frames by tag, in the order in which they were sent. */
   readonly settles: Map<number, Uint8Array>
   /** Gaps up to this sequence were answered already. Every frame behind a lost one reports the same gap. */
@@ -102,7 +109,9 @@ export class Router implements FrameSender {
       if (session.sequencedPace.isDue(sequenced[0]?.frame, sequenced.at(-1)?.frame)) {
         // The frames that answered a gap may be lost as well.
         session.resentFrom = 0
-        this.#sendEnds(sequenced[0]!.frame, sequenced[sequenced.length - 1]!.frame)
+        session.sent = Math.max(1, session.sent)
+        this.#sendSequenced(session, 0)
+        if (session.sent > 1) this.#sendSequenced(session, session.sent - 1)
       }
       const oldest = settles.values().next().value
       if (oldest !== undefined && session.settlesPace.isDue(oldest)) {
@@ -117,7 +126,8 @@ export class Router implements FrameSender {
   open(session: number, epoch: number): void {
     this.close(session)
     const paces = { sequencedPace: new ResendPace(), settlesPace: new ResendPace() }
-    this.#sessions.set(session, { epoch, sequenced: [], settles: new Map(), resentFrom: 0, ...paces })
+    const sequenced = { sequenced: [], sent: 0, window: new SendWindow() }
+    this.#sessions.set(session, { epoch, ...sequenced, settles: new Map(), resentFrom: 0, ...paces })
   }
 
   /** The session is attached elsewhere or nowhere. The machine would refuse its pending frames. */
@@ -137,7 +147,19 @@ export class Router implements FrameSender {
     if (frames === undefined) return
     frames.sequenced.push({ frame, last })
     this.#account(frame.length)
-    this.#send(frame)
+    this.#fillWindow(frames)
+  }
+
+  /** A frame of the client says that the client knows all outcomes up to `seen`. */
+  onSeen(session: number, seen: number): void {
+    const frames = this.#sessions.get(session)
+    if (frames?.window.onSeen(seen)) this.#fillWindow(frames)
+  }
+
+  /** Whether frames of the session wait until its client reports which outcomes it has seen. */
+  awaitsClient(session: number): boolean {
+    const frames = this.#sessions.get(session)
+    return frames !== undefined && frames.sent === 0 && frames.sequenced.length > 0 && frames.window.awaitsClient
   }
 
   submitSettle(session: number, tag: number, frame: Uint8Array): void {
@@ -166,6 +188,7 @@ export class Router implements FrameSender {
       case 'confirm':
         return this.#applied(effect.to, effect.upTo)
       case 'outcome':
+        this.#of(effect.to)?.window.onOutcome(effect.outcome)
         return this.#applied(effect.to, effect.outcome.sequence)
       case 'settled': {
         const frames = this.#of(effect.to)
@@ -182,6 +205,7 @@ export class Router implements FrameSender {
         const frames = this.#of(effect.to)
         if (frames === undefined || effect.expected <= frames.resentFrom) return
         frames.resentFrom = effect.expected
+        frames.window.onGap(effect.expected)
         return this.#resend(frames)
       }
     }
@@ -193,14 +217,18 @@ export class Router implements FrameSender {
   }
 
   #applied(to: Attachment, upTo: number): void {
-    const sequenced = this.#of(to)?.sequenced
-    if (sequenced === undefined) return
+    const frames = this.#of(to)
+    if (frames === undefined) return
+    const { sequenced, window } = frames
+    window.onApplied(upTo)
     let count = 0
     let bytes = 0
     while (count < sequenced.length && sequenced[count]!.last <= upTo) bytes += sequenced[count++]!.frame.length
     if (count === 0) return
     sequenced.splice(0, count)
+    frames.sent = Math.max(0, frames.sent - count)
     this.#account(-bytes)
+    this.#fillWindow(frames)
   }
 
   #settled(settles: Map<number, Uint8Array>, tag: number): void {
@@ -228,8 +256,22 @@ export class Router implements FrameSender {
   }
 
   #resend(session: SessionFrames): void {
-    for (const { frame } of session.sequenced) this.#send(frame)
+    session.sent = 0
+    this.#fillWindow(session)
     for (const frame of session.settles.values()) this.#send(frame)
+  }
+
+  #fillWindow(session: SessionFrames): void {
+    const { sequenced, window } = session
+    while (session.sent < sequenced.length && window.admits(sequenced[session.sent]!.last, session.sent === 0)) {
+      this.#sendSequenced(session, session.sent++)
+    }
+  }
+
+  /** A frame that has waited carries the client's latest `seen`, which makes capacity for the frame's own outcomes. */
+  #sendSequenced({ epoch, sequenced, window }: SessionFrames, position: number): void {
+    const { frame } = sequenced[position]!
+    this.#send(window.isLimited && window.seen > 0 ? restampLogFrame(frame, epoch, window.seen) : frame)
   }
 
   #send(frame: Uint8Array): void {

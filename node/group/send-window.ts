@@ -1,0 +1,66 @@
+/**
+ * How many messages of a session may be on their way to the log after a gap. The machine keeps a limited number of
+ * outcomes for a session (node/queue/outcomes.ts), and applies no further message until the client has seen them.
+ * Frames beyond that limit would be written to the log without effect, again and again. So after a gap the router sends
+ * only as many messages as there is capacity for their outcomes.
+ */
+import { limits } from '../../wire/limits.ts'
+import type { OutcomeNotice } from '../../wire/session-frames.ts'
+
+/** Clients report what they have seen once the cluster keeps this many outcomes for them (client/sequencer.ts). */
+const OUTCOMES_REPORTED = limits.outcomesPerSessionMax / 4
+/** The window applies until this many messages were applied without a gap or a wait for the client. */
+const LIMITED_MESSAGES = 8 * limits.outcomesPerSessionMax
+
+export class SendWindow {
+  #applied = 0
+  #seen = 0
+  /** The sequences above `seen` whose outcomes the machine keeps, ascending. */
+  #kept: number[] = []
+  #limitedUntil = 0
+
+  /** The client knows all outcomes up to this sequence. */
+  get seen(): number {
+    return this.#seen
+  }
+
+  get isLimited(): boolean {
+    return this.#applied < this.#limitedUntil
+  }
+
+  /** Whether the client is due to report the outcomes that it has seen. */
+  get awaitsClient(): boolean {
+    return this.#kept.length >= OUTCOMES_REPORTED
+  }
+
+  /** Whether the frame that ends with the sequence `last` may be sent. `isFirst`: no other frame is on its way. */
+  admits(last: number, isFirst: boolean): boolean {
+    if (!this.isLimited) return true
+    if (last - this.#applied + this.#kept.length <= limits.outcomesPerSessionMax) return true
+    // A frame may be larger than the window.
+    return isFirst && !this.awaitsClient
+  }
+
+  /** Returns false if the client has reported this before. */
+  onSeen(seen: number): boolean {
+    if (!(seen > this.#seen)) return false
+    this.#seen = seen
+    if (this.#kept.length > 0) this.#kept = this.#kept.filter((sequence) => sequence > seen)
+    return true
+  }
+
+  onApplied(upTo: number): void {
+    if (this.isLimited && this.awaitsClient) this.#limitedUntil = upTo + LIMITED_MESSAGES
+    this.#applied = Math.max(this.#applied, upTo)
+  }
+
+  onOutcome({ sequence, code, result }: OutcomeNotice): void {
+    const isKept = code !== undefined || result !== undefined
+    if (isKept && sequence > (this.#kept.at(-1) ?? this.#seen)) this.#kept.push(sequence)
+  }
+
+  onGap(expected: number): void {
+    this.onApplied(expected - 1)
+    this.#limitedUntil = expected + LIMITED_MESSAGES
+  }
+}
