@@ -9,6 +9,7 @@ import type { Clock } from './clock.ts'
 import { Consumer, type ConsumerSettings, type ConsumerUser } from './consumer.ts'
 import { DirectDelivery } from './direct-delivery.ts'
 import { givenBack } from './endings.ts'
+import type { Delivery } from './message.ts'
 import type { OnResult } from './outgoing.ts'
 import { defaultRetry } from './retry.ts'
 import type { Settles } from './settles.ts'
@@ -27,6 +28,8 @@ export interface DirectConsumeOptions {
 
 /** The door, as its consumers see it. */
 export interface DirectUser {
+  /** True from the time that the adapter takes no more messages. They stay buffered, so they count as never delivered. */
+  isClosing?(): boolean
   /** A message has come. Not called before the caller of `consume` has got the consumer. */
   deliver(delivery: DirectDelivery): void
   /**
@@ -102,6 +105,7 @@ export class DirectConsumer implements ConsumerUser {
     this.#state = 'cancelling'
     const stop = () => {
       if (this.#state === 'cancelling') this.#state = 'cancelled'
+      this.ready()
     }
     await this.#command({ type: 'cancel', consumer: incarnation, keeps: true }, stop)
     void this.#endWhenSettled()
@@ -122,13 +126,17 @@ export class DirectConsumer implements ConsumerUser {
     if (this.#isDealing || this.#state === 'beginning') return
     this.#isDealing = true
     try {
-      for (let next = this.#consumer.take(); next !== undefined; next = this.#consumer.take()) {
+      for (let next = this.#take(); next !== undefined; next = this.#take()) {
         if (this.#state === 'cancelled') this.#consumer.settleQuietly(next, givenBack)
         else this.#user.deliver(new DirectDelivery(next))
       }
     } finally {
       this.#isDealing = false
     }
+  }
+
+  #take(): Delivery | undefined {
+    return this.#state !== 'cancelled' && this.#user.isClosing?.() === true ? undefined : this.#consumer.take()
   }
 
   /** The door learns this when it settles the message. */

@@ -3,7 +3,7 @@
  * own messages, and settle them whenever they like. So nothing here encodes, retries or sorts by pattern.
  */
 import type { ControlCommand } from '../wire/control-frame.ts'
-import type { MeshError } from '../wire/errors.ts'
+import { MeshError } from '../wire/errors.ts'
 import { limits } from '../wire/limits.ts'
 import type { MessageAttributes } from '../wire/message-attributes.ts'
 import { checkQueueName } from '../wire/name-checks.ts'
@@ -16,6 +16,9 @@ import type { Delivery } from './message.ts'
 import type { OnResult, Packed, PubAck, Result } from './outgoing.ts'
 import type { Session } from './session.ts'
 import { contentOf, type TransactionContent, type TransactionResult } from './transaction-item.ts'
+import { within } from './within.ts'
+
+const QUERY_RETRY_MS = 100
 
 export class Direct {
   readonly #session: Session
@@ -43,8 +46,18 @@ export class Direct {
     return this.#session.publisher.command(command, this.#host.commandTimeoutMs, onResult)
   }
 
-  query(what: Query['what'], fields: Omit<Query, 'id' | 'what'>): Promise<unknown> {
-    return this.#session.requests.query(what, fields)
+  /** The node rejects queries under back pressure. They are retried until the deadline of commands. */
+  async query(what: Query['what'], fields: Omit<Query, 'id' | 'what'>): Promise<unknown> {
+    const { clock, commandTimeoutMs } = this.#host
+    const deadlineMs = clock.now() + commandTimeoutMs
+    for (;;) {
+      try {
+        return await this.#session.requests.query(what, fields)
+      } catch (error) {
+        if (!(error instanceof MeshError) || error.code !== 'Overloaded' || clock.now() >= deadlineMs) throw error
+      }
+      await new Promise<void>((resolve) => clock.setTimer(QUERY_RETRY_MS, resolve))
+    }
   }
 
   /** Makes a consumer of the cluster, whose messages go to `user` alone. Rejects with the cluster's refusal. */
@@ -61,6 +74,17 @@ export class Direct {
     const untilSettled = { visibilityTimeoutMs: limits.delayMsMax, autoExtend: { maxMs: Number.POSITIVE_INFINITY } }
     const [message] = await this.#session.receives.receive(queue, undefined, untilSettled)
     return message === undefined ? undefined : new DirectDelivery(message as Delivery)
+  }
+
+  /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the deadline of commands. */
+  async settled(): Promise<void> {
+    const { clock, commandTimeoutMs, settles } = this.#host
+    let isApplied = false
+    const applied = settles.barrier().then(() => {
+      isApplied = true
+    })
+    await within(clock, commandTimeoutMs, applied)
+    if (!isApplied) throw new MeshError('Timeout', 'settle: no answer before the deadline', { outcome: 'unknown' })
   }
 
   /**

@@ -1,6 +1,7 @@
 /**
  * The connection's end of one channel: puts its frames together, answers `channel.open` and `channel.close`, and passes
- * all other methods on to the channel itself.
+ * all other methods on to the channel itself. However a channel ends, the methods that came before take effect first, and
+ * only then the client gets `channel.close` or `channel.close-ok`.
  */
 import type { Client } from '../../client/index.ts'
 import type { Clock } from '../../raft/index.ts'
@@ -20,28 +21,35 @@ export interface ChannelEndUser {
   readonly user: string
   readonly hearsOfCancels: boolean
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
+  /** The client is there, and the node has not sent `connection.close`. */
+  isConnected(): boolean
   readonly openChannel: OpenChannel
   readonly bodyBytesMax: number
   /** Closes the channel, or the connection for a hard error. `cause` is the method that failed. */
   fail(error: unknown, cause?: MethodName): void
   /** The channel's number is free again. */
   closed(): void
-  /** So many more bytes of messages wait for their outcome, or fewer. */
+  /** So many more bytes of methods and messages wait for their outcome, or fewer. */
   undecided(bytes: number): void
 }
 
-/** A message counts with this many bytes beside its body and properties. */
-const MESSAGE_OVERHEAD_BYTES = 256
+/** A pending method counts with this many bytes beside the body and properties of its message. */
+const METHOD_BYTES = 256
 
 export class ChannelEnd {
   readonly number: number
   readonly #user: ChannelEndUser
   readonly #reader: CommandReader
   #channel: ReceivingChannel | undefined
+  /** Methods that the channel has received and not finished. */
+  #pending = 0
+  #onDrained = () => {}
   /** Set as soon as either side has begun to close the channel. */
+  #draining: Promise<void> | undefined
   #closing: Promise<void> | undefined
-  /** The node has sent `channel.close`, and reads nothing but the answer. */
-  #isDeaf = false
+  /** The node's `channel.close`. Once it is set, only the client's `channel.close` and `channel.close-ok` are read. */
+  #rejection: Method | undefined
+  #isClosedByClient = false
   /** The client knows that the channel is closed. It would not understand what still came on it. */
   #isOver = false
 
@@ -57,7 +65,7 @@ export class ChannelEnd {
   }
 
   read(type: number, payload: Uint8Array): void {
-    if (this.#isDeaf) return this.#awaitAnswer(type, payload)
+    if (this.#rejection !== undefined) return this.#awaitAnswer(type, payload)
     try {
       this.#reader.read(type, payload)
     } catch (error) {
@@ -67,16 +75,25 @@ export class ChannelEnd {
 
   /** Tells the client why its channel ends. */
   refuse({ code, replyText }: AmqpError, cause: { readonly classId: number; readonly methodId: number }): void {
-    if (this.#isDeaf) return
-    this.#user.stream.send(this.number, { name: 'channel.close', replyCode: code, replyText, ...cause })
-    this.#isDeaf = true
-    this.#reader.forget()
-    void this.close()
+    if (this.#rejection !== undefined) return
+    this.#rejection = { name: 'channel.close', replyCode: code, replyText, ...cause }
+    void this.close().then(() => this.#announceClose())
   }
 
-  /** Resolves when the channel has given its messages back, and its publishes are decided. Never rejects. */
+  /** Accepts no further methods. Resolves when those that came before are finished. */
+  drain(): Promise<void> {
+    this.#draining ??= new Promise((resolve) => {
+      this.#onDrained = resolve
+      if (this.#pending === 0) resolve()
+    })
+    return this.#draining
+  }
+
+  /** Drains the channel, and resolves when it has requeued its unacknowledged messages. Never rejects. */
   close(): Promise<void> {
-    this.#closing ??= this.#channel?.close().catch((error: unknown) => this.#user.fail(error)) ?? Promise.resolve()
+    this.#closing ??= this.drain()
+      .then(() => this.#channel?.close())
+      .catch((error: unknown) => this.#user.fail(error))
     return this.#closing
   }
 
@@ -87,7 +104,7 @@ export class ChannelEnd {
     if (name === 'channel.close') return this.#closeForClient()
     // It answers a close that the node had not sent.
     if (name === 'channel.close-ok') return
-    if (this.#closing !== undefined) return
+    if (this.#draining !== undefined) return
     this.#pass(this.#channel, method, content)
   }
 
@@ -106,52 +123,72 @@ export class ChannelEnd {
       return this.#user.fail(error, name)
     }
     if (done === undefined) return
-    if (content === undefined) {
-      done.catch((error: unknown) => this.#user.fail(error, name))
-      return
-    }
-    const bytes = content.body.length + content.properties.length + MESSAGE_OVERHEAD_BYTES
+    const bytes = METHOD_BYTES + (content === undefined ? 0 : content.body.length + content.properties.length)
+    this.#pending++
     this.#user.undecided(bytes)
     done.then(
-      () => this.#user.undecided(-bytes),
+      () => this.#finished(bytes),
       (error: unknown) => {
-        this.#user.undecided(-bytes)
         this.#user.fail(error, name)
+        this.#finished(bytes)
       },
     )
   }
 
-  #closeForClient(): void {
-    void this.close().then(() => {
-      if (this.#isDeaf) return
-      this.#isOver = true
-      this.#user.stream.send(this.number, { name: 'channel.close-ok' })
-      this.#user.closed()
-    })
+  #finished(bytes: number): void {
+    if (--this.#pending === 0) this.#onDrained()
+    this.#user.undecided(-bytes)
   }
 
-  /** Everything that the client sent before it knew of the close is dropped. */
+  #closeForClient(): void {
+    this.#isClosedByClient = true
+    // Both sides have closed the channel at the same time.
+    if (this.#isOver) this.#send({ name: 'channel.close-ok' })
+    else void this.close().then(() => this.#announceClose())
+  }
+
+  /** If a method before the client's close has failed, the client gets the error and then the answer to its close. */
+  #announceClose(): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    if (this.#rejection !== undefined) this.#send(this.#rejection)
+    if (this.#isClosedByClient) this.#send({ name: 'channel.close-ok' })
+    if (this.#rejection === undefined) this.#user.closed()
+  }
+
+  /** Everything that the client sent between the error and its answer is dropped. */
   #awaitAnswer(type: number, payload: Uint8Array): void {
+    this.#reader.forget()
     if (type !== FrameType.method) return
     const name = nameOf(payload)
-    // Both sides have closed the channel at the same time.
-    if (name === 'channel.close') this.#user.stream.send(this.number, { name: 'channel.close-ok' })
-    if (name === 'channel.close-ok') this.#user.closed()
+    if (name === 'channel.close') this.#closeForClient()
+    if (name === 'channel.close-ok' && this.#isOver) this.#user.closed()
+  }
+
+  #send(method: Method, content?: Content): void {
+    if (this.#user.isConnected()) this.#user.stream.send(this.number, method, content)
   }
 
   #makeHost(): ChannelHost {
-    const { clock, client, user, hearsOfCancels, stream, fail } = this.#user
+    const { clock, client, user, hearsOfCancels, stream, fail, isConnected } = this.#user
+    const isDraining = () => this.#draining !== undefined
     return {
       clock,
       client,
       user,
       hearsOfCancels,
+      get isConnected() {
+        return isConnected()
+      },
+      get isClosing() {
+        return isDraining() || !isConnected()
+      },
       get isCongested() {
         return stream.isCongested
       },
       onDrain: (callback) => stream.onDrain(callback),
       send: (method, content) => {
-        if (!this.#isDeaf && !this.#isOver) stream.send(this.number, method, content)
+        if (!this.#isOver) this.#send(method, content)
       },
       fail: (error) => fail(error),
     }

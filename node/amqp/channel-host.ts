@@ -13,6 +13,10 @@ export interface ChannelHost {
   readonly user: string
   /** The client expects `basic.cancel` when a queue of its consumers is gone. */
   readonly hearsOfCancels: boolean
+  /** What is sent can still reach the client. */
+  readonly isConnected: boolean
+  /** The channel is about to close, or the client is gone. The client would discard a delivery. */
+  readonly isClosing: boolean
   /** The other end reads too slowly: a channel should send no more messages before `onDrain` calls back. */
   readonly isCongested: boolean
   /** Calls back once, when the connection is no longer congested. */
@@ -35,7 +39,10 @@ export interface ReceivingChannel {
    * undecided. The next method comes without waiting for the promise.
    */
   receive(method: Method, content?: Content): void | Promise<void>
-  /** Gives unacknowledged messages back to their queues, and resolves when that and all publishes under way are done. */
+  /**
+   * Called when all promises of `receive` have settled. Requeues unacknowledged messages, and resolves when the cluster
+   * has applied that and all settlements. Rejects if something that the client sent may have had no effect.
+   */
   close(): Promise<void>
 }
 

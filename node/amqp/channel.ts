@@ -3,6 +3,7 @@
  * before the next one begins. Publishes and acknowledgements have none, so they follow each other without a pause. The
  * cluster applies them in their order, and before the commands that are sent later.
  */
+import { Deque } from '../../client/deque.ts'
 import { Direct } from '../../client/direct.ts'
 import type { Answers } from './answers.ts'
 import type { ChannelHost, ReceivingChannel } from './channel-host.ts'
@@ -30,7 +31,7 @@ export class Channel implements ReceivingChannel {
   /** Set by `tx.select`. */
   #transaction: Transaction | undefined
   /** Methods that came while another one is under way. */
-  #waiting: (() => void)[] = []
+  readonly #waiting = new Deque<() => void>()
   #isBusy = false
   /** The channel is closed, or its connection is about to close it because of an error. */
   #isOver = false
@@ -61,7 +62,8 @@ export class Channel implements ReceivingChannel {
   async close(): Promise<void> {
     this.#isOver = true
     this.#transaction?.rollBack()
-    await Promise.all([this.#consumers.close(), this.#publications.settled()])
+    await this.#consumers.close()
+    this.#publications.checkNoneLost()
   }
 
   #perform(method: Method, content: Content | undefined): void | Promise<void> {
@@ -98,10 +100,7 @@ export class Channel implements ReceivingChannel {
   }
 
   #goOn(): void {
-    const waiting = this.#waiting
-    let done = 0
-    while (done < waiting.length && !this.#isBusy) waiting[done++]!()
-    this.#waiting = done === waiting.length ? [] : waiting.slice(done)
+    while (this.#waiting.size > 0 && !this.#isBusy) this.#waiting.shift()!()
   }
 
   /** The connection closes the channel now. Whatever the client has sent behind the error has no effect. */

@@ -28,6 +28,8 @@ const UNDECIDED_BYTES_MAX = 16 * 1024 * 1024
 const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
 /** The time that a client has to answer `connection.close`, milliseconds. */
 const CLOSE_MS = 2_000
+/** How long the frames of a client that is gone wait for space on full disks, milliseconds. */
+const BLOCKED_MS_MAX = 30_000
 
 export interface ConnectionOptions {
   readonly clock: Clock
@@ -56,6 +58,7 @@ export class AmqpConnection {
   #agreement: Agreement | undefined
   #heartbeats: Heartbeats | undefined
   #cancelTimer: () => void
+  #cancelBlockedTimer = () => {}
   #undecidedBytes = 0
   #unfinishedBytes = 0
   /** The client has a message that the cluster does not take now. */
@@ -75,6 +78,7 @@ export class AmqpConnection {
     })
     this.ended = isClosed.then(() => {
       this.#cancelTimer()
+      this.#cancelBlockedTimer()
       this.#heartbeats?.stop()
       this.#largeBodies.close()
       return this.#release()
@@ -85,6 +89,8 @@ export class AmqpConnection {
         this.#fail(error)
         this.#stream.end()
       },
+      received: () => this.#heartbeats?.heard(),
+      disconnected: () => this.#limitBlockedWait(),
       closed: () => closed(),
     })
     this.#negotiation = this.#negotiate()
@@ -96,6 +102,7 @@ export class AmqpConnection {
   unblock(): void {
     if (!this.#isBlocked) return
     this.#isBlocked = false
+    this.#cancelBlockedTimer()
     if (this.#agreement?.hearsOfBlocks === true) this.#stream.send(0, { name: 'connection.unblocked' })
     this.#stream.resume('blocked')
   }
@@ -112,6 +119,8 @@ export class AmqpConnection {
     })
     this.#stream.resume('shutdown')
     this.#fail(new AmqpError(320, "broker forced connection closure with reason 'shutdown'"))
+    // Methods that are still pending after the grace period fail.
+    await this.#negotiation.client?.close()
     await this.ended
   }
 
@@ -174,7 +183,6 @@ export class AmqpConnection {
   }
 
   #frame(type: number, channel: number, payload: Uint8Array): boolean {
-    this.#heartbeats?.heard()
     if (this.#isClosing) this.#awaitAnswer(type, channel, payload)
     else if (channel === 0 && type === FrameType.heartbeat) return true
     else if (channel === 0) this.#readControl(type, payload)
@@ -197,7 +205,18 @@ export class AmqpConnection {
     if (this.#agreement?.hearsOfBlocks === true)
       this.#stream.send(0, { name: 'connection.blocked', reason: 'low on disk' })
     this.#stream.pause('blocked')
+    if (!this.#stream.isConnected) this.#limitBlockedWait()
     return false
+  }
+
+  /** Without this limit, clients that are gone would use up the connections, and keep their unacknowledged messages. */
+  #limitBlockedWait(): void {
+    if (!this.#isBlocked) return
+    this.#cancelBlockedTimer()
+    this.#cancelBlockedTimer = this.#options.clock.setTimer(BLOCKED_MS_MAX, () => {
+      this.#options.logger.warn('the disks are full, so the last messages of a disconnected AMQP client are dropped')
+      this.#stream.end()
+    })
   }
 
   #readControl(type: number, payload: Uint8Array): void {
@@ -239,6 +258,7 @@ export class AmqpConnection {
       user: login.user,
       hearsOfCancels,
       stream,
+      isConnected: () => stream.isConnected && !this.#isClosing,
       openChannel: this.#options.openChannel,
       bodyBytesMax: this.#options.bodyBytesMax,
       fail: (error, cause) => this.#fail(error, cause, end),
@@ -262,7 +282,7 @@ export class AmqpConnection {
   #receive(method: Method): void {
     switch (method.name) {
       case 'connection.close':
-        return void this.#release().then(() => this.#answerClose())
+        return this.#answerClose()
       case 'connection.close-ok':
         return
       case 'connection.update-secret':
@@ -276,8 +296,10 @@ export class AmqpConnection {
   }
 
   #answerClose(): void {
-    this.#stream.send(0, { name: 'connection.close-ok' })
-    this.#stream.end()
+    void this.#release().then(() => {
+      this.#stream.send(0, { name: 'connection.close-ok' })
+      this.#stream.end()
+    })
   }
 
   /** Closes the channel if the error is a soft one, or else the connection. `cause` is the method that failed. */
@@ -319,7 +341,10 @@ export class AmqpConnection {
   }
 
   async #closeChannels(): Promise<void> {
-    await Promise.all([...this.#channels.values()].map((end) => end.close()))
+    const ends = [...this.#channels.values()]
+    // The end of one channel's consumers may delete a queue or an exchange that the methods of another still need.
+    await Promise.all(ends.map((end) => end.drain()))
+    await Promise.all(ends.map((end) => end.close()))
   }
 }
 

@@ -2,7 +2,7 @@
 import type { Direct } from '../../client/direct.ts'
 import type { DirectConsumer } from '../../client/direct-consumer.ts'
 import type { DirectDelivery } from '../../client/direct-delivery.ts'
-import { accepted, type Ending } from '../../client/endings.ts'
+import { accepted, type Ending, givenBack } from '../../client/endings.ts'
 import type { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import type { QueueSettings } from '../../wire/queue-settings.ts'
@@ -56,7 +56,6 @@ export class Consumers {
   #lastTag = 0
   /** All consumers of the channel share a limit. */
   #isLimited = false
-  #isClosed = false
 
   constructor(host: ChannelHost, direct: Direct, number: number, replies: ReplyAddress) {
     this.#number = number
@@ -94,6 +93,7 @@ export class Consumers {
     const ackTimeoutMs = ackTimeoutOf(settings, table)
     const way = { consumerTag, noAck, queue: name, tellsCount: tellsDeliveries(settings), ackTimeoutMs }
     const user = {
+      isClosing: () => this.#host.isClosing,
       deliver: (delivery: DirectDelivery) => this.#deliver(way, delivery),
       cancelled: (error: MeshError) => this.#cancelled(consumerTag, error),
     }
@@ -107,9 +107,8 @@ export class Consumers {
     const consumer = await consuming.catch((error: unknown) => {
       throw ofQueue(error, source)
     })
-    if (this.#isClosed) await consumer.close()
-    else this.#consumers.set(consumerTag, consumer)
-    if (queue === REPLY_TO && !this.#isClosed) this.#awaitAnswers(consumerTag, source)
+    this.#consumers.set(consumerTag, consumer)
+    if (queue === REPLY_TO) this.#awaitAnswers(consumerTag, source)
     return { name: 'basic.consume-ok', consumerTag }
   }
 
@@ -129,6 +128,7 @@ export class Consumers {
     })
     if (delivery === undefined) return { name: 'basic.get-empty' }
     const found = (await this.#direct.query('queue', { name })) as QueueSettings & { readonly ready: number }
+    if (!this.#host.isConnected) return void delivery.end(givenBack)
     const taken = this.#take(delivery, noAck, ackTimeoutOf(found))
     const fields = { ...taken, ...originOf(delivery, name), messageCount: found.ready }
     this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, tellsDeliveries(found))
@@ -141,13 +141,14 @@ export class Consumers {
 
   /** Ends all consumers. What the client has not settled goes back to the places that it had. */
   async close(): Promise<void> {
-    this.#isClosed = true
     this.#ackTimeouts.stop()
     this.#replies.close()
     const consumers = [...this.#consumers.values()]
     this.#consumers.clear()
     await Promise.all(consumers.map((consumer) => consumer.close()))
+    // What is still open came from `basic.get`, or from consumers that the client had cancelled.
     for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
+    await this.#direct.settled()
     // The next channel may get the same number.
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
   }

@@ -1,12 +1,14 @@
 /**
  * The socket of an AMQP connection, as frames. All frames of one turn of the event loop leave in one write. A reason to
- * pause takes effect between two frames, also in the middle of what has arrived.
+ * pause takes effect between two frames, also in the middle of what has arrived. Frames that have arrived are still read
+ * after the client has closed its socket.
  */
 import type { Duplex } from 'node:stream'
 import type { Clock } from '../../raft/index.ts'
 import { FrameReader, type OnFrame } from './codec/frame-reader.ts'
 import { FrameWriter } from './codec/frame-writer.ts'
 import type { Content, Method } from './codec/types.ts'
+import { surviveWriteErrors } from './write-errors.ts'
 
 /** While more bytes than this wait for the client, its channels should deliver nothing more. */
 const CONGESTED_BYTES = 1024 * 1024
@@ -20,6 +22,11 @@ export interface FrameStreamUser {
   readonly onFrame: OnFrame
   /** The bytes make no sense. Nothing is read any more. */
   failed(error: unknown): void
+  /** Bytes have arrived, which need not be a whole frame. */
+  received(): void
+  /** Nothing reaches the client any more. Frames that it has sent may still follow. Called once, before `closed`. */
+  disconnected(): void
+  /** The socket is closed, and its last frame is read. */
   closed(): void
 }
 
@@ -33,6 +40,8 @@ export class FrameStream {
   #drains: (() => void)[] = []
   #isFlushing = false
   #isDeaf = false
+  #isDisconnected = false
+  #isSocketClosed = false
 
   constructor(socket: Duplex, frameMax: number, clock: Clock, user: FrameStreamUser) {
     this.#socket = socket
@@ -43,11 +52,17 @@ export class FrameStream {
       return this.#isDeaf || (this.#pauses.size === 0 && user.onFrame(type, channel, payload))
     })
     this.#writer = new FrameWriter(frameMax)
-    socket.on('data', (chunk: Uint8Array) => this.#read(() => this.#reader.push(chunk)))
+    surviveWriteErrors(socket, () => this.#disconnect())
+    socket.on('data', this.#receive)
     socket.on('drain', () => this.#drained())
     // A close always follows an error.
     socket.on('error', () => {})
-    socket.once('close', () => user.closed())
+    socket.once('close', () => this.#socketClosed())
+  }
+
+  /** What is sent can still reach the client. */
+  get isConnected(): boolean {
+    return !this.#isDisconnected && this.#socket.writable
   }
 
   /** The most bytes of a frame, in both directions. */
@@ -95,6 +110,7 @@ export class FrameStream {
     if (!this.#pauses.delete(why) || this.isPaused) return
     this.#read(() => this.#reader.goOn())
     if (!this.isPaused) this.#socket.resume()
+    this.#closeIfRead()
   }
 
   /** Reads on, whatever the reasons were to pause. */
@@ -107,6 +123,7 @@ export class FrameStream {
     this.#flush()
     this.#socket.end()
     this.#ignoreRest()
+    if (this.#isSocketClosed) return this.#closeIfRead()
     // A client that does not close its end gets no more time than this.
     const cancel = this.#clock.setTimer(CLOSE_MS, () => this.#socket.destroy())
     this.#socket.once('close', cancel)
@@ -115,6 +132,32 @@ export class FrameStream {
   /** Closes the socket at once. */
   terminate(): void {
     this.#socket.destroy()
+  }
+
+  readonly #receive = (chunk: Uint8Array): void => {
+    this.#user.received()
+    this.#read(() => this.#reader.push(chunk))
+  }
+
+  #disconnect(): void {
+    if (this.#isDisconnected) return
+    this.#isDisconnected = true
+    this.#drains = []
+    this.#user.disconnected()
+    this.resume('unread')
+  }
+
+  #socketClosed(): void {
+    this.#disconnect()
+    // A socket that was reset while it was paused still has bytes in its buffer.
+    this.#socket.off('data', this.#receive)
+    for (let chunk = this.#socket.read(); chunk !== null; chunk = this.#socket.read()) this.#receive(chunk)
+    this.#isSocketClosed = true
+    this.#closeIfRead()
+  }
+
+  #closeIfRead(): void {
+    if (this.#isSocketClosed && (this.#isDeaf || !this.#reader.isHeld)) this.#user.closed()
   }
 
   #read(read: () => void): void {
@@ -144,7 +187,7 @@ export class FrameStream {
 
   #flush(): void {
     const parts = this.#writer.take()
-    if (parts.length === 0 || !this.#socket.writable) return
+    if (parts.length === 0 || !this.isConnected) return
     this.#socket.cork()
     for (const part of parts) this.#socket.write(part)
     this.#socket.uncork()

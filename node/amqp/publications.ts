@@ -46,8 +46,8 @@ export class Publications {
   #confirms: Confirms | undefined
   /** Exchanges that have taken a message of this channel. True: they need the headers of messages. */
   readonly #known = new Map<string, boolean>([['', false]])
-  #underWay = 0
-  #onSettled: (() => void)[] = []
+  /** Why the cluster has not stored a message that has no confirm to tell the client so. */
+  #loss: MeshError | undefined
 
   constructor(host: ChannelHost, direct: Direct, replies: ReplyAddress, answers: Answers) {
     this.#host = host
@@ -85,7 +85,6 @@ export class Publications {
   /** Resolves when the message is decided. Rejects with AmqpError if the channel has to be closed. */
   async send(publication: Publication): Promise<void> {
     const number = this.#confirms?.next()
-    this.#underWay++
     try {
       if (!this.#answer(publication)) {
         await this.#put(publication, this.needsHeaders(publication.method.exchange))
@@ -94,9 +93,8 @@ export class Publications {
     } catch (error) {
       if (!isTemporary(error)) throw publishRefusal(error, publication.method.exchange)
       if (number !== undefined) this.#confirms!.refuse(number)
-    } finally {
-      this.#underWay--
-      if (this.#underWay === 0) for (const tell of this.#onSettled.splice(0)) tell()
+      // A queue that rejects messages at its limit does what it was declared to do.
+      else if (error.code !== 'QueueFull') this.#loss ??= error
     }
   }
 
@@ -125,9 +123,11 @@ export class Publications {
     return publications.filter((_, i) => answers[i] !== true)
   }
 
-  /** Resolves when everything that was sent is decided. */
-  async settled(): Promise<void> {
-    if (this.#underWay > 0) await new Promise<void>((resolve) => this.#onSettled.push(resolve))
+  /** Throws AmqpError if a publish without a confirm has failed, since `close-ok` would say that it has taken effect. */
+  checkNoneLost(): void {
+    if (this.#loss === undefined) return
+    const text = `messages that were published without confirms may be lost: ${this.#loss.message}`
+    throw new AmqpError(320, text, { cause: this.#loss })
   }
 
   /** Gives a message back to its publisher, because no queue takes it. */
@@ -203,7 +203,7 @@ function packed(publication: Publication, tellsHeaders: boolean): Packed {
 }
 
 /** The cluster did not store the message, and may do so later. */
-function isTemporary(error: unknown): boolean {
+function isTemporary(error: unknown): error is MeshError {
   return error instanceof MeshError && temporary.includes(error.code)
 }
 

@@ -178,7 +178,7 @@ function farEndOf(socket: Socket): FarEnd {
     get bufferedBytes() {
       return socket.writableLength
     },
-    onDrain: (handler) => void socket.on('drain', handler),
+    onDrain: (handler) => void socket.on('drain', handler).on('close', handler),
   }
 }
 

@@ -1,5 +1,5 @@
 /** AMQP connections on real sockets, with the SDK client of a real node behind them, and channels that the test controls. */
-import { type AddressInfo, createServer, type Server } from 'node:net'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { ChannelHost, ReceivingChannel } from '../../node/amqp/channel-host.ts'
 import { AmqpError } from '../../node/amqp/codec/errors.ts'
@@ -57,6 +57,8 @@ let mesh: TestMesh
 let node: MeshNode
 let server: Server
 let port: number
+/** The node's end of the latest connection. */
+let accepted: Socket
 /** Those of the present test. */
 let connections: AmqpConnection[] = []
 let channels: TestChannel[] = []
@@ -69,6 +71,7 @@ beforeAll(async () => {
   mesh = await TestMesh.start({}, 1)
   node = mesh.node('n1')
   server = createServer((socket) => {
+    accepted = socket
     socket.once('readable', () => {
       socket.read(8)
       connections.push(
@@ -231,6 +234,63 @@ describe('a close', () => {
   })
 })
 
+describe('a client that leaves while its publishes are blocked', () => {
+  /** More than the socket buffers in this process, so that some of them are still in the kernel. */
+  const COUNT = 100
+
+  async function block(count: number): Promise<RawClient> {
+    const client = await open({ capabilities: { 'connection.blocked': true } })
+    await client.openChannel(1)
+    isFull = true
+    client.send(1, publish, message(1))
+    await client.next('connection.blocked')
+    for (let i = 1; i < count; i++) client.send(1, publish, message(900))
+    await new Promise((resolve) => client.socket.write('', resolve))
+    return client
+  }
+
+  async function unblock(count: number): Promise<void> {
+    isFull = false
+    connections[0]!.unblock()
+    await eventually(() => channels[0]!.published.length === count)
+    channels[0]!.decideAll()
+    await connections[0]!.ended
+  }
+
+  it('loses none that the node has parsed', async () => {
+    const client = await block(1)
+    await client.close()
+    await eventually(() => accepted.closed)
+    await unblock(1)
+  })
+
+  it('by a reset loses none that the socket has buffered', async () => {
+    const client = await block(2)
+    await eventually(() => accepted.readableLength > 900)
+    client.socket.resetAndDestroy()
+    await eventually(() => accepted.closed)
+    await unblock(2)
+  })
+
+  it('loses none that wait in the kernel when a write to it fails', async () => {
+    const client = await block(COUNT)
+    await client.close()
+    await eventually(() => {
+      channels[0]!.host.send({ name: 'channel.flow-ok', active: true })
+      return !channels[0]!.host.isConnected
+    })
+    await unblock(COUNT)
+  })
+
+  it('is given up if the disks stay full', async () => {
+    const client = await block(1)
+    await client.close()
+    await connections[0]!.ended
+    isFull = false
+    expect(channels[0]).toMatchObject({ published: [], isClosed: true })
+  })
+})
+
 it('a client that does not say who it is has to go', async () => {
   handshakeTimeoutMs = 1_000
   const client = closeAfterTest(new RawClient(port))
@@ -246,6 +306,18 @@ describe('heartbeats', () => {
     await eventually(() => {
       client.heartbeat()
       return client.heartbeats >= 8
+    })
+    expect(client.isClosed).toBe(false)
+  })
+
+  it('a frame that arrives byte by byte counts as a sign of life', async () => {
+    const client = await open({ heartbeat: 1 })
+    await client.openChannel(1)
+    // The beginning of a method frame of 10,000 bytes.
+    client.socket.setNoDelay().write(Buffer.from([1, 0, 1, 0, 0, 0x27, 0x10]))
+    await eventually(() => {
+      client.socket.write('x')
+      return client.heartbeats >= 8 || client.isClosed
     })
     expect(client.isClosed).toBe(false)
   })

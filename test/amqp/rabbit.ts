@@ -1,20 +1,27 @@
 /** A real node and clients of RabbitMQ, for tests of what channels do. */
 import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type GetMessage } from 'amqplib'
 import { afterAll, beforeAll } from 'vitest'
-import type { Client } from '../../client/index.ts'
+import type { Client, ConnectOptions } from '../../client/index.ts'
 import { TestMesh } from '../integration/mesh.ts'
+import { metricOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { RawClient } from './raw-client.ts'
 
 let mesh: TestMesh
 let names = 0
+let nodeOptions = {}
 
 beforeAll(async () => {
-  mesh = await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1)
+  mesh = await TestMesh.start({ ...nodeOptions, amqp: { listen: '127.0.0.1:0' } }, 1)
 })
 
 afterAll(() => mesh.close())
+
+/** Gives the node further options. Call it at the top level of the test file. */
+export function configureNode(options: Parameters<typeof TestMesh.start>[0] & object): void {
+  nodeOptions = options
+}
 
 /** A name that no other test of the file uses. */
 export function newName(): string {
@@ -42,8 +49,13 @@ export async function openRaw(): Promise<RawClient> {
 }
 
 /** The same cluster, as programs with the SDK see it. */
-export function sdk(): Promise<Client> {
-  return mesh.client('n1')
+export function sdk(options?: Partial<ConnectOptions>): Promise<Client> {
+  return mesh.client('n1', options)
+}
+
+/** Whether the node holds messages back because a client does not read. */
+export async function hasSlowClient(): Promise<boolean> {
+  return (await metricOf(mesh.url('n1'), 'meshmq_client_connections{state="slow"}')) === 1
 }
 
 /** Runs the action on a channel of its own. Returns the code with which the node then closes the channel or the connection. */

@@ -67,6 +67,16 @@ it('a program with pika and one with the SDK work on each other’s messages', a
   expect(program.exitCode).toBe(0)
 })
 
+it('what a script with pika publishes and acknowledges right before its close takes effect', async () => {
+  const client = await mesh.client('n1')
+  const [letters, stamped] = [client.queue('letters'), client.queue('stamped')]
+  await letters.declare()
+  for (const letter of ['a', 'b', 'c']) await letters.send(letter)
+  await run(PYTHON, ['stamp_letters.py', brokers[1]!], { cwd: folder })
+  expect(await letters.stats()).toMatchObject({ ready: 0, unsettled: 0 })
+  expect(await stamped.stats()).toMatchObject({ ready: 6 })
+})
+
 it('Celery runs tasks, chains and groups, and tries again', { timeout: 90_000 }, async () => {
   const worker = ['-m', 'celery', '-A', 'tasks', 'worker', '--loglevel=info', '--pool=threads', '--concurrency=2']
   await start(worker, 'ready.', { BROKER: brokers[0], PYTHONDONTWRITEBYTECODE: '1' })

@@ -30,6 +30,11 @@ export class FrameReader {
     this.#onFrame = onFrame
   }
 
+  /** A frame was left for later. */
+  get isHeld(): boolean {
+    return this.#isHeld
+  }
+
   /** Throws AmqpError if the bytes are no frames, and what `onFrame` throws. It cannot go on after that. */
   push(chunk: Uint8Array): void {
     this.#parts.push(chunk)
