@@ -2,7 +2,7 @@
  * Bodies in the formats of other languages. Their publisher sent bytes, and named the format by its MIME type. The SDK
  * decodes JSON, text and MessagePack, and hands out the bytes of all other types.
  */
-import { readValue } from './value-reader.ts'
+import { readForeignValue } from './value-reader.ts'
 
 type Format = 'json' | 'text' | 'messagePack' | 'bytes'
 
@@ -17,10 +17,7 @@ interface Reading {
 /** Most messages in a row have the same type. */
 let latest: Reading = { contentType: '', format: 'bytes', charset: '' }
 
-/**
- * Throws if the bytes are not what the type says, or if the platform does not know its charset. MessagePack must not have
- * other extensions than those of value-types.ts.
- */
+/** Throws if the bytes are not what the type says, or if the platform does not know its charset. */
 export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
   if (latest.contentType !== contentType) latest = readingOf(contentType)
   const { format, charset } = latest
@@ -30,7 +27,7 @@ export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
     case 'text':
       return textOf(bytes, charset)
     case 'messagePack':
-      return readValue(bytes)
+      return readForeignValue(bytes)
     case 'bytes':
       return bytes
   }

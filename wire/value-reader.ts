@@ -2,7 +2,10 @@
  * Reads values that value-writer.ts wrote, and those that clients of the first release wrote with msgpackr. The bytes
  * may come from anybody. So only the extension types of value-types.ts are read, no field reaches a prototype, and
  * memory grows only with the number of bytes.
+ *
+ * Also reads the MessagePack of other programs, which differs in maps, extensions and malformed strings.
  */
+import { foreignExtension, foreignMap } from './foreign-values.ts'
 import { binaryTypes, Extension, MapForm } from './value-types.ts'
 
 /** From this length on the platform decodes a string faster than a loop does. */
@@ -31,6 +34,8 @@ let at = 0
  * cannot claim more memory than that.
  */
 let elementsLeft = 0
+/** Whether another program has written the input. */
+let isForeign = false
 
 /** Throws if the bytes from `start` on are not exactly one value. Byte arrays in the result are views of the input. */
 export function readValue(input: Uint8Array, start = 0): unknown {
@@ -44,6 +49,16 @@ export function readValue(input: Uint8Array, start = 0): unknown {
     return value
   } finally {
     bytes = nothing
+  }
+}
+
+/** The same for MessagePack of other programs (foreign-values.ts). A string that is not UTF-8 is returned as bytes. */
+export function readForeignValue(input: Uint8Array): unknown {
+  isForeign = true
+  try {
+    return readValue(input)
+  } finally {
+    isForeign = false
   }
 }
 
@@ -163,13 +178,14 @@ function array(length: number): unknown[] {
   if (elementsLeft < 0) throw new RangeError('the value is cut short')
   const elements: unknown[] = new Array(length)
   for (let i = 0; i < length; i++) {
-    if (bytes[at] === 0xd4 && bytes[at + 1] === Extension.undefined && bytes[at + 2] === 1) at += 3
+    if (bytes[at] === 0xd4 && bytes[at + 1] === Extension.undefined && bytes[at + 2] === 1 && !isForeign) at += 3
     else elements[i] = read()
   }
   return elements
 }
 
 function fields(size: number): unknown {
+  if (isForeign) return foreignFields(size)
   const object: Record<string, unknown> = {}
   for (let i = 0; i < size; i++) {
     const token = bytes[at]!
@@ -184,6 +200,12 @@ function fields(size: number): unknown {
     object[key === '__proto__' ? '__proto_' : String(key)] = read()
   }
   return object
+}
+
+function foreignFields(size: number): unknown {
+  const pairs: [unknown, unknown][] = []
+  for (let i = 0; i < size; i++) pairs.push([read(), read()])
+  return foreignMap(pairs)
 }
 
 /** Reads `size` more entries of a map. The key of the first one has been read already. */
@@ -205,7 +227,8 @@ function shortKey(length: number): string {
     at += length
     return cached
   }
-  const key = string(length)
+  // Only foreign strings can be bytes, and their maps are not read here.
+  const key = string(length) as string
   if (key === '__proto__') return '__proto_'
   // The lengths are equal only if each character is one byte.
   if (key.length === length) keys[place] = key
@@ -217,7 +240,7 @@ function isAt(text: string, first: number): boolean {
   return true
 }
 
-function string(length: number): string {
+function string(length: number): string | Uint8Array {
   const first = take(length)
   if (length >= LONG_STRING) return longString(first, length)
   const units: number[] = new Array(length)
@@ -229,7 +252,7 @@ function string(length: number): string {
   return String.fromCharCode.apply(null, units)
 }
 
-function longString(first: number, length: number): string {
+function longString(first: number, length: number): string | Uint8Array {
   try {
     return decoder.decode(bytes.subarray(first, first + length))
   } catch {
@@ -239,9 +262,9 @@ function longString(first: number, length: number): string {
 
 /**
  * Decodes UTF-8 in which lone surrogates are characters of three bytes. Everything else that is not UTF-8 becomes
- * U+FFFD.
+ * U+FFFD. In foreign input such a string stays bytes: older libraries write all bytes as strings.
  */
-function characters(first: number, length: number): string {
+function characters(first: number, length: number): string | Uint8Array {
   const end = first + length
   let text = ''
   let i = first
@@ -259,7 +282,9 @@ function characters(first: number, length: number): string {
       read++
     }
     const isWhole = lead >= 0xc2 && lead < 0xf5 && read === more && point >= [0x80, 0x800, 0x10000][more - 1]!
-    text += isWhole && point < 0x110000 ? String.fromCodePoint(point) : '\ufffd'
+    if (isWhole && point < 0x110000) text += String.fromCodePoint(point)
+    else if (isForeign) return bytes.subarray(first, end)
+    else text += '\ufffd'
   }
   return text
 }
@@ -267,6 +292,7 @@ function characters(first: number, length: number): string {
 function extension(length: number): unknown {
   const type = uint8()
   const first = take(length)
+  if (isForeign) return foreignExtension((type << 24) >> 24, bytes.subarray(first, at))
   switch (type) {
     case Extension.undefined:
       return undefined
