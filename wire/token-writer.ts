@@ -110,6 +110,12 @@ export class TokenWriter {
     this.#append(bytes)
   }
 
+  /** Writes bytes that are tokens already. */
+  encoded(bytes: Uint8Array): void {
+    if (this.#at + bytes.length > this.#safeEnd) this.#makeRoom(bytes.length, bytes.length)
+    this.#append(bytes)
+  }
+
   /** Writes an extension of `type`. Its content is the byte `first`, followed by `rest`. */
   extension(type: number, first: number, rest: Uint8Array): void {
     const length = rest.length + 1
@@ -148,6 +154,24 @@ export class TokenWriter {
     if (length < 0x10) this.#bytes[this.#at++] = 0x90 | length
     else if (length < 0x10000) this.#token16(0xdc, length)
     else this.#token32(0xdd, length)
+  }
+
+  /** Begins an array whose length is not known yet. Pass the result to `closeArray`. */
+  openArray(): number {
+    this.byte(0x90)
+    return this.#at - this.#start
+  }
+
+  /** A long array needs a longer header, so its elements are moved. */
+  closeArray(opened: number, length: number): void {
+    this.#reserve()
+    const first = this.#start + opened
+    const end = this.#at
+    const more = length < 0x10 ? 0 : length < 0x10000 ? 2 : 4
+    if (more > 0) this.#bytes.copyWithin(first + more, first, end)
+    this.#at = first - 1
+    this.arrayHeader(length)
+    this.#at = end + more
   }
 
   /** Begins a map whose size is not known yet. Pass the result to `closeMap`. */

@@ -9,7 +9,7 @@ import { TokenWriter, TooManyBytes } from './token-writer.ts'
 import { binaryTypes, Extension, MapForm } from './value-types.ts'
 
 /** The deepest nesting of a value. Deeper ones could overflow the stack of the clients that read them. */
-const DEPTH_MAX = 1000
+export const DEPTH_MAX = 1000
 /** How many steps an error shows of a place that lies deep. */
 const SHOWN_STEPS = 12
 
@@ -22,6 +22,15 @@ type Fields = Readonly<Record<string, unknown>>
 
 /** Says why a value cannot be written. The text continues a sentence that begins with the place of the value. */
 class Refusal extends Error {}
+
+/** A value that is MessagePack already. Its bytes are written as they are. */
+export class EncodedValue {
+  readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes
+  }
+}
 
 export class ValueWriter {
   readonly #tokens = new TokenWriter()
@@ -112,6 +121,7 @@ export class ValueWriter {
   /** Writes an object that is neither plain nor an array, or that has a toJSON. */
   #special(object: Fields): void {
     if (ArrayBuffer.isView(object)) return this.#view(object)
+    if (object instanceof EncodedValue) return this.#tokens.encoded(object.bytes)
     const kind = kindOf(object)
     if (kind === 'Date' && !hasOwnFormat(object)) return this.#date(Date.prototype.getTime.call(object))
     if (typeof object.toJSON === 'function') return this.#converted(object, object.toJSON(this.#lastKey()))

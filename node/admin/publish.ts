@@ -18,7 +18,10 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
+import { JsonEncoder } from '../../wire/json-encoder.ts'
 import { limits } from '../../wire/limits.ts'
+import { systemClock } from '../clock.ts'
+import { nextTurn, TimeSlice } from '../turns.ts'
 import { sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
 
@@ -36,6 +39,8 @@ export interface MessagePublisher {
 const PATH = '/publish/'
 const HEADER_PREFIX = 'meshmq-header-'
 const TRACE_HEADERS = ['traceparent', 'tracestate']
+/** Longer JSON is encoded in steps. JSON.parse is faster, but the node can do nothing else meanwhile. */
+const PARSED_CHARS_MAX = 64 * 1024
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export function isPublishPath(path: string): boolean {
@@ -57,7 +62,7 @@ export async function publishMessage(
     }
     const topic = readTopic(path.slice(PATH.length))
     check(topic)
-    const body = readContent(request.headers, await readBody(request, limits.messageBytesMax))
+    const body = await readContent(request.headers, await readBody(request, limits.messageBytesMax))
     const type = request.headers['content-type']
     const contentType = body instanceof Uint8Array && type ? { contentType: type } : {}
     const { id } = await publisher.publish(topic, body, { headers: readHeaders(request.headers), ...contentType })
@@ -79,7 +84,7 @@ function readTopic(text: string): string {
   }
 }
 
-function readContent(headers: IncomingMessage['headers'], bytes: Buffer): unknown {
+async function readContent(headers: IncomingMessage['headers'], bytes: Buffer): Promise<unknown> {
   const { 'content-type': type = '', 'content-encoding': encoding = 'identity' } = headers
   if (encoding !== 'identity') throw new MeshError('Validation', `the body must not be encoded as ${encoding}`)
   const [media = ''] = type.toLowerCase().split(';', 1)
@@ -93,9 +98,22 @@ function readContent(headers: IncomingMessage['headers'], bytes: Buffer): unknow
   if (text === undefined) throw new MeshError('Validation', 'the text is not valid UTF-8')
   if (!isJson) return text
   try {
-    return JSON.parse(text)
+    return text.length <= PARSED_CHARS_MAX ? JSON.parse(text) : await encodeInSteps(text)
   } catch (error) {
+    if (error instanceof MeshError) throw error
     throw new MeshError('Validation', `the body is not valid JSON: ${(error as Error).message}`)
+  }
+}
+
+async function encodeInSteps(json: string): Promise<unknown> {
+  const encoder = new JsonEncoder(json, limits.messageBytesMax)
+  const slice = new TimeSlice(systemClock)
+  for (;;) {
+    const value = encoder.step()
+    if (value !== undefined) return value
+    if (!slice.isOver) continue
+    await nextTurn(systemClock)
+    slice.begin()
   }
 }
 
