@@ -244,12 +244,16 @@ export class Delivery extends Content implements Message {
     return this.key === other.key ? this.#isYoungerThan(other) : undefined
   }
 
-  /** Returns false for messages that two publishers sent at the same moment, since their order is unknown. */
-  #isYoungerThan(delivery: Delivery): boolean {
-    const other = delivery.row
-    const { wallMs, session, sequence } = this.row
-    if (wallMs !== other.wallMs) return wallMs > other.wallMs
-    return session === other.session && sequence > other.sequence
+  /**
+   * Timestamps decide only where nothing else can, since the cluster's clock may be set back. Returns false for messages
+   * whose order is unknown.
+   */
+  #isYoungerThan(other: Delivery): boolean {
+    if (this.row.session === other.row.session) return this.row.sequence > other.row.sequence
+    const isLater = this.number > other.number
+    // One consumer gets first attempts in the order of the queue.
+    if (this.holder === other.holder && (isLater ? this : other).attempt === 1) return isLater
+    return this.row.wallMs > other.row.wallMs
   }
 
   get isOpen(): boolean {

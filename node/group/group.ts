@@ -105,7 +105,17 @@ export class Group implements StateMachine {
       offsetOf: (member) => mesh.clockOffset(member),
     })
     const clusterNow = () => this.#clusterClock.now()
-    this.proposer = new Proposer({ clock, wallNow: clusterNow, group: group.id, driver: this.driver, space })
+    this.proposer = new Proposer({
+      clock,
+      wallNow: clusterNow,
+      group: group.id,
+      driver: this.driver,
+      space,
+      onClockSetBack: (ms) =>
+        config.logger.warn("the cluster's clock was set back: new messages get earlier timestamps than older ones", {
+          seconds: Math.round(ms / 1_000),
+        }),
+    })
     this.router = new Router({
       own: boot.node,
       pendingBytesMax: config.gatewayPendingBytesMax,

@@ -11,10 +11,9 @@
  */
 import type { Clock, RaftDriver } from '../../raft/index.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { onlyAcknowledges } from '../../wire/publish-frame.ts'
 import type { FrameInbox } from '../peers/ports.ts'
-import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame } from '../queue/index.ts'
+import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame, rulesOf } from '../queue/index.ts'
 import type { FreeSpace } from '../space/free-space.ts'
 import { TimerWatch } from './timer-watch.ts'
 import { WaitingFrames } from './waiting-frames.ts'
@@ -27,7 +26,15 @@ export interface ProposerOptions {
   readonly driver: Pick<RaftDriver, 'propose' | 'takes'>
   /** While space is short, publishes go into the log as refused ones, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
+  /** Called when timestamps go back by this many milliseconds. */
+  readonly onClockSetBack?: (ms: number) => void
 }
+
+/**
+ * The clocks of nodes differ a little, so the cluster's clock may go back a little with each new leader or measurement.
+ * Timestamps stand still for up to this many milliseconds then, and so keep the order of the log.
+ */
+const CLOCK_TOLERANCE_MS = 2_000
 
 /** Most bytes of frames that wait for the log. The routers of several nodes hold as much by default. */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
@@ -141,13 +148,22 @@ export class Proposer implements FrameInbox {
     // Frames are not copied into an entry that the log would refuse.
     if (!this.#options.driver.takes(bytes)) return false
     const clockMs = this.#options.wallNow()
-    this.#wallMs = Math.max(this.#wallMs, clockMs)
+    this.#followClock(clockMs)
     const timeMs = this.#timeMs(this.#timeBase!)
     const wallMs = this.#wallMs
     // The first release would not find the frames of an entry that has this stamp, too.
-    const isClockKnown = this.#machine!.version > FIRST_MACHINE_VERSION
+    const isClockKnown = rulesOf(this.#machine!.version).hasClock
     const entry = encodeEntry({ timeMs, wallMs, clockMs: isClockKnown ? clockMs : wallMs }, frames)
     return this.#options.driver.propose(entry) !== undefined
+  }
+
+  #followClock(clockMs: number): void {
+    const behindMs = this.#wallMs - clockMs
+    if (behindMs > 0) {
+      if (behindMs <= CLOCK_TOLERANCE_MS || !rulesOf(this.#machine!.version).followsClockBack) return
+      this.#options.onClockSetBack?.(behindMs)
+    }
+    this.#wallMs = clockMs
   }
 
   #retryLater(): void {

@@ -27,7 +27,10 @@ export interface EntryStamp {
    * Milliseconds.
    */
   readonly timeMs: number
-  /** The wall clock of the cluster, which never goes back here. Only the timestamps of messages use it. */
+  /**
+   * The wall clock of the cluster for the timestamps of messages. It stands still while the clock is a little behind
+   * the last stamp, and before machine version 5 while it is behind at all (node/group/proposer.ts).
+   */
   readonly wallMs: number
   /** The same clock as it is, so it may go back. Scheduled messages use it. Undefined: the same as `wallMs`. */
   readonly clockMs?: number

@@ -75,7 +75,7 @@ export class Machine {
     const entry = readEntry(data)
     if (entry === undefined || isTooHigh(entry.stamp)) return []
     state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
-    state.wallMs = Math.max(state.wallMs, entry.stamp.wallMs)
+    state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
     const step = new Step(state, index)
     continueWork(step)
@@ -116,7 +116,7 @@ export class Machine {
     return this.#state.timeMs
   }
 
-  /** The leaders' wall clock as of the last entry, milliseconds; never falls. */
+  /** The leaders' wall clock as of the last entry, milliseconds. */
   get wallMs(): number {
     return this.#state.wallMs
   }

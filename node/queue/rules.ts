@@ -26,6 +26,8 @@ const firstVersions = {
   hasQueueConditions: 4,
   /** Checkpoints have places of any order and of cut entries, and more totals. The state's hash is that of its checkpoint. */
   extendsCheckpoints: 4,
+  /** Timestamps go back when the wall clock is set back. */
+  followsClockBack: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

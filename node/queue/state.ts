@@ -445,7 +445,7 @@ export class State {
   /** The rules that hold: a membership entry raises them. */
   machineVersion = FIRST_MACHINE_VERSION
   timeMs = 0
-  /** The newest wall-clock time in an entry. It never goes back, and stamps messages. */
+  /** The wall-clock time that stamps messages. Before machine version 5 it never goes back. */
   wallMs = 0
   /** The wall clock as of the last entry. It may go back. The same as `wallMs` in machine version 3. */
   clockMs = 0

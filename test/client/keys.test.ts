@@ -100,7 +100,7 @@ describe('messages that wait in a client for a busy handler', () => {
     const order = await orderOf([
       ['second', { wallMs: 2 }],
       ['of acme', { wallMs: 3, key: 'acme' }],
-      ['first, which came back', { wallMs: 1 }],
+      ['first, which came back', { wallMs: 1, sequence: 0 }],
     ])
     expect(order).toEqual(['first, which came back', 'second', 'of acme'])
   })
