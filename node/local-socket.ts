@@ -47,6 +47,7 @@ export function localSockets(
 }
 
 export class LocalSocket implements FrameSocket {
+  readonly isLocal = true
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
   #farEnd: FarEnd | undefined

@@ -31,6 +31,8 @@ export interface FrameSocket {
   readonly open: boolean
   /** The IP address of the other end. Undefined within the process. */
   readonly address?: string | undefined
+  /** True if the other end is in this process. */
+  readonly isLocal?: boolean
   /** Bytes that wait in this process for the other end. */
   readonly bufferedBytes: number
   /**

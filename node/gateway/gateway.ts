@@ -344,9 +344,10 @@ export class Gateway implements ClientEffects {
     })
     const { sessionLeaseMs: leaseMs, detachGraceMs } = config
     const of = greeting.user.name === '' ? {} : { user: greeting.user.name }
+    const local = greeting.socket.isLocal === true && { isLocal: true }
     const command: NodeCommand =
       session === undefined
-        ? { type: 'openSession', ...boot, nonce, connection, leaseMs, detachGraceMs, name, ...of }
+        ? { type: 'openSession', ...boot, nonce, connection, leaseMs, detachGraceMs, name, ...of, ...local }
         : { type: 'attach', ...boot, nonce, session, connection, held, ...of }
     group.router.submitCommand(`nonce ${nonce}`, encodeNodeCommand(group.id.id, command))
   }

@@ -247,6 +247,11 @@ export class Group implements StateMachine {
     }
   }
 
+  /** The peer's process is gone. */
+  onPeerDown(peer: string): void {
+    this.#watch.onPeerDown(peer)
+  }
+
   // ---- called by the driver
 
   apply(entry: Entry): void {

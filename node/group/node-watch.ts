@@ -2,6 +2,9 @@
  * The leader's watch over the other nodes. It detaches the sessions of a node that cannot be reached for longer than
  * the grace, so that their open deliveries go to other consumers. The grace is there because a node that cannot be
  * reached may still be alive (trap 38). A new leader starts to count anew.
+ *
+ * If the node's address refuses connections, its process is gone, and with it the clients in that process, such as those
+ * of AMQP connections. Their sessions are detached at once. Other clients keep the grace to move to another node.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../clock.ts'
@@ -15,7 +18,7 @@ export interface NodeWatchOptions {
   readonly machine: Machine
   readonly graceMs: number
   readonly others: readonly string[]
-  readonly mesh: Pick<Mesh, 'connected'>
+  readonly mesh: Pick<Mesh, 'connected' | 'down'>
   /** Takes the command that says that a node is lost. */
   readonly proposer: Pick<Proposer, 'gather'>
 }
@@ -36,11 +39,25 @@ export class NodeWatch {
     this.stop()
     const { clock, graceMs } = this.#options
     this.#cancelLooks = every(clock, Math.max(1, graceMs / LOOKS_PER_GRACE), () => this.#look())
+    for (const node of this.#options.others) this.#detachLocalSessions(node)
   }
 
   stop(): void {
     this.#cancelLooks?.()
+    this.#cancelLooks = undefined
     this.#missing.clear()
+  }
+
+  onPeerDown(node: string): void {
+    if (this.#cancelLooks !== undefined) this.#detachLocalSessions(node)
+  }
+
+  #detachLocalSessions(node: string): void {
+    const { group, machine, mesh, proposer } = this.#options
+    if (!mesh.down(node)) return
+    for (const { session, epoch } of machine.localAttachments(node)) {
+      proposer.gather(encodeNodeCommand(group, { type: 'detach', session, epoch, isNodeDown: true }))
+    }
   }
 
   #look(): void {
@@ -51,6 +68,7 @@ export class NodeWatch {
         this.#missing.delete(node)
         continue
       }
+      this.#detachLocalSessions(node)
       const sinceMs = this.#missing.get(node) ?? nowMs
       this.#missing.set(node, sinceMs)
       if (nowMs - sinceMs < graceMs) continue

@@ -353,6 +353,7 @@ export class Mesh implements Transport {
     if (this.connected(id) || peer.down) return
     peer.down = true
     this.#node.group.driver.peerDown(id)
+    this.#node.group.onPeerDown(id)
   }
 
   /** Throws when the bytes are no peer message. The link then closes. */

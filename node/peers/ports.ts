@@ -15,6 +15,7 @@ export interface MeshNode {
     readonly driver: Pick<RaftDriver, 'receive' | 'peerDown' | 'peerUp'>
     readonly proposer: FrameInbox
     readonly router: FrameSender
+    onPeerDown(peer: string): void
   }
   readonly requests: RequestInbox
   readonly checkpointing: FetchInbox

@@ -20,7 +20,8 @@ export type NodeCommand =
    * Makes a session and attaches it. `nonce` is a number of this boot, by which the node finds the answer to its
    * command. A command that repeats a nonce gets the same session again if its first attachment is still in force, and
    * is refused otherwise. The state remembers the latest such commands of each boot. `user` is the name of the user
-   * that the session belongs to. It is absent if the client has not logged in as a user of the cluster.
+   * that the session belongs to. It is absent if the client has not logged in as a user of the cluster. `isLocal`
+   * says that the client runs in the node's process, as those of AMQP connections do. Since machine version 5.
    */
   | ({
       readonly type: 'openSession'
@@ -30,6 +31,7 @@ export type NodeCommand =
       readonly leaseMs: number
       readonly detachGraceMs: number
       readonly name: string
+      readonly isLocal?: boolean
     } & Boot)
   /**
    * Attaches a session to this boot under a new epoch. A command that repeats the connection number gets the same epoch
@@ -44,8 +46,11 @@ export type NodeCommand =
       readonly user?: string
       readonly held: readonly HeldDeliveries[]
     } & Boot)
-  /** The socket of this attachment is closed. Has no effect if the session has another epoch by now. */
-  | { readonly type: 'detach'; readonly session: number; readonly epoch: number }
+  /**
+   * The socket of this attachment is closed. Has no effect if the session has another epoch by now. `isNodeDown` says
+   * that the node's process is gone. A local session then gets no grace. Since machine version 5.
+   */
+  | { readonly type: 'detach'; readonly session: number; readonly epoch: number; readonly isNodeDown?: boolean }
   /** The node has started again. Detaches every session that is still attached to one of its former boots. */
   | ({ readonly type: 'nodeStarted' } & Boot)
   /** The leader can no longer reach this boot. Detaches its sessions. */

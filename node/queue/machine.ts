@@ -20,7 +20,7 @@ import { createDeadLetterQueue } from './dead-letters.ts'
 import { definitionsOf } from './definitions.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './destinations.ts'
 import { endWaits, runDueTimers } from './due-timers.ts'
-import type { Effect } from './effect.ts'
+import type { Attachment, Effect } from './effect.ts'
 import { type EntryReader, type EntryStamp, encodeEntry, readEntry } from './entry.ts'
 import { exchangeRows, exchangeState } from './exchange-rows.ts'
 import { findCopies, type MessageCopy } from './find.ts'
@@ -155,6 +155,14 @@ export class Machine {
     const boot = this.#state.boots.get(node)
     if (boot === undefined || (bootId !== undefined && bootId !== boot.bootId)) return
     for (const session of boot.sessions) if (inForce(session) !== undefined) yield summaryOf(session)
+  }
+
+  /** The attachments of the sessions whose clients run in the process of this node. */
+  *localAttachments(node: string): IterableIterator<Attachment> {
+    for (const session of this.#state.boots.get(node)?.sessions ?? []) {
+      const to = inForce(session)
+      if (session.isLocal && to !== undefined) yield to
+    }
   }
 
   /** The latest boot of each node. `lost`: the leader lost sight of it, and nothing was attached to it since. */

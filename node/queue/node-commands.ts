@@ -8,7 +8,7 @@ import type { HeldDeliveries } from '../../wire/session-frames.ts'
 import type { NodeCommand } from './command.ts'
 import { type Fields, isFields, readFields, type Value } from './command-reader.ts'
 import { isRun } from './runs.ts'
-import { attachSession, detachSession, loseBoot, openSession, type Refusal, startBoot } from './sessions.ts'
+import { attachSession, detachSession, endGrace, loseBoot, openSession, type Refusal, startBoot } from './sessions.ts'
 import { inForce } from './state.ts'
 import type { Step } from './step.ts'
 
@@ -54,7 +54,8 @@ function open(step: Step, asker: AskerFields): Refusal | undefined {
   if (!isDelay(leaseMs) || !isDelay(detachGraceMs)) {
     return invalid(`lease and grace are not from 0 to ${limits.delayMsMax} milliseconds`)
   }
-  return openSession(step, asker, { name, leaseMs, detachGraceMs })
+  const isLocal = step.state.rules.knowsLocalSessions && asker.isLocal === true
+  return openSession(step, asker, { name, leaseMs, detachGraceMs, isLocal })
 }
 
 function attach(step: Step, asker: AskerFields): Refusal | undefined {
@@ -66,7 +67,9 @@ function attach(step: Step, asker: AskerFields): Refusal | undefined {
 function detach(step: Step, fields: Fields): void {
   const session = isNumber(fields.session) ? step.state.sessions.get(fields.session) : undefined
   if (session === undefined || inForce(session)?.epoch !== fields.epoch) return
-  detachSession(step, session, 'socketClosed')
+  const hasDied = session.isLocal && fields.isNodeDown === true
+  detachSession(step, session, hasDied ? 'nodeLost' : 'socketClosed')
+  if (hasDied) endGrace(step.state, session)
 }
 
 function nodeStarted(step: Step, fields: Fields): void {

@@ -191,6 +191,7 @@ export class Restoration {
     const session = new Session(id, name, leaseMs, detachGraceMs, connection, this.#users.ownerOf(id))
     session.lastSequence = row.lastSequence
     session.seen = row.seen
+    session.isLocal = row.isLocal
     this.#setTimer(session.lease, row.lease)
     this.#setTimer(session.grace, row.grace)
     addNew(this.#sessions, id, session)

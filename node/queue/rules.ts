@@ -28,6 +28,8 @@ const firstVersions = {
   extendsCheckpoints: 4,
   /** Timestamps go back when the wall clock is set back. */
   followsClockBack: 5,
+  /** A session may end with its node's process. Its deliveries return at once when that process is gone. */
+  knowsLocalSessions: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -42,7 +42,7 @@ interface Asker {
 export function openSession(
   step: Step,
   asker: Asker,
-  options: { readonly name: string; readonly leaseMs: number; readonly detachGraceMs: number },
+  options: Pick<Session, 'name' | 'leaseMs' | 'detachGraceMs' | 'isLocal'>,
 ): Refusal | undefined {
   const { state } = step
   const boot = bootFor(step, asker.node, asker.bootId)
@@ -54,6 +54,7 @@ export function openSession(
   }
   const { name, leaseMs, detachGraceMs } = options
   const session = new Session(step.mint(), name, leaseMs, detachGraceMs, asker.connection, asker.user)
+  session.isLocal = options.isLocal
   state.sessions.set(session.id, session)
   rememberOpening(boot, asker.nonce, session.id)
   attachTo(step, session, boot)

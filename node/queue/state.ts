@@ -120,6 +120,8 @@ export class Session {
   readonly user: string
   readonly leaseMs: number
   readonly detachGraceMs: number
+  /** Its client runs in the process of its node, and so cannot outlive that process. */
+  isLocal = false
   /** Last sequence judged. Invariant: rises by one with each message or command, never falls. */
   lastSequence = 0
   /** The client knows all outcomes up to it. Invariant: ≤ lastSequence, never falls. */

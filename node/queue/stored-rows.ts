@@ -169,6 +169,7 @@ export const storedSessions = stored<Session>()(
     connection: integer,
     lease: timer,
     grace: timer,
+    isLocal: since(5, flag, false),
   },
   ['user', 'outcomes', 'attached', 'consumers', 'listeners', 'exclusiveQueues', 'channels', 'open'],
 )

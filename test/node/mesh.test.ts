@@ -47,6 +47,7 @@ class Station {
         driver: { receive: quiet, peerDown: quiet, peerUp: quiet },
         proposer: { gather: quiet },
         router: { onRoute: quiet },
+        onPeerDown: quiet,
       },
       requests: { onRequests: quiet, onReplies: quiet, onNotes: quiet, onLost: quiet },
       checkpointing: { onFetchRequest: quiet, onFetchResponse: quiet, onRoute: quiet },
