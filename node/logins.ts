@@ -5,6 +5,9 @@
  * So a guesser gets nowhere, and keeps nobody else out: the same user from another address does not wait. Addresses take
  * turns, so that many attempts from one of them do not hold up the others.
  *
+ * Attempts with the same password that wait together are one guess, and share one check. So all workers of a machine can
+ * log in at once.
+ *
  * Tokens and tickets do not come here. Nobody can guess them, and programs must get in again at once after a restart.
  */
 import type { Clock } from '../raft/index.ts'
@@ -18,13 +21,21 @@ const PAUSE_MS_MAX = 2_000
 const FORGET_MS = 15 * 60_000
 /** The most pairs of a user and an address that are remembered. */
 const GUESSERS_MAX = 10_000
-/** The most attempts that wait: for one user from one address, and from one address. */
+/** The most different passwords that wait: for one user from one address, and from one address. */
 const WAITING_PER_GUESSER_MAX = 4
-const WAITING_PER_ADDRESS_MAX = 32
+const WAITING_PER_ADDRESS_MAX = 256
+/** The most attempts that share one check. */
+const ATTEMPTS_PER_GUESS_MAX = 10_000
+
+interface Guess {
+  readonly isRight: Promise<boolean>
+  attempts: number
+}
 
 interface Guesser {
   failures: number
-  waiting: number
+  /** By the fingerprints of their passwords. */
+  readonly waiting: Map<unknown, Guess>
   /** The next attempt waits until then. */
   untilMs: number
 }
@@ -41,27 +52,51 @@ export class Logins {
     this.#clock = clock
   }
 
-  /** Resolves with the answer of `check`. Rejects with MeshError Overloaded if too many attempts wait already. */
-  async attempt(user: string, address: string, check: () => Promise<boolean>): Promise<boolean> {
+  /**
+   * Resolves with the answer of `check`. Rejects with MeshError Overloaded if too many attempts wait already. Attempts
+   * with the same `fingerprint` must have checks with the same answer.
+   */
+  async attempt(
+    user: string,
+    address: string,
+    check: () => Promise<boolean>,
+    fingerprint: unknown = Symbol(),
+  ): Promise<boolean> {
     const guesser = this.#guesser(`${address} ${user}`)
-    if (guesser.waiting >= WAITING_PER_GUESSER_MAX) throw tooMany(`of the user '${user}' from this address`)
-    guesser.waiting++
-    try {
-      const waitMs = guesser.untilMs - this.#clock.now()
-      if (waitMs > 0) await new Promise<void>((resolve) => void this.#clock.setTimer(waitMs, resolve))
-      const isRight = await this.inTurn(address, check)
-      if (isRight) guesser.failures = 0
-      else this.#failed(guesser)
-      return isRight
-    } finally {
-      guesser.waiting--
+    const { waiting } = guesser
+    const known = waiting.get(fingerprint)
+    // A full list refuses the passwords in it too. Otherwise refusals would tell a guesser, at no cost, which ones wait.
+    if (waiting.size >= WAITING_PER_GUESSER_MAX || known?.attempts === ATTEMPTS_PER_GUESS_MAX) {
+      throw tooMany(`of the user '${user}' from this address`)
     }
+    if (known !== undefined) {
+      // For the same reason.
+      this.#checkCapacity(address)
+      known.attempts++
+      return known.isRight
+    }
+    const isRight = this.#check(guesser, address, check).finally(() => waiting.delete(fingerprint))
+    waiting.set(fingerprint, { isRight, attempts: 1 })
+    return isRight
+  }
+
+  async #check(guesser: Guesser, address: string, check: () => Promise<boolean>): Promise<boolean> {
+    const waitMs = guesser.untilMs - this.#clock.now()
+    if (waitMs > 0) await new Promise<void>((resolve) => void this.#clock.setTimer(waitMs, resolve))
+    const isRight = await this.inTurn(address, check)
+    if (isRight) guesser.failures = 0
+    else this.#failed(guesser)
+    return isRight
+  }
+
+  #checkCapacity(address: string): void {
+    if ((this.#lines.get(address)?.length ?? 0) >= WAITING_PER_ADDRESS_MAX) throw tooMany('from this address')
   }
 
   #guesser(key: string): Guesser {
     const known = this.#guessers.get(key)
-    const isOld = known !== undefined && known.waiting === 0 && this.#clock.now() - known.untilMs > FORGET_MS
-    const guesser = known === undefined || isOld ? { failures: 0, waiting: 0, untilMs: 0 } : known
+    const isOld = known !== undefined && known.waiting.size === 0 && this.#clock.now() - known.untilMs > FORGET_MS
+    const guesser = known === undefined || isOld ? { failures: 0, waiting: new Map(), untilMs: 0 } : known
     this.#guessers.delete(key)
     this.#guessers.set(key, guesser)
     if (this.#guessers.size > GUESSERS_MAX) this.#guessers.delete(this.#guessers.keys().next().value!)
@@ -78,8 +113,8 @@ export class Logins {
   /** Does long work, such as a hash, when no other is under way. Rejects with Overloaded if too much waits already. */
   inTurn<T>(address: string, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
+      this.#checkCapacity(address)
       const line = this.#lines.get(address) ?? []
-      if (line.length >= WAITING_PER_ADDRESS_MAX) return reject(tooMany('from this address'))
       line.push(() => work().then(resolve, reject))
       this.#lines.set(address, line)
       if (!this.#isBusy) void this.#doAll()

@@ -53,3 +53,31 @@ it('A flood of attempts is refused for the moment', async () => {
   expect(attempts.filter(({ status }) => status === 'rejected')).toHaveLength(2)
   await expect(logins.attempt('ann', 'a', right)).resolves.toBe(true)
 })
+
+it('Attempts with the same password share one check, and count as one guess', async () => {
+  const clock = new ManualClock()
+  const logins = new Logins(clock)
+  let checks = 0
+  const crowd = (password: string) => {
+    const check = async () => ++checks > 0 && password === 'right'
+    return Promise.all(Array.from({ length: 200 }, () => logins.attempt('ann', 'a', check, password)))
+  }
+  const [stale, current] = await Promise.all([crowd('old'), crowd('right')])
+  expect([new Set(stale), new Set(current), checks]).toEqual([new Set([false]), new Set([true]), 2])
+  await crowd('old')
+  expect(await delayOf(clock, logins.attempt('ann', 'a', right, 'right'))).toBe(0)
+})
+
+it('A guesser does not learn from a refusal which password waits', async () => {
+  const logins = new Logins(new ManualClock())
+  const passwords = ['right', 'a', 'b', 'c', 'd', 'right']
+  const attempts = await Promise.allSettled(passwords.map((each) => logins.attempt('ann', 'a', wrong, each)))
+  expect(attempts.map(({ status }) => status).slice(3)).toEqual(['fulfilled', 'rejected', 'rejected'])
+})
+
+it('200 users of one address all get their turn, and a flood of names is refused', async () => {
+  const logins = new Logins(new ManualClock())
+  const attempts = Array.from({ length: 300 }, (_, i) => logins.attempt(`user-${i}`, 'a', right, 'password'))
+  const states = (await Promise.allSettled(attempts)).map(({ status }) => status)
+  expect([new Set(states.slice(0, 200)), states.at(-1)]).toEqual([new Set(['fulfilled']), 'rejected'])
+})
