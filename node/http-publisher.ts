@@ -14,7 +14,11 @@ export class HttpPublisher {
     this.#connect = connect
   }
 
-  async publish(topic: string, body: unknown, options: PublishOptions): Promise<{ id: string }> {
+  /**
+   * The client has all rights, so `check` must throw if the caller may not publish. It is called once the client is
+   * connected: only then has a node that has just started caught up with the users.
+   */
+  async publish(topic: string, body: unknown, options: PublishOptions, check: () => void): Promise<{ id: string }> {
     this.#client ??= this.#connect(this.#closing.signal)
     let client: Client
     try {
@@ -24,6 +28,7 @@ export class HttpPublisher {
       this.#client = undefined
       throw error
     }
+    check()
     return client.publish(topic, body, options)
   }
 

@@ -19,7 +19,7 @@ import { Access, type User } from '../access.ts'
 import { tellAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import { send, sendError, sendJson, sendMeshError } from './answers.ts'
-import { askForLogin, callerOf } from './caller.ts'
+import { askForLogin, callerOf, refusalFor } from './caller.ts'
 import { type ClusterControl, changeCluster, isClusterPath } from './cluster.ts'
 import type { Dashboard } from './dashboard.ts'
 import { NodeMetrics } from './metrics.ts'
@@ -81,9 +81,17 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
       return sendError(response, 405, 'Validation', `${path} answers only ${methods.join(' and ')}`)
     }
     const serve = (user: User) => {
+      const requireRight = (right: Right, subject?: string) => {
+        try {
+          access.require(user, right, subject)
+          if (!access.isCurrent(user)) throw new MeshError('Forbidden', 'the credentials are no longer accepted')
+        } catch (error) {
+          throw refusalFor(error, source.ready())
+        }
+      }
       if (changes) {
         return changeCluster(cluster, path, request, response, {
-          check: () => access.require(user, 'admin'),
+          check: () => requireRight('admin'),
           report: (action, subject, result) => {
             const from = request.socket.remoteAddress
             if (logger !== undefined) tellAudit(logger, { by: user.name || user.kind, from, action, subject, result })
@@ -91,7 +99,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         })
       }
       if (publishes)
-        return publishMessage(publisher, (topic) => access.require(user, 'publish', topic), path, request, response)
+        return publishMessage(publisher, (topic) => requireRight('publish', topic), path, request, response)
       return route?.({ url, request, response })
     }
     // A rejection would be a defect of ours. It ends the process, as every unhandled rejection does.
@@ -101,6 +109,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         request,
         response,
         access,
+        source,
         right: changes || publishes ? undefined : 'observe',
         serve,
       })
@@ -111,18 +120,22 @@ interface GuardedCall {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   readonly access: Access
+  readonly source: AdminSource
   /** Undefined: `serve` finds out which right the request needs. */
   readonly right: Right | undefined
   readonly serve: (user: User) => void | Promise<void>
 }
 
 /** Answers with 401 if the caller has not logged in, and with 403 if the caller lacks the right. */
-async function serveCaller({ request, response, access, right, serve }: GuardedCall): Promise<void> {
+async function serveCaller({ request, response, access, source, right, serve }: GuardedCall): Promise<void> {
+  // This comes first, because the node may catch up while it checks a password against the users that it had before.
+  const readiness = request.headers.authorization === undefined ? { ok: true } : source.ready()
   let user: User
   try {
     user = await callerOf(request, access)
     if (right !== undefined) access.require(user, right)
-  } catch (error) {
+  } catch (thrown) {
+    const error = refusalFor(thrown, readiness)
     if (!(error instanceof MeshError)) throw error
     if (error.code !== 'Unauthorized') return sendMeshError(response, error)
     askForLogin(response, access)

@@ -26,11 +26,15 @@ import { sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
 
 export interface MessagePublisher {
-  /** Resolves when a majority has the message on disk. Rejects with MeshError. */
+  /**
+   * Resolves when a majority has the message on disk. Rejects with MeshError. Calls `check` right before it sends the
+   * message, which may be much later if the node does not serve yet.
+   */
   publish(
     topic: string,
     body: unknown,
     options: { readonly headers: Readonly<Record<string, string>>; readonly contentType?: string },
+    check: () => void,
   ): Promise<{ readonly id: string }>
   /** Whether pages of this origin may connect. */
   accepts(origin: string): boolean
@@ -65,7 +69,8 @@ export async function publishMessage(
     const body = await readContent(request.headers, await readBody(request, limits.messageBytesMax))
     const type = request.headers['content-type']
     const contentType = body instanceof Uint8Array && type ? { contentType: type } : {}
-    const { id } = await publisher.publish(topic, body, { headers: readHeaders(request.headers), ...contentType })
+    const options = { headers: readHeaders(request.headers), ...contentType }
+    const { id } = await publisher.publish(topic, body, options, () => check(topic))
     sendJson(response, 200, { id })
   } catch (error) {
     if (!(error instanceof MeshError)) throw error

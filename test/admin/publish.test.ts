@@ -27,7 +27,9 @@ async function serve({ error, tokens = [] }: { error?: MeshError; tokens?: strin
     },
     accepts: (origin) => origin === 'http://localhost:3000',
   }
-  const server = createServer(createAdminHandler({} as AdminSource, { publisher, access: new Access(tokens) }))
+  const server = createServer(
+    createAdminHandler({ ready: () => ({ ok: true }) } as AdminSource, { publisher, access: new Access(tokens) }),
+  )
   servers.push(server)
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as AddressInfo
