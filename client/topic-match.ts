@@ -1,16 +1,28 @@
-/** Whether a topic matches a pattern: `*` is one word, `#` zero or more. */
+/**
+ * Whether a topic matches a pattern: `*` is one word, `#` zero or more. After a mismatch only the last `#` takes one more
+ * word, since it can take whatever an earlier one could. So the cost is at most the product of the two lengths.
+ */
 export function topicMatches(pattern: string, topic: string): boolean {
   if (pattern === topic || pattern === '#') return true
-  return wordsMatch(pattern.split('.'), 0, topic.split('.'), 0)
-}
-
-function wordsMatch(pattern: readonly string[], p: number, topic: readonly string[], t: number): boolean {
-  for (; p < pattern.length; p++, t++) {
-    if (pattern[p] === '#') {
-      for (let rest = t; rest <= topic.length; rest++) if (wordsMatch(pattern, p + 1, topic, rest)) return true
-      return false
+  const parts = pattern.split('.')
+  const words = topic.split('.')
+  let part = 0
+  /** Where pattern and topic go on after the last `#`. */
+  let resumePart = -1
+  let resumeWord = 0
+  for (let word = 0; word < words.length; ) {
+    if (parts[part] === '#') {
+      resumePart = ++part
+      resumeWord = word
+    } else if (parts[part] === '*' || parts[part] === words[word]) {
+      part++
+      word++
+    } else {
+      if (resumePart < 0) return false
+      part = resumePart
+      word = ++resumeWord
     }
-    if (t === topic.length || (pattern[p] !== '*' && pattern[p] !== topic[t])) return false
   }
-  return t === topic.length
+  while (parts[part] === '#') part++
+  return part === parts.length
 }
