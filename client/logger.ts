@@ -1,4 +1,7 @@
-/** The logger that the client writes to. It has the same shape as a node's logger, and `console` fits. */
+/** The client's logger, and what keeps a logger of the user from disturbing the client. */
+import { adaptIfPino } from '../wire/pino-adapter.ts'
+
+/** It has the same shape as a node's logger. `console` and pino fit. */
 export interface Logger {
   debug(message: string, fields?: Readonly<Record<string, unknown>>): void
   info(message: string, fields?: Readonly<Record<string, unknown>>): void
@@ -9,7 +12,8 @@ export interface Logger {
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 /** Wraps the user's logger. If the logger throws, the line is lost and the client goes on. */
-export function guarded(logger: Logger): Logger {
+export function guarded(given: Logger): Logger {
+  const logger = adaptIfPino(given)
   const at =
     (level: keyof Logger) =>
     (message: string, fields?: Readonly<Record<string, unknown>>): void => {
