@@ -4,7 +4,9 @@ import { MeshError } from '../wire/errors.ts'
 import { type CallOptions, onAbort, signalOf } from './abort.ts'
 import { Admin } from './admin.ts'
 import { type BatchMessage, type BatchResult, type PublishBatchOptions, publishBatch } from './batch.ts'
+import { throwWithCaller } from './caller-stack.ts'
 import type { Clock } from './clock.ts'
+import { countDeadLetters, type LocatedDeadLetterCount } from './dead-letter-counts.ts'
 import { findMessage, type MessageWhereabouts } from './find.ts'
 import { HandlerSubscription } from './handler-subscription.ts'
 import { IterableSubscription } from './iterable-subscription.ts'
@@ -82,7 +84,7 @@ export class Client implements AsyncDisposable {
 
   /** Resolves when a session is attached. Rejects after `connectTimeoutMs`, when aborted, or when no retry can help. */
   static open(settings: Settings, openSocket: OpenSocket, clock: Clock): Promise<Client> {
-    return new Promise((resolve, reject) => {
+    const opening = new Promise<Client>((resolve, reject) => {
       const { signal, connectTimeoutMs } = settings
       const done = (error?: MeshError) => {
         cancelTimer()
@@ -107,6 +109,7 @@ export class Client implements AsyncDisposable {
       if (signal?.aborted) return abort()
       session.start()
     })
+    return opening.catch(throwWithCaller)
   }
 
   /**
@@ -121,7 +124,7 @@ export class Client implements AsyncDisposable {
    * a Node process ends, as with every promise.
    *
    * A body that does not fit the schema of its topic is refused with Validation. If the validator is asynchronous, later
-   * messages may overtake this one while it is checked.
+   * messages with the same `key` wait while this one is checked. Others may overtake it.
    */
   publish<Given = unknown>(
     topic: string | Topic<Body, Given>,
@@ -162,7 +165,8 @@ export class Client implements AsyncDisposable {
   transaction(collect: (transaction: Transaction) => void, options?: TransactionOptions): Promise<TransactionResult> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     const { publisher, settles } = this.#session
-    return transact(collect, options, { publisher, settles, requiresQueue: this.#settings.requireQueue })
+    const { requireQueue: requiresQueue, telemetry } = this.#settings
+    return transact(collect, options, { publisher, settles, requiresQueue, telemetry }).catch(throwWithCaller)
   }
 
   /**
@@ -213,6 +217,15 @@ export class Client implements AsyncDisposable {
    */
   find(id: string, options?: CallOptions): Promise<MessageWhereabouts> {
     return findMessage(id, signalOf(options), this.#session, this.#settings.publishTimeoutMs)
+  }
+
+  /**
+   * Counts the dead letters in all queues that the user may see: by the queue in which they wait, the queue that they came
+   * from, and reason. It takes one query for each queue with waiting messages. Rejects like `find`.
+   */
+  deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
+    const signal = signalOf(options)
+    return countDeadLetters(this, signal === undefined ? {} : { signal })
   }
 
   /** Sends a request to one of those who respond to the topic. Rejects with NoResponders at once if there is nobody. */

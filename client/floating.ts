@@ -7,6 +7,7 @@
  * process ends as usual, since the program would run on without doing its work. The exceptions are failures because the
  * client was closed or the call aborted. The user wanted that, so it is only logged.
  */
+import { throwWithCaller } from './caller-stack.ts'
 import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
 
@@ -25,7 +26,7 @@ class Floating<T> extends Promise<T> {
     onRejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
     this.isAwaited = true
-    return super.then(onFulfilled, onRejected)
+    return super.then(undefined, throwWithCaller).then(onFulfilled, onRejected)
   }
 
   onFailure(callback: (error: unknown) => void): void {

@@ -7,11 +7,11 @@ import {
   type Attributes,
   type Context,
   context,
-  defaultTextMapGetter,
   isSpanContextValid,
   type MeterProvider,
   metrics,
   propagation,
+  ROOT_CONTEXT,
   type Span,
   SpanKind,
   SpanStatusCode,
@@ -42,6 +42,8 @@ export function openTelemetry({ tracerProvider, meterProvider }: OpenTelemetryOp
 class MessagingSpans implements Telemetry {
   readonly #tracer: Tracer
   readonly #measures: MessagingMeasures
+  /** The contexts in which the handlers of messages ran. */
+  readonly #handled = new WeakMap<TracedMessage, Context>()
 
   constructor(tracer: Tracer, measures: MessagingMeasures) {
     this.#tracer = tracer
@@ -55,15 +57,13 @@ class MessagingSpans implements Telemetry {
     from: Trace | undefined,
     call: (options: O | undefined) => Promise<R>,
   ): Promise<R> {
-    const span = this.#tracer.startSpan(
-      `${operation} ${destination}`,
-      { kind: SpanKind.PRODUCER, attributes: attributesOf(operation, 'send', destination) },
-      sendersContext(from),
-    )
+    const parent = sendersContext(from)
+    const attributes = { ...attributesOf(operation, 'send', destination), ...conversationOf(options) }
+    const span = this.#tracer.startSpan(`${operation} ${destination}`, { kind: SpanKind.PRODUCER, attributes }, parent)
     const elapsed = stopwatch()
     const measured = measuredBy(operation, 'send', operation === 'send' ? destination : undefined)
     // The caller gets the promise behind these functions, so a rejection that nobody handles is still noticed.
-    return call(withSpan(options, span)).then(
+    return call(withContext(options, trace.setSpan(parent, span), from)).then(
       (result) => {
         this.#measures.sent(measured, elapsed(), undefined)
         const { id } = (result ?? {}) as { readonly id?: string }
@@ -79,9 +79,16 @@ class MessagingSpans implements Telemetry {
     )
   }
 
+  activeTrace(from: Trace | undefined): Trace | undefined {
+    return traceIn(sendersContext(from), from)
+  }
+
+  traceOf(message: TracedMessage): Trace | undefined {
+    return traceIn(contextOf(message), traceOf(message))
+  }
+
   process(message: TracedMessage, queue: string | undefined): Processing {
-    const from = traceOf(message)
-    const sender = from === undefined ? undefined : contextOf(from)
+    const sender = contextOf(message)
     const span = this.#tracer.startSpan(
       `process ${message.topic}`,
       {
@@ -93,10 +100,10 @@ class MessagingSpans implements Telemetry {
         },
         links: linksTo(sender),
       },
-      // A message is handled for its sender, whatever the client did when the message arrived.
-      sender ?? context.active(),
+      sender,
     )
-    const own = trace.setSpan(sender ?? context.active(), span)
+    const own = trace.setSpan(sender, span)
+    this.#handled.set(message, own)
     const elapsed = stopwatch()
     const measured = measuredBy('process', 'process', queue)
     const done = () => {
@@ -108,7 +115,7 @@ class MessagingSpans implements Telemetry {
       fail(span, error)
     }
     return {
-      trace: traceIn(own) ?? from,
+      trace: traceIn(own, traceOf(message)),
       run: (handler) => {
         try {
           const returned = context.with(own, handler)
@@ -124,9 +131,9 @@ class MessagingSpans implements Telemetry {
   }
 
   settle(operation: SettleOperation, message: TracedMessage, settled: Promise<void> | undefined): void {
-    const from = traceOf(message)
-    const sender = from === undefined ? undefined : contextOf(from)
-    const isInHandler = trace.getSpan(context.active()) !== undefined
+    const sender = contextOf(message)
+    // If nobody waits for the answer, the client settles by itself, and the active context has nothing to do with it.
+    const isInSpan = settled !== undefined && trace.getSpan(context.active()) !== undefined
     const span = this.#tracer.startSpan(
       `${operation} ${message.topic}`,
       {
@@ -134,7 +141,7 @@ class MessagingSpans implements Telemetry {
         attributes: { ...attributesOf(operation, 'settle', message.topic), ...messageAttributes(message) },
         links: linksTo(sender),
       },
-      isInHandler ? context.active() : (sender ?? context.active()),
+      isInSpan ? context.active() : (this.#handled.get(message) ?? sender),
     )
     if (settled === undefined) span.end()
     else
@@ -151,13 +158,16 @@ function stopwatch(): () => number {
   return () => (performance.now() - startMs) / 1_000
 }
 
-/** What metrics are told apart by. */
+/**
+ * The attributes of metrics. The conventions define the consumer group only for consumers; `send` has it because
+ * dashboards that were built for release a87c527 select by it.
+ */
 function measuredBy(operation: string, type: 'send' | 'process', queue: string | undefined): Attributes {
   return {
     'messaging.system': 'meshmq',
     'messaging.operation.name': operation,
     'messaging.operation.type': type,
-    ...(queue !== undefined && { 'messaging.consumer.group.name': queue }),
+    ...(queue !== undefined && { 'messaging.destination.name': queue, 'messaging.consumer.group.name': queue }),
   }
 }
 
@@ -175,42 +185,66 @@ function messageAttributes({ id, correlationId, attempt, raw }: TracedMessage): 
     'messaging.message.id': id,
     'messaging.message.body.size': raw.length,
     'meshmq.message.attempt': attempt,
-    ...(correlationId !== undefined && { 'messaging.message.conversation_id': correlationId }),
+    ...conversationOf({ correlationId }),
   }
+}
+
+function conversationOf(options: Traceable | undefined): Attributes {
+  const id = options?.correlationId
+  return typeof id === 'string' ? { 'messaging.message.conversation_id': id } : {}
 }
 
 /** The span that is active, or else the message whose handler sends this one. Browsers have no active spans. */
 function sendersContext(from: Trace | undefined): Context {
   const active = context.active()
   if (trace.getSpan(active) !== undefined) return active
-  return from === undefined ? active : contextOf(from)
+  return from === undefined ? active : propagation.extract(active, from)
 }
 
-function contextOf(from: Trace): Context {
-  return propagation.extract(context.active(), from, defaultTextMapGetter)
+/**
+ * The context of a message's sender. It is built from the headers alone. The context that is active when a message arrives
+ * is that of the socket: it belongs to whoever called `connect`, perhaps for another tenant.
+ */
+function contextOf({ headers }: TracedMessage): Context {
+  const strings = Object.entries(headers).filter(([, value]) => typeof value === 'string')
+  return propagation.extract(ROOT_CONTEXT, Object.fromEntries(strings))
 }
 
-function traceIn(own: Context): Trace | undefined {
+/** All that the propagator writes for the context. Undefined: nothing, as without a registered SDK. */
+function injected(own: Context): Trace | undefined {
   const headers: Record<string, string> = {}
   propagation.inject(own, headers)
-  return traceOf({ headers })
+  return Object.keys(headers).length === 0 ? undefined : headers
 }
 
-function linksTo(sender: Context | undefined) {
-  const creator = sender && trace.getSpanContext(sender)
+/** The same, together with the W3C Trace Context of `from` if the propagator writes none. */
+function traceIn(own: Context, from: Trace | undefined): Trace | undefined {
+  const headers = injected(own)
+  if (headers !== undefined && 'traceparent' in headers) return headers
+  const passed = from && traceOf({ headers: from })
+  return headers === undefined ? passed : { ...passed, ...headers }
+}
+
+function linksTo(sender: Context) {
+  const creator = trace.getSpanContext(sender)
   return creator !== undefined && isSpanContextValid(creator) ? [{ context: creator }] : []
 }
 
-/** Adds the span to the headers, so that the message carries it to its handlers. The sender's own headers count. */
-function withSpan<O extends Traceable>(options: O | undefined, span: Span): O | undefined {
+/** Adds the context to the headers, so that the message carries it to its handlers. The sender's own headers count. */
+function withContext<O extends Traceable>(
+  options: O | undefined,
+  own: Context,
+  from: Trace | undefined,
+): O | undefined {
   const isReadable = options === undefined || options === null || typeof options === 'object'
-  if (!isReadable || !isSpanContextValid(span.spanContext())) return options
+  const headers = traceIn(own, from)
+  if (!isReadable || (headers === undefined && from === undefined)) return options
   const given = options?.headers instanceof Map ? Object.fromEntries(options.headers) : options?.headers
   // The client refuses headers that are no object.
   if (given !== undefined && given !== null && (typeof given !== 'object' || 'traceparent' in given)) return options
-  const headers: Record<string, string> = {}
-  propagation.inject(trace.setSpan(context.active(), span), headers)
-  return { ...options, headers: { ...headers, ...given } } as O
+  // Otherwise the client would add what the handler has removed from its context, such as baggage.
+  const removed = Object.fromEntries(Object.keys(from ?? {}).map((name) => [name, undefined]))
+  return { ...options, headers: { ...removed, ...headers, ...given } } as O
 }
 
 function typeOf(error: unknown): string {

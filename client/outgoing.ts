@@ -6,6 +6,7 @@ import type { ControlCommand } from '../wire/control-frame.ts'
 import type { MeshError } from '../wire/errors.ts'
 import type { MessageAttributes } from '../wire/message-attributes.ts'
 import type { OutcomeNotice } from '../wire/session-frames.ts'
+import { rejectWithCaller } from './caller-stack.ts'
 import type { Identity } from './identity.ts'
 import type { Outgoing } from './sequencer.ts'
 
@@ -48,8 +49,7 @@ export class PublishItem implements Outgoing {
   /** Stops listening to the caller's signal. */
   unwatch: (() => void) | undefined
   readonly #identity: Identity
-  #resolve!: (ack: PubAck) => void
-  #reject!: (error: MeshError) => void
+  #resolve!: (ack: PubAck | Promise<never>) => void
 
   constructor(identity: Identity, { destination, bytes, attributes }: Packed, charge: number, deadlineMs: number) {
     this.#identity = identity
@@ -58,9 +58,8 @@ export class PublishItem implements Outgoing {
     this.attributes = attributes
     this.charge = charge
     this.deadlineMs = deadlineMs
-    this.promise = new Promise((resolve, reject) => {
+    this.promise = new Promise((resolve) => {
       this.#resolve = resolve
-      this.#reject = reject
     })
   }
 
@@ -76,7 +75,7 @@ export class PublishItem implements Outgoing {
     if (this.isOver) return
     this.isOver = true
     this.unwatch?.()
-    this.#reject(error)
+    rejectWithCaller(this.#resolve, error)
   }
 }
 

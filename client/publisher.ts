@@ -8,10 +8,12 @@ import { type ErrorCode, MeshError } from '../wire/errors.ts'
 import { limits } from '../wire/limits.ts'
 import { checkDestination, checkQueueName, checkTopic, hasHalfCharacter } from '../wire/name-checks.ts'
 import { aborted, onAbort } from './abort.ts'
+import { throwWithCaller } from './caller-stack.ts'
 import type { Clock } from './clock.ts'
 import { Deadlines } from './deadlines.ts'
 import { checkSize, encodeChecked } from './encode-checked.ts'
 import type { Identity } from './identity.ts'
+import { KeyOrder } from './key-order.ts'
 import { KnownNames } from './known-names.ts'
 import { isOptions, positive, refuseUnknown, type Settings } from './options.ts'
 import { CommandItem, type OnResult, type Packed, type PubAck, PublishItem, type Result } from './outgoing.ts'
@@ -78,6 +80,7 @@ export class Publisher {
   readonly #destinations = new KnownNames(checkDestination)
   /** Publishes that wait for something before they can be sent, such as an asynchronous validator. */
   readonly #preparing = new Set<Promise<unknown>>()
+  readonly #keyOrder = new KeyOrder()
   #preparingBytes = 0
   #closed: MeshError | undefined
 
@@ -126,11 +129,7 @@ export class Publisher {
     } catch (error) {
       return Promise.reject(error)
     }
-    const untilSupported = this.#untilSupported(message)
-    if (fitting === undefined && untilSupported === undefined) {
-      return this.#put(message, timeoutMs, options?.signal, isAdmitted)
-    }
-    return this.#putLater(message, timeoutMs, options?.signal, isAdmitted, fitting, untilSupported)
+    return this.#submit(message, timeoutMs, options?.signal, isAdmitted, fitting, this.#untilSupported(message))
   }
 
   /**
@@ -165,8 +164,7 @@ export class Publisher {
       const message = { destination: queueDestination(queue), bytes, attributes: attributesOf(options, false) }
       const timeoutMs = this.#timeoutOf(options)
       const wait = this.#untilTaken(bytes) ?? untilSupported
-      if (fitting === undefined && wait === undefined) return this.#put(message, timeoutMs, options?.signal, false)
-      return this.#putLater(message, timeoutMs, options?.signal, false, fitting, wait)
+      return this.#submit(message, timeoutMs, options?.signal, false, fitting, wait)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -181,9 +179,7 @@ export class Publisher {
       return Promise.reject(error)
     }
     const timeoutMs = this.#settings.publishTimeoutMs
-    const untilSupported = this.#untilSupported(message)
-    if (untilSupported === undefined) return this.#put(message, timeoutMs, undefined, false)
-    return this.#putLater(message, timeoutMs, undefined, false, undefined, untilSupported)
+    return this.#submit(message, timeoutMs, undefined, false, undefined, this.#untilSupported(message))
   }
 
   /** Sends a transaction once the schemas have accepted its bodies and the cluster supports transactions. */
@@ -200,13 +196,17 @@ export class Publisher {
       : (leftMs) => this.#rules.until(TRANSACTIONS_VERSION, 'transactions', leftMs, signal)
     const put = (leftMs: number, isAdmitted: boolean) =>
       this.#putTransaction(content, charge, leftMs, signal, isAdmitted)
-    if (fitting === undefined && untilSupported === undefined) return put(timeoutMs, false)
-    const waiting = this.#wait(charge, timeoutMs, signal, false, fitting, untilSupported)
+    const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))
+    if (fitting === undefined && untilSupported === undefined && !isBlocked) return put(timeoutMs, false)
+    const { earlier, release } = this.#keyOrder.reserve(content.keys)
+    const waiting = this.#wait(charge, timeoutMs, signal, false, fitting, untilSupported, earlier)
     const refuse = (error: MeshError) => {
       content.decided(error)
       throw error
     }
-    return this.prepared(waiting.then((leftMs) => put(leftMs, true), refuse))
+    const putting = waiting.then((leftMs) => put(leftMs, true), refuse)
+    waiting.then(release, release)
+    return this.prepared(putting)
   }
 
   #putTransaction(
@@ -243,7 +243,25 @@ export class Publisher {
     await this.sequencer.barrier()
   }
 
-  /** Publishes once the schema has accepted the body and the cluster supports the call. */
+  /** Publishes at once, unless the message has to wait for something. */
+  #submit(
+    message: Packed,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    isAdmitted: boolean,
+    fitting: Promise<Verdict> | undefined,
+    untilSupported: Wait | undefined,
+  ): Promise<PubAck> {
+    if (fitting === undefined && untilSupported === undefined && !this.#keyOrder.isBlocked(message.attributes?.key)) {
+      return this.#put(message, timeoutMs, signal, isAdmitted)
+    }
+    return this.#putLater(message, timeoutMs, signal, isAdmitted, fitting, untilSupported)
+  }
+
+  /**
+   * Publishes once the schema has accepted the body, the cluster supports the call, and earlier messages with the same key
+   * are on their way.
+   */
   #putLater(
     message: Packed,
     timeoutMs: number,
@@ -253,8 +271,12 @@ export class Publisher {
     untilSupported: Wait | undefined,
   ): Promise<PubAck> {
     const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
-    const waiting = this.#wait(charge, timeoutMs, signal, isAdmitted, fitting, untilSupported)
-    return this.prepared(waiting.then((leftMs) => this.#put(message, leftMs, signal, true)))
+    const key = message.attributes?.key
+    const { earlier, release } = this.#keyOrder.reserve(key === undefined ? [] : [key])
+    const waiting = this.#wait(charge, timeoutMs, signal, isAdmitted, fitting, untilSupported, earlier)
+    const putting = waiting.then((leftMs) => this.#put(message, leftMs, signal, true))
+    waiting.then(release, release)
+    return this.prepared(putting).catch(throwWithCaller)
   }
 
   /** Waits before something is sent that takes so many bytes. Resolves with the milliseconds that are left. */
@@ -265,12 +287,16 @@ export class Publisher {
     isAdmitted: boolean,
     fitting: Promise<Verdict> | undefined,
     untilSupported: Wait | undefined,
+    earlier: Promise<unknown> | undefined,
   ): Promise<number> {
     const problem = this.#closed ?? (isAdmitted ? undefined : this.#overload(charge))
     if (problem !== undefined) return Promise.reject(problem)
     const wait = async () => {
-      const leftMs = fitting === undefined ? timeoutMs : await untilFit(fitting, this.#clock, timeoutMs, signal)
-      return untilSupported === undefined ? leftMs : await untilSupported(leftMs, signal)
+      let leftMs = fitting === undefined ? timeoutMs : await untilFit(fitting, this.#clock, timeoutMs, signal)
+      if (untilSupported !== undefined) leftMs = await untilSupported(leftMs, signal)
+      if (earlier === undefined) return leftMs
+      const passed = earlier.then((value) => ({ value }))
+      return await untilFit(passed, this.#clock, leftMs, signal, 'an earlier message with the same key was not sent')
     }
     this.#preparingBytes += charge
     return wait().finally(() => {
@@ -388,7 +414,7 @@ export class Publisher {
     }
     this.sequencer.push(item)
     this.#deadlines.add(item.deadlineMs)
-    return item.promise
+    return item.promise.catch(throwWithCaller)
   }
 
   /** Fails everything, and takes nothing more. */

@@ -16,6 +16,7 @@ import {
 import type { Query, QueueConsumer, HeldMessage as Row } from '../wire/session-frames.ts'
 import { aborted, type CallOptions, signalOf } from './abort.ts'
 import { askNewer } from './ask-newer.ts'
+import { throwWithCaller } from './caller-stack.ts'
 import { fitted } from './content.ts'
 import { withDifferences } from './differences.ts'
 import { HandlerSubscription } from './handler-subscription.ts'
@@ -229,7 +230,8 @@ export class Queue<T = Body, Given = T> {
    * the error.
    */
   receive<Received = T>(options: ReceiveOptions = {}): Promise<Message<Received>[]> {
-    return this.#session.receives.receive(this.name, this.#schema, options) as Promise<Message<Received>[]>
+    const receiving = this.#session.receives.receive(this.name, this.#schema, options)
+    return receiving.catch(throwWithCaller) as Promise<Message<Received>[]>
   }
 
   /** Rejects with NotFound if there is no such queue. */

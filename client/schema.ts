@@ -76,6 +76,7 @@ export function untilFit(
   clock: Clock,
   timeoutMs: number,
   signal: AbortSignal | undefined,
+  problem = 'the schema did not answer',
 ): Promise<number> {
   const deadlineMs = clock.now() + timeoutMs
   return new Promise<number>((resolve, reject) => {
@@ -86,7 +87,7 @@ export function untilFit(
       else reject(error)
     }
     const cancelTimer = clock.setTimer(timeoutMs, () => {
-      end(new MeshError('Timeout', `the schema did not answer within ${timeoutMs} ms`, { outcome: 'not-applied' }))
+      end(new MeshError('Timeout', `${problem} within ${timeoutMs} ms`, { outcome: 'not-applied' }))
     })
     const abort = () => end(aborted(signal!, 'not-applied'))
     const cancelAbort = signal === undefined ? () => {} : onAbort(signal, abort)

@@ -5,8 +5,9 @@
 import type { Headers } from '../wire/message.ts'
 import type { Trace } from './trace.ts'
 
-/** The options of a call that sends a message, as far as tracing changes them. */
+/** The options of a call that sends a message, as far as tracing reads or changes them. */
 export interface Traceable {
+  readonly correlationId?: string
   readonly headers?: Headers
 }
 
@@ -44,6 +45,10 @@ export interface Telemetry {
     from: Trace | undefined,
     call: (options: O | undefined) => Promise<R>,
   ): Promise<R>
+  /** The trace for a message that has no span of its own, as in a transaction. `from` is as in `send`. */
+  activeTrace?(from: Trace | undefined): Trace | undefined
+  /** The trace that a message carries, for code that gets the message without a handler. */
+  traceOf?(message: TracedMessage): Trace | undefined
   /** A handler is about to get the message. `queue` is undefined for requests and for queues without a name. */
   process(message: TracedMessage, queue: string | undefined): Processing
   /** A message is being settled. `settled` is undefined if nobody waits for the answer. */

@@ -4,10 +4,8 @@
  */
 import type { Headers } from '../wire/message.ts'
 
-export interface Trace {
-  readonly traceparent: string
-  readonly tracestate?: string
-}
+/** The headers that carry a trace. With OpenTelemetry they are all that its propagator writes, such as `baggage`. */
+export type Trace = Readonly<Record<string, string>>
 
 /** Returns the trace that a message belongs to, if any. */
 export function traceOf({ headers }: { readonly headers: Headers }): Trace | undefined {

@@ -25,6 +25,8 @@ export interface TransactionContent {
   readonly builder: PublishFrameBuilder
   /** Number of published messages. The frame has one empty message if there are none. */
   readonly messages: number
+  /** The keys of those messages. */
+  readonly keys: readonly string[]
   /**
    * Called once, when the cluster has applied the transaction, or when it is certain that this will not happen. `refusal`
    * says why.
@@ -50,7 +52,8 @@ export function contentOf(
     const most = `${frameMessagesMax} messages on ${frameTopicsMax} topics`
     throw new MeshError('PayloadTooLarge', `the transaction has more than ${most}`)
   }
-  return { builder, messages: messages.length, decided }
+  const keys = messages.flatMap(({ attributes }) => attributes?.key ?? [])
+  return { builder, messages: messages.length, keys, decided }
 }
 
 export class TransactionItem implements Outgoing {

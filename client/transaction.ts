@@ -6,6 +6,7 @@ import { queueDestination } from '../wire/destination.ts'
 import { MeshError } from '../wire/errors.ts'
 import { checkQueueName, checkTopic } from '../wire/name-checks.ts'
 import type { DeliveryAck } from '../wire/transaction-acks.ts'
+import { bindOnAccess } from './bound-methods.ts'
 import { encodeChecked } from './encode-checked.ts'
 import { type Body, Delivery, type Message } from './message.ts'
 import { refuseUnknown } from './options.ts'
@@ -15,6 +16,7 @@ import type { Publisher } from './publisher.ts'
 import { checkFit, type StandardSchema, type Verdict } from './schema.ts'
 import type { Settles } from './settles.ts'
 import { callersTrace } from './tasks.ts'
+import type { Telemetry } from './telemetry.ts'
 import { type Exactly, partsOf, type Topic } from './topic.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from './transaction-item.ts'
 import { isThenable } from './within.ts'
@@ -34,6 +36,7 @@ export interface TransactionHost {
   readonly publisher: Publisher
   readonly settles: Settles
   readonly requiresQueue: boolean
+  readonly telemetry: Telemetry | undefined
 }
 
 const TRANSACTION_OPTIONS: readonly (keyof TransactionOptions)[] = ['signal', 'timeoutMs']
@@ -66,6 +69,10 @@ class Collector implements Transaction {
   readonly #acks: DeliveryAck[] = []
   readonly #fitting: Promise<Verdict>[] = []
   #isClosed = false
+
+  static {
+    bindOnAccess(Collector.prototype, ['ack', 'publish', 'send'])
+  }
 
   constructor(host: TransactionHost) {
     this.#host = host
@@ -118,7 +125,8 @@ class Collector implements Transaction {
     refuseUnknown('a message of a transaction', options, MESSAGE_OPTIONS, 'third')
     const fitting = schema && checkFit(schema, body, whose)
     if (fitting !== undefined) this.#fitting.push(fitting)
-    const bytes = encodeChecked(body, options, callersTrace())
+    const from = callersTrace()
+    const bytes = encodeChecked(body, options, this.#host.telemetry?.activeTrace?.(from) ?? from)
     this.#messages.push({ destination, bytes, attributes: attributesOf(options, requiresQueue) })
   }
 
