@@ -32,10 +32,15 @@ type State = 'asking' | 'running' | { readonly done: ComponentChildren }
 export function Question({ work, close }: { readonly work: Work; readonly close: () => void }) {
   const { label, question, fields, isDangerous = false, run } = work
   const dialog = useRef<HTMLDialogElement>(null)
+  const cancel = useRef<HTMLButtonElement>(null)
   const [state, setState] = useState<State>('asking')
   const [error, setError] = useState<Error | undefined>(undefined)
   // At once, so that the dialog gets the first key that follows the click.
-  useLayoutEffect(() => dialog.current!.showModal(), [])
+  useLayoutEffect(() => {
+    dialog.current!.showModal()
+    // Enter alone must change nothing. A field keeps the focus only if the form is invalid until somebody fills it in.
+    if (dialog.current!.querySelector(':invalid') === null) cancel.current!.focus()
+  }, [])
   const start = async (form: HTMLFormElement) => {
     setState('running')
     setError(undefined)
@@ -70,7 +75,7 @@ export function Question({ work, close }: { readonly work: Work; readonly close:
                 {state === 'running' ? 'Working…' : label}
               </button>
             )}
-            <button type="button" onClick={() => dialog.current!.close()}>
+            <button type="button" ref={cancel} onClick={() => dialog.current!.close()}>
               {state === 'asking' ? 'Cancel' : 'Close'}
             </button>
           </p>

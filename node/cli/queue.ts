@@ -8,6 +8,7 @@ import { addInFlightCommand } from './in-flight.ts'
 import { addMoveCommand } from './moving.ts'
 import { example, printJson, printLine, printTable } from './output.ts'
 import { parseInteger } from './parse.ts'
+import { addPeekCommand } from './peek.ts'
 import { addSendCommand } from './publish.ts'
 import { addSettingCommands, formatSetting } from './queue-settings.ts'
 import { addReceiveCommand } from './receive.ts'
@@ -48,8 +49,19 @@ export function addQueueCommands(program: Command): void {
   addPauseCommands(queue)
   addMoveCommand(queue)
   addInFlightCommand(queue)
-  addChange(queue, 'delete', 'delete a queue with its messages', deleteKnown).aliases(['rm', 'remove'])
+  const remove = queue
+    .command('delete')
+    .aliases(['rm', 'remove'])
+    .description('delete a queue with its messages')
+    .argument('<name>', 'name of the queue')
+    .option('-y, --yes', 'do not ask')
+    .addHelpText(
+      'after',
+      example('meshmq queue delete billing', 'On a terminal it asks first if the queue has messages.'),
+    )
+  addSessionOptions(remove).action(deleteQueue)
   addSendCommand(queue)
+  addPeekCommand(queue)
   addReceiveCommand(queue)
   queue.addHelpText(
     'after',
@@ -59,6 +71,7 @@ Examples:
   $ meshmq queue send billing 'hello'
   $ meshmq queue ls
   $ meshmq queue info billing --json
+  $ meshmq queue peek billing --max 10
   $ meshmq queue receive billing --max 10 --ack`,
   )
 }
@@ -79,9 +92,16 @@ function addPauseCommands(queue: Command): void {
 }
 
 /** Deletes a queue that exists. A missing queue is an error here, unlike in the SDK, because the name is most likely mistyped. */
-async function deleteKnown(queue: Queue): Promise<void> {
-  await queue.stats({ consistent: true })
-  await queue.delete()
+async function deleteQueue(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
+  await withClient(options, async (client) => {
+    const { ready, delayed, unsettled } = await client.queue(name).stats({ consistent: true })
+    const count = ready + delayed + unsettled
+    // Scripts go on without `--yes`, unlike with `purge`: earlier releases did not have the option.
+    if (count > 0 && !options.yes && process.stdin.isTTY) {
+      await confirm(`Delete the queue '${name}' with its ${count} messages?`)
+    }
+    await client.queue(name).delete()
+  })
 }
 
 async function purgeQueue(name: string, options: SessionOptions & { readonly yes?: boolean; readonly json?: boolean }) {

@@ -39,7 +39,7 @@ function receive(name: string, options: ReceiveCommandOptions): Promise<void> {
   })
 }
 
-/** Prints the messages. Those that could not be printed are given back. */
+/** Prints the messages. Those that are not acknowledged go back, which is no failure for `maxAttempts`. */
 async function printAndSettle(messages: readonly Message[], options: ReceiveCommandOptions): Promise<void> {
   const print = printerOf(options)
   let printed = 0
@@ -49,9 +49,8 @@ async function printAndSettle(messages: readonly Message[], options: ReceiveComm
       printed += 1
     }
   } finally {
-    await Promise.all(
-      messages.map((message, i) => (options.ack && i < printed ? message.ack() : message.nack({ delayMs: 0 }))),
-    )
+    const release = (message: Message) => message.nack({ delayMs: 0, failed: false })
+    await Promise.all(messages.map((message, i) => (options.ack && i < printed ? message.ack() : release(message))))
   }
 }
 

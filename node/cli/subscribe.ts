@@ -42,7 +42,8 @@ Ctrl-C ends it. A message that was not printed goes back to its queue.`,
 }
 
 /**
- * When a message cannot be printed, the loop ends with the error. That message and all after it go back to the queue.
+ * When a message cannot be printed, the loop ends with the error. That message and all after it go back to the queue,
+ * which is no failure for `maxAttempts`.
  */
 async function printMessages(
   client: Client,
@@ -67,7 +68,7 @@ async function printMessages(
     try {
       await print(message)
     } catch (error) {
-      await message.nack({ delayMs: 0 })
+      await message.nack({ delayMs: 0, failed: false })
       throw error
     }
     await acks.add(message.ack())

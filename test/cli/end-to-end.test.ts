@@ -179,7 +179,7 @@ describe('meshmq pub and sub', () => {
     await Promise.all(others.map((message) => message.reject()))
 
     expect((await mesh('dlq', 'ls')).stdout).toBe(
-      'ORIGIN  REASON    MESSAGES\nmails   rejected  2\nmails   failed    1\n',
+      'ORIGIN  REASON    MESSAGES  QUEUE\nmails   rejected  2         meshmq.dead-letters\nmails   failed    1         meshmq.dead-letters\n',
     )
     const shown = await mesh('dlq', 'show', '--reason', 'failed')
     expect(shown.stdout).toMatch(/^mails x\n {2}\S+Z failed in 'mails', delivered once: no mail server\n$/)

@@ -50,6 +50,23 @@ it('An operator finds a failed message among the dead letters, and sends it back
   await sees(page, 'There are no dead letters.')
 })
 
+it('Dead letters in a queue of their own are on the page of dead letters too', async () => {
+  const client = await mesh.clientOf([url])
+  const scans = client.queue('scans')
+  await client.queue('scans.dead').declare()
+  await scans.declare({ deadLetter: 'scans.dead' })
+  await scans.send(1)
+  await (await scans.receive())[0]!.reject({ error: 'the glass is dirty' })
+
+  const page = await openDashboard(url, 'dead-letters')
+  await sees(page, 'the glass is dirty')
+  await page.getByRole('link', { name: 'scans.dead' }).waitFor()
+  await page.getByRole('button', { name: 'Redrive', exact: true }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Redrive' }).click()
+  await sees(page, '1 message went back.')
+  expect(await scans.stats({ consistent: true })).toMatchObject({ ready: 1 })
+})
+
 it('Names, bodies and errors that look like HTML stay text', async () => {
   const html = '<img/src=x/onerror=alert(1)>'
   const client = await mesh.clientOf([url], { name: html, logger: false })
@@ -87,6 +104,13 @@ it('Waiting messages are deleted only after a question, and the keyboard is enou
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 3 })
   await page.keyboard.press('Enter')
   await page.getByRole('dialog').waitFor()
+  // Enter alone cancels.
+  await page.keyboard.press('Enter')
+  await page.getByRole('dialog').waitFor({ state: 'hidden' })
+  expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 3 })
+  await page.keyboard.press('Enter')
+  await page.getByRole('dialog').waitFor()
+  await page.keyboard.press('Shift+Tab')
   await page.keyboard.press('Enter')
   await sees(page, '3 messages deleted.')
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 0 })
