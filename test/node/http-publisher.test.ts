@@ -11,7 +11,7 @@ it('connects for the first message, uses that client for all, and connects again
   const publisher = new HttpPublisher(() => answers.shift()!)
   await expect(publisher.publish('a', 1, {}, () => {})).rejects.toThrow('no leader')
   const published = Promise.all([
-    publisher.publish('a', 1, { headers: { x: 'y' } }),
+    publisher.publish('a', 1, { headers: { x: 'y' } }, () => {}),
     publisher.publish('a', 2, {}, () => {}),
   ])
   await clock.settle()
