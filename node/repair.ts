@@ -1,4 +1,5 @@
 /** Inspects or repairs the data directory of a node that does not run, on the real disk. */
+import { whyUnreadable } from './checkpointing/read-checkpoint.ts'
 import { systemClock } from './clock.ts'
 import { GROUP } from './core.ts'
 import { nodeFiles } from './storage/files/node-files.ts'
@@ -15,5 +16,6 @@ export function repairNode(dataDir: string, { acceptLoss = false } = {}): Promis
     clock: systemClock,
     wallNow: Date.now,
     acceptLoss,
+    whyUnreadable,
   })
 }

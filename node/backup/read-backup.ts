@@ -1,5 +1,4 @@
-/** Reads a backup file, record by record, and checks each of them. */
-import { open } from 'node:fs/promises'
+/** Reads a backup from a stream of bytes, record by record, and checks each of them. */
 import {
   BACKUP_FORMAT,
   type BackupRecord,
@@ -12,8 +11,6 @@ import {
 
 /** No node writes a longer record, bytes. */
 const BODY_BYTES_MAX = 2 ** 30
-/** Length of one read, bytes. */
-const READ_BYTES = 1024 * 1024
 
 /** The file is no whole backup. Nothing of it was restored. */
 export class BackupFileError extends Error {
@@ -26,58 +23,80 @@ export class BackupFileError extends Error {
   }
 }
 
+export interface BackupStream {
+  /** What errors call the backup. */
+  readonly name: string
+  /** The bytes, in parts of any size. A part must not change later. */
+  readonly parts: AsyncIterable<Uint8Array>
+}
+
 /** `checksum` differs between files with different contents. */
 export type CheckedRecord = BackupRecord & { readonly body: Buffer; readonly checksum: Buffer }
 
-/** Throws BackupFileError, or the errors of the file system. */
-export async function* readBackup(path: string): AsyncGenerator<CheckedRecord> {
-  const file = await open(path)
+/** Throws BackupFileError, or the errors of the stream. */
+export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator<CheckedRecord> {
+  const bytes = new ByteReader(parts)
   try {
-    const { size } = await file.stat()
-    /** What was read ahead, from `at` on. Records are parts of it, so no byte of it changes later. */
-    let ahead = Buffer.alloc(0)
-    let at = 0
-    const take = async (length: number): Promise<Buffer> => {
-      if (length > ahead.length) {
-        const next = Buffer.allocUnsafe(Math.min(Math.max(length, READ_BYTES), size - at))
-        let end = ahead.copy(next)
-        while (end < next.length) {
-          const { bytesRead } = await file.read(next, end, next.length - end, at + end)
-          if (bytesRead === 0) break
-          end += bytesRead
-        }
-        if (end < length) throw new BackupFileError(path, `the file is cut: it ends at byte ${at + end}`)
-        ahead = next.subarray(0, end)
-      }
-      const bytes = ahead.subarray(0, length)
-      ahead = ahead.subarray(length)
-      at += length
-      return bytes
-    }
-    const format = size < HEAD_BYTES ? undefined : readHead(await take(HEAD_BYTES))
-    if (format === undefined) throw new BackupFileError(path, 'this is no backup of meshmq')
+    const format = readHead(await bytes.take(HEAD_BYTES))
+    if (format === undefined) throw new BackupFileError(name, 'this is no backup of meshmq')
     if (format !== BACKUP_FORMAT) {
       const what = `the backup has format ${format}, and this program knows format ${BACKUP_FORMAT}: install the release that made it`
-      throw new BackupFileError(path, what, 'UnknownFormat')
+      throw new BackupFileError(name, what, 'UnknownFormat')
     }
     for (let number = 0; ; number++) {
-      const start = at
-      const head = await take(RECORD_HEAD_BYTES)
+      const start = bytes.position
+      const head = await bytes.take(RECORD_HEAD_BYTES)
+      if (head.length < RECORD_HEAD_BYTES) {
+        throw new BackupFileError(name, `the file is cut: it ends at byte ${bytes.position}`)
+      }
       const length = head.readUInt32LE(4)
-      const body = length > BODY_BYTES_MAX || length > size - at ? undefined : await take(length)
-      if (body === undefined || !isWhole(number, head, body)) {
-        const isCut = length <= BODY_BYTES_MAX && length > size - at
-        const what = isCut ? `the file is cut or damaged: record ${number}` : `the file is damaged: record ${number}`
-        throw new BackupFileError(path, `${what}, at byte ${start}, is not whole`)
+      const body = length > BODY_BYTES_MAX ? undefined : await bytes.take(length)
+      if (body?.length !== length || !isWhole(number, head, body)) {
+        const what = body !== undefined && body.length < length ? 'cut or damaged' : 'damaged'
+        throw new BackupFileError(name, `the file is ${what}: record ${number}, at byte ${start}, is not whole`)
       }
       const type = head.readUInt32LE(8) as RecordType
-      if (type === RecordType.end) {
-        if (at === size) return
-        throw new BackupFileError(path, `the file is damaged: the backup ends at byte ${at}, and more bytes follow`)
-      }
+      if (type === RecordType.end) break
       yield { type, body, checksum: head.subarray(0, 4) }
     }
+    const end = bytes.position
+    if ((await bytes.take(1)).length > 0) {
+      throw new BackupFileError(name, `the file is damaged: the backup ends at byte ${end}, and more bytes follow`)
+    }
   } finally {
-    await file.close()
+    await bytes.close()
+  }
+}
+
+class ByteReader {
+  /** Number of bytes that were taken. */
+  position = 0
+  readonly #parts: AsyncIterator<Uint8Array>
+  #ahead: Buffer = Buffer.alloc(0)
+
+  constructor(parts: AsyncIterable<Uint8Array>) {
+    this.#parts = parts[Symbol.asyncIterator]()
+  }
+
+  /** Returns fewer bytes only at the end of the stream. */
+  async take(length: number): Promise<Buffer> {
+    if (this.#ahead.length < length) {
+      const gathered: Uint8Array[] = [this.#ahead]
+      for (let size = this.#ahead.length; size < length; ) {
+        const next = await this.#parts.next()
+        if (next.done) break
+        gathered.push(next.value)
+        size += next.value.length
+      }
+      this.#ahead = Buffer.concat(gathered)
+    }
+    const taken = this.#ahead.subarray(0, length)
+    this.#ahead = this.#ahead.subarray(taken.length)
+    this.position += taken.length
+    return taken
+  }
+
+  async close(): Promise<void> {
+    await this.#parts.return?.()
   }
 }

@@ -2,17 +2,17 @@
  * Makes the data directory of one member of a new cluster from a backup. All members are made from the same file with the
  * same options, and derive the same state, cluster id and membership. So they need not talk to each other.
  *
- * - The whole file is checked before anything is written. The directory appears only when it is complete.
+ * - The whole file is checked before the node's files are written. No node starts on them before they are complete.
  * - The former clients are gone, so their sessions end in good order: messages that they held are back in their queues.
  * - Message ids stay as they were, and new ones never repeat them: the log goes on far above the backup's index.
  * - Each directory begins in doubt (docs/internals/RAFT.md). So the first election needs all members, and a member that
  *   is restored once more later cannot make the others forget anything.
  */
 import { createHash } from 'node:crypto'
-import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises'
-import { dirname, resolve } from 'node:path'
+import { createReadStream } from 'node:fs'
+import { open, stat, writeFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
 import {
-  decodeMembership,
   type Entry,
   EntryType,
   encodeMembership,
@@ -22,19 +22,21 @@ import {
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
-import { CheckpointFormatError, CheckpointReader, Machine } from '../queue/index.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
+import { type BackupState, readContents } from './contents.ts'
 import { type BackupFacts, decodeEntryBody, RecordType } from './format.ts'
-import { BackupFileError, readBackup } from './read-backup.ts'
+import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
+import { fillDirectory } from './restore-target.ts'
 
-/** The log of the new cluster begins at a multiple of this, and at least as far above the backup's index. */
-const INDEXES_APART = 2 ** 30
+/** Length of one read, bytes. */
+const READ_BYTES = 1024 * 1024
 /** Bytes of entries that are written together. */
 const BATCH_BYTES = 4 * 1024 * 1024
 const ID_CHARS = 21
 
 export interface RestoreOptions extends Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> {
-  readonly file: string
+  /** The path of a file or a pipe, or the bytes of the backup. */
+  readonly file: string | AsyncIterable<Uint8Array>
   /** The member whose directory is made. */
   readonly id: string
   /** All members of the new cluster with their addresses. */
@@ -50,66 +52,83 @@ export interface RestoreReport {
   readonly madeAt: Date
   readonly queues: number
   readonly messages: number
+  /** Number of log entries that messages refer to, and that the backup lacks. Absent if it lacks none. */
+  readonly missingEntries?: number
 }
 
 /** What all members have in common. */
-interface Beginning {
+interface Beginning extends BackupState {
   readonly facts: BackupFacts
-  readonly machine: Machine
   readonly clusterId: string
   readonly member: Member
   readonly mark: SnapshotMark
 }
 
+/** A backup that can be read more than once. */
+interface OpenBackup {
+  read(): BackupStream
+  close(): Promise<void>
+}
+
 /** Rejects with MeshError, BackupFileError, or the errors of the storage. */
 export async function restore(options: RestoreOptions): Promise<RestoreReport> {
-  const { cluster, id } = options
+  const { cluster, file, id } = options
   if (!Object.hasOwn(cluster, id)) {
     throw new MeshError('Validation', `the node '${id}' is not among the members ${Object.keys(cluster).join(', ')}`)
   }
   const dataDir = resolve(options.dataDir)
-  await checkEmpty(dataDir)
-  const beginning = await readBeginning(options)
-  // A node that starts on half a directory would found an empty cluster.
-  const unfinished = `${dataDir}.restoring`
-  await rm(unfinished, { recursive: true, force: true })
-  await mkdir(unfinished, { recursive: true })
-  await fill(unfinished, beginning, options)
-  await rmdir(dataDir).catch(() => {})
-  await rename(unfinished, dataDir)
-  await options.files.syncDirectory(dirname(dataDir))
-  const { clusterId, facts, machine } = beginning
+  const { clusterId, facts, machine, missingEntries } = await fillDirectory(
+    { ...options, dataDir },
+    async (scratch) => {
+      const backup = await openBackup(file, scratch)
+      try {
+        const beginning = await readBeginning(backup.read(), options)
+        await fill(backup, beginning, { ...options, dataDir })
+        return beginning
+      } finally {
+        await backup.close()
+      }
+    },
+  )
   const stats = machine.queueNames().map((name) => machine.queueStats(name)!)
   const messages = stats.reduce((sum, { ready, delayed }) => sum + ready + delayed, 0)
-  return { node: id, clusterId, madeAt: new Date(facts.madeAtMs), queues: stats.length, messages }
+  const madeAt = new Date(facts.madeAtMs)
+  return { node: id, clusterId, madeAt, queues: stats.length, messages, ...(missingEntries > 0 && { missingEntries }) }
 }
 
-async function checkEmpty(dataDir: string): Promise<void> {
-  const names = await readdir(dataDir).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return []
-    throw error
-  })
-  if (names.length > 0) throw new MeshError('Precondition', `the directory ${dataDir} is not empty`)
-}
-
-/** Reads the whole file, and ends the sessions of the former cluster. */
-async function readBeginning({ file, cluster, id, group }: RestoreOptions): Promise<Beginning> {
-  const reader = new CheckpointReader()
-  const contents = createHash('sha256')
-  let facts: BackupFacts | undefined
-  for await (const { type, body, checksum } of readBackup(file)) {
-    contents.update(checksum)
-    if (type === RecordType.facts) facts = JSON.parse(body.toString()) as BackupFacts
-    if (type === RecordType.chunk) readOrRefuse(file, () => reader.push(body))
+/**
+ * A restore reads the backup twice, since the files of a member name its incarnation, which follows from the whole backup.
+ * So a stream is first copied into the folder `scratch`. The file stays open, because the next backup may take its name.
+ */
+async function openBackup(source: RestoreOptions['file'], scratch: string): Promise<OpenBackup> {
+  const isPath = typeof source === 'string'
+  let path = join(scratch, 'backup')
+  if (isPath && (await stat(source)).isFile()) path = source
+  else await writeFile(path, isPath ? createReadStream(source) : source, { mode: 0o600 })
+  const file = await open(path)
+  async function* parts(): AsyncGenerator<Uint8Array> {
+    for (let position = 0; ; ) {
+      const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(READ_BYTES), 0, READ_BYTES, position)
+      if (bytesRead === 0) return
+      position += bytesRead
+      yield buffer.subarray(0, bytesRead)
+    }
   }
-  if (facts === undefined) throw new BackupFileError(file, 'the file is damaged: it does not say what it is')
-  const machine = new Machine(group.id)
-  readOrRefuse(file, () => machine.restore(reader.finish()))
-  const index = (Math.ceil(facts.index / INDEXES_APART) + 1) * INDEXES_APART
-  machine.leaveCluster(index)
-  const former = decodeMembership(Buffer.from(facts.membership, 'base64'))
+  return { read: () => ({ name: isPath ? source : 'the input', parts: parts() }), close: () => file.close() }
+}
+
+async function readBeginning(stream: BackupStream, { cluster, id, group }: RestoreOptions): Promise<Beginning> {
+  const { facts, hash, membership: former, state } = await readContents(stream, group.id)
+  if (state === undefined) {
+    const what = `the backup has machine version ${former.machineVersion}, which this program does not know: install the release that made it`
+    throw new BackupFileError(stream.name, what, 'UnknownFormat')
+  }
+  const { machine } = state
+  const index = machine.appliedIndex
+  // Release 0.2.0 restores the same file without some of these queues. Its members must not pass for members of this cluster.
+  if (machine.queueNames().some((name) => !machine.queueFigures(name)!.durable)) hash.update('auto-delete queues')
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
-  const origin = contents.update(JSON.stringify(members)).digest()
+  const origin = hash.update(JSON.stringify(members)).digest()
   const derive = (what: string) =>
     createHash('sha256').update(origin).update(what).digest('base64url').slice(0, ID_CHARS)
   const label = clusterLabel(former.clusterId)
@@ -126,23 +145,15 @@ async function readBeginning({ file, cluster, id, group }: RestoreOptions): Prom
   })
   const { term } = facts
   const mark = { index, term, membership: { index, term, type: EntryType.membership, data } }
-  return { facts, machine, clusterId, member: voters.find((voter) => voter.id === id)!, mark }
+  return { ...state, facts, clusterId, member: voters.find((voter) => voter.id === id)!, mark }
 }
 
-function readOrRefuse<T>(file: string, read: () => T): T {
-  try {
-    return read()
-  } catch (error) {
-    if (!(error instanceof CheckpointFormatError)) throw error
-    throw new BackupFileError(file, `the state in the backup cannot be read: ${error.message}`, 'UnknownFormat')
-  }
-}
-
-async function fill(directory: string, { clusterId, machine, mark, member }: Beginning, options: RestoreOptions) {
-  const { clock, file, files, group, openStore, wallNow } = options
+async function fill(backup: OpenBackup, { clusterId, machine, mark, member }: Beginning, options: RestoreOptions) {
+  const { clock, dataDir, files, group, openStore, wallNow } = options
   const storage = await openStorage({
     files,
-    dataDir: directory,
+    dataDir,
+    isRestore: true,
     nodeId: member.id,
     mintIncarnation: () => member.incarnation,
     openStore,
@@ -157,7 +168,7 @@ async function fill(directory: string, { clusterId, machine, mark, member }: Beg
     for (const chunk of checkpoint.chunks()) await writer.put(chunk)
     const references = checkpoint.references()
     const log = storage.wal.group(group)
-    await keepEntries(file, (index) => references.has(index), log)
+    await keepEntries(backup.read(), (index) => references.has(index), log)
     await writer.commit()
     await log.reset(mark)
     await log.append({ hardState: { term: mark.term, vote: '', commit: mark.index }, entries: [] })
@@ -171,7 +182,7 @@ async function fill(directory: string, { clusterId, machine, mark, member }: Beg
 
 type Log = ReturnType<NodeStorage['wal']['group']>
 
-async function keepEntries(file: string, isNeeded: (index: LogIndex) => boolean, log: Log): Promise<void> {
+async function keepEntries(stream: BackupStream, isNeeded: (index: LogIndex) => boolean, log: Log): Promise<void> {
   let batch: Entry[] = []
   let bytes = 0
   let writing = Promise.resolve()
@@ -184,7 +195,7 @@ async function keepEntries(file: string, isNeeded: (index: LogIndex) => boolean,
     batch = []
     bytes = 0
   }
-  for await (const { type, body } of readBackup(file)) {
+  for await (const { type, body } of readBackup(stream)) {
     if (type !== RecordType.entry) continue
     const entry = decodeEntryBody(body)
     if (!isNeeded(entry.index)) continue

@@ -14,11 +14,10 @@ import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import type { CheckpointInfo, CheckpointStore, HeldEntries, LiveEntries } from '../checkpointing/ports.ts'
 import type { Machine } from '../queue/index.ts'
 import { encodeEntryBody, encodeHead, encodeRecordHead, factsOf, RecordType } from './format.ts'
+import { Part } from './part.ts'
 
 /** How long the checkpoint outlives the last question, milliseconds. */
 const PIN_MS = 60_000
-/** An answer ends behind the record that passes this size. With the largest record they fit into a frame. */
-const PART_BYTES = 1536 * 1024
 /** Queues of one answer with definitions. */
 const QUEUES_MAX = 1_000
 /** An answer is due after this time, even if there is nothing to tell yet, milliseconds. */
@@ -172,34 +171,5 @@ export class BackupSource {
       }
     }
     return { bytes: part.bytes, next: { index, record: part.record, entry: from } }
-  }
-}
-
-/** Gathers records for one answer. */
-class Part {
-  record: number
-  readonly #parts: Uint8Array[] = []
-  #size = 0
-
-  constructor(record: number) {
-    this.record = record
-  }
-
-  get room(): number {
-    return PART_BYTES - this.#size
-  }
-
-  get hasRoom(): boolean {
-    return this.room > 0
-  }
-
-  get bytes(): Uint8Array {
-    return Buffer.concat(this.#parts)
-  }
-
-  add(type: RecordType, body: readonly Uint8Array[]): void {
-    const parts = [encodeRecordHead(this.record++, type, body), ...body]
-    this.#parts.push(...parts)
-    this.#size += parts.reduce((sum, { length }) => sum + length, 0)
   }
 }

@@ -1,7 +1,7 @@
 /** Reads back the state of the checkpoint in force, chunk by chunk, when a node starts. */
 import { invariant } from '../../raft/index.ts'
 import type { RecoveredState } from '../group/group.ts'
-import { CheckpointReader } from '../queue/index.ts'
+import { CheckpointFormatError, CheckpointReader } from '../queue/index.ts'
 import type { CheckpointStore } from './ports.ts'
 
 /**
@@ -21,4 +21,17 @@ export async function readCheckpoint(
     reader.push(chunk)
   }
   return { mark, restored: reader.finish() }
+}
+
+/** Resolves with the reason if a node could not start with this checkpoint, although its bytes are as they were written. */
+export async function whyUnreadable(
+  checkpoints: Pick<CheckpointStore, 'current' | 'readChunk'>,
+): Promise<string | undefined> {
+  try {
+    await readCheckpoint(checkpoints)
+    return undefined
+  } catch (error) {
+    if (error instanceof CheckpointFormatError) return error.message
+    throw error
+  }
 }

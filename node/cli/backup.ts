@@ -1,16 +1,17 @@
 /** `meshmq backup` writes a whole cluster to one file, and `meshmq restore` makes the members of a new one from it. */
-import { type FileHandle, link, open, rename, rm, stat } from 'node:fs/promises'
-import { dirname } from 'node:path'
-import type { Command } from 'commander'
-import type { Client } from '../../client/index.ts'
+import { type Command, Option } from 'commander'
 import { MeshError } from '../../wire/errors.ts'
-import { printJson, printLine } from './output.ts'
+import type { BackupVerdict } from '../index.ts'
+import { type BackupOutput, openBackupOutput } from './backup-output.ts'
+import { printJson, printLine, printNote } from './output.ts'
 import { collectMembers } from './parse.ts'
 import { Progress } from './progress.ts'
-import { addSessionOptions, type SessionOptions, withStoppableClient } from './session.ts'
+import { aborted, addSessionOptions, type SessionOptions, stopSignal, withStoppableClient } from './session.ts'
 import { expandHome } from './text-file.ts'
 
 interface BackupOptions extends SessionOptions {
+  readonly data?: string
+  readonly acceptLoss?: boolean
   readonly force?: boolean
   readonly json?: boolean
 }
@@ -26,22 +27,32 @@ export function addBackupCommands(program: Command): void {
   const backup = program
     .command('backup')
     .description('write the whole cluster to one file, while it works')
-    .argument('<file>', 'the file that is made')
+    .argument('<file>', 'the file that is made, a named pipe, or - for standard output')
     .option('-f, --force', 'replace the file if there is one')
+    .addOption(
+      new Option('--data <dir>', 'read the data directory of a stopped node, in place of the cluster').conflicts([
+        'server',
+        'context',
+      ]),
+    )
+    .option('--accept-loss', 'with --data: back up what is left of a damaged directory')
     .option('--json', 'print a JSON object: file, bytes')
     .addHelpText(
       'after',
       `
-Example:
+Examples:
   $ meshmq backup monday.backup
+  $ meshmq backup - | gzip > monday.backup.gz
+  $ meshmq backup rescued.backup --data ./data/n1    # the disks of the other nodes are lost
 
-The file has all messages that were confirmed before the command began, with queues, settings and users.`,
+The file has all messages that were confirmed before the command began, with queues, settings and users. The command
+verifies it, and fails if it could not be restored. With --data the newest confirmed messages may be missing.`,
     )
   addSessionOptions(backup).action(makeBackup)
   program
     .command('restore')
     .description('make the data directory of a member of a new cluster from a backup')
-    .argument('<file>', 'the file that meshmq backup has made')
+    .argument('<file>', 'the file that meshmq backup has made, a named pipe, or - for standard input')
     .requiredOption('--id <id>', 'name of the member, one of --cluster')
     .requiredOption('--cluster <members>', 'all members of the new cluster: n1=ws://host:port,n2=…', collectMembers)
     .requiredOption('--data <dir>', 'data directory of the member; must be missing or empty')
@@ -58,76 +69,96 @@ Run it for each member, with the same file and the same --cluster. Then start al
     .action(restoreMember)
 }
 
-async function makeBackup(given: string, { force = false, json, ...options }: BackupOptions): Promise<void> {
+async function makeBackup(given: string, options: BackupOptions): Promise<void> {
+  const { acceptLoss = false, data, force = false, json, ...session } = options
+  if (acceptLoss && data === undefined) throw new MeshError('Validation', '--accept-loss needs --data')
   const file = expandHome(given)
-  if (!force && (await exists(file))) throw fileExists(file)
-  const unfinished = `${file}.unfinished`
-  const bytes = await withStoppableClient(options, async (client, stop) => {
-    const out = await open(unfinished, 'w', 0o600)
-    try {
-      return await write(client, out, stop)
-    } catch (error) {
-      await rm(unfinished, { force: true })
-      throw error
-    } finally {
-      await out.close()
-    }
-  })
-  await putInPlace(unfinished, file, force)
-  if (json) return printJson({ file, bytes })
-  await printLine(`${file}: ${bytes} bytes`)
+  const out = await openBackupOutput(file, force)
+  let bytes: number
+  try {
+    // The node's code is loaded only when it is needed.
+    const { backupNode, verifyBackup } = await import('../index.ts')
+    const save = (parts: AsyncIterable<Uint8Array>, stop: AbortSignal) =>
+      write(parts, out, stop, async (written) => judge(await verifyBackup(written), options))
+    bytes = await (data === undefined
+      ? withStoppableClient(session, (client, stop) => save(client.admin.backup({ signal: stop }), stop))
+      : save(backupNode(expandHome(data), { acceptLoss }), stopSignal()))
+    await out.commit()
+  } catch (error) {
+    await out.abandon()
+    throw error
+  }
+  if (data !== undefined) {
+    printNote(
+      `the backup has what ${data} has: the newest confirmed messages may be missing, if only other nodes had them`,
+    )
+  }
+  if (!out.isStdout) await (json ? printJson({ file, bytes }) : printLine(`${file}: ${bytes} bytes`))
+  else if (json) process.stderr.write(`${JSON.stringify({ file, bytes })}\n`)
 }
 
-async function write(client: Client, out: FileHandle, signal: AbortSignal): Promise<number> {
+/**
+ * Writes the parts while `verify` reads them, and returns their size. The last part is written only when `verify` has
+ * resolved, so that the reader of a pipe never gets a bad backup that looks complete.
+ */
+async function write(
+  parts: AsyncIterable<Uint8Array>,
+  out: BackupOutput,
+  stop: AbortSignal,
+  verify: (parts: AsyncIterable<Uint8Array>) => Promise<void>,
+): Promise<number> {
   let bytes = 0
+  let last: Uint8Array = new Uint8Array(0)
   const mebibytes = (count: number) => `${(count / 2 ** 20).toFixed(0)} MiB`
   const progress = new Progress((done, perSecond) => `wrote ${mebibytes(done)}, ${mebibytes(perSecond)} a second`)
-  try {
-    for await (const part of client.admin.backup({ signal })) {
-      await out.writeFile(part)
-      bytes += part.length
-      progress.update(bytes)
+  const stopped = aborted(stop)
+  const writeLast = async () => {
+    // The reader of a pipe may hang.
+    await Promise.race([out.write(last), stopped])
+    stop.throwIfAborted()
+    bytes += last.length
+    progress.update(bytes)
+  }
+  async function* written(): AsyncGenerator<Uint8Array> {
+    for await (const part of parts) {
+      await writeLast()
+      last = part
+      yield part
     }
+  }
+  try {
+    await verify(written())
+    await writeLast()
   } finally {
     progress.end()
   }
-  await out.sync()
   return bytes
 }
 
-/** Another process may have made a file of this name meanwhile, and that file stays. */
-async function putInPlace(unfinished: string, file: string, force: boolean): Promise<void> {
-  if (force) await rename(unfinished, file)
-  else {
-    try {
-      await link(unfinished, file)
-    } catch (error) {
-      throw (error as NodeJS.ErrnoException).code === 'EEXIST' ? fileExists(file) : error
-    } finally {
-      await rm(unfinished, { force: true })
-    }
+function judge({ isStateVerified, missingEntries }: BackupVerdict, { acceptLoss, data }: BackupOptions): void {
+  if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
+  if (missingEntries === 0) return
+  if (acceptLoss) return printNote(lacks(missingEntries))
+  const advice = data === undefined ? 'try again, or ask another node' : 'back up the rest with --accept-loss'
+  throw new MeshError('Precondition', `${lacks(missingEntries)}: ${advice}`)
+}
+
+function lacks(entries: number): string {
+  return `the backup lacks the messages of ${entries} log entries, which are damaged on the disk of its node`
+}
+
+async function restoreMember(given: string, { id, cluster, data, json }: RestoreOptions): Promise<void> {
+  const isStdin = given === '-' || given === '/dev/stdin'
+  if (isStdin && process.stdin.isTTY) {
+    throw new MeshError('Validation', 'a backup is not read from a terminal: name a file, or redirect the input')
   }
-  const folder = await open(dirname(file))
-  await folder.sync().finally(() => folder.close())
-}
-
-async function exists(file: string): Promise<boolean> {
-  return stat(file).then(
-    () => true,
-    () => false,
-  )
-}
-
-function fileExists(file: string): MeshError {
-  return new MeshError('Precondition', `${file} exists already: choose another name, or replace it with --force`)
-}
-
-async function restoreMember(file: string, { id, cluster, data, json }: RestoreOptions): Promise<void> {
   // The node's code is loaded only when it is needed.
   const { restoreNode } = await import('../index.ts')
-  const report = await restoreNode({ file: expandHome(file), id, cluster, dataDir: expandHome(data) })
+  const file = isStdin ? process.stdin : expandHome(given)
+  const report = await restoreNode({ file, id, cluster, dataDir: expandHome(data) })
+  const { madeAt, queues, messages, missingEntries } = report
+  if (missingEntries !== undefined) printNote(lacks(missingEntries))
   if (json) return printJson(report)
-  const { madeAt, queues, messages } = report
   await printLine(`${data}: ${messages} messages in ${queues} queues, as of ${madeAt.toISOString()}`)
   await printLine(`Start the member with: meshmq start --id ${id} --data ${data} --listen … --cluster …`)
 }

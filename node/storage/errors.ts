@@ -69,6 +69,8 @@ export type IdentityErrorCode =
   | 'IdentityMissing'
   /** The identity cannot be read, and there is no log from which it could be rebuilt. */
   | 'IdentityDamaged'
+  /** A restore is filling the directory, or was interrupted. */
+  | 'RestoreUnfinished'
   /** The store cannot be opened. */
   | 'StoreDamaged'
   /** A later version of this program wrote the store. */

@@ -44,6 +44,8 @@ export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'mintIn
   readonly clock: WalOptions['clock']
   /** The operator accepts that damaged data is lost, though no other voter holds it. */
   readonly acceptLoss?: boolean
+  /** A restore opens the directory to fill it. */
+  readonly isRestore?: boolean
   readonly segmentBytes?: number
   readonly onSync?: (durationMs: number, bytes: number) => void
   readonly onFailure?: (error: StorageFailedError) => void
@@ -85,13 +87,35 @@ export function storagePlaces(dataDir: string): { readonly store: string; readon
   return { store: join(dataDir, 'store'), log: join(dataDir, 'wal') }
 }
 
+/** A data directory has a folder of this name until its restore is complete. */
+export const RESTORING = 'restoring'
+
+/** For tools that work on the directory of a stopped node. Throws IdentityError unless it is one. */
+export async function checkDataDirectory(files: Files, dataDir: string): Promise<void> {
+  const names = await files.list(dataDir)
+  checkRestored(dataDir, names)
+  if (!names.includes('store') && !names.includes('wal')) {
+    throw new IdentityError('IdentityMissing', `${dataDir} is not the data directory of a node`)
+  }
+}
+
+/** A node that started on half a directory would found an empty cluster. */
+function checkRestored(dataDir: string, names: readonly string[]): void {
+  if (!names.includes(RESTORING)) return
+  const advice = "wait for it, or run 'meshmq restore' again if it was interrupted"
+  throw new IdentityError('RestoreUnfinished', `the restore of ${dataDir} is not complete: ${advice}`)
+}
+
 /** Throws DamagedLogError, IdentityError or StorageFailedError. Each says what is wrong with which file. */
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
+  const { dataDir, files, isRestore } = options
+  // A directory that cannot be listed is missing, or fails below with a better error.
+  if (!isRestore) checkRestored(dataDir, await files.list(dataDir).catch(() => []))
   try {
     return await openOrSetAside(options)
   } catch (cause) {
     throw isSystemError(cause)
-      ? new StorageFailedError(`the data directory ${options.dataDir} cannot be opened`, { cause })
+      ? new StorageFailedError(`the data directory ${dataDir} cannot be opened`, { cause })
       : cause
   }
 }

@@ -9,9 +9,16 @@
  * contains the time.
  */
 import { decodeMembership, type Entry, InvariantError } from '../../raft/index.ts'
-import { IdentityError } from './errors.ts'
 import { ensureDirectory } from './files/directories.ts'
-import { isStoreDamaged, openLog, openStorage, openStore, type StorageOptions, storagePlaces } from './open-storage.ts'
+import {
+  checkDataDirectory,
+  isStoreDamaged,
+  openLog,
+  openStorage,
+  openStore,
+  type StorageOptions,
+  storagePlaces,
+} from './open-storage.ts'
 import { findMisfit } from './start/fit.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
 import type { RecoveryReport } from './start/recovery-report.ts'
@@ -26,6 +33,8 @@ export interface RepairOptions
   extends Pick<StorageOptions, 'files' | 'dataDir' | 'openStore' | 'group' | 'clock' | 'wallNow' | 'segmentBytes'> {
   /** Without this, a repair changes only what every start changes. */
   readonly acceptLoss: boolean
+  /** Reads the state in the checkpoint as a start does. Resolves with the reason if that fails. */
+  readonly whyUnreadable?: (checkpoints: Checkpoints) => Promise<string | undefined>
 }
 
 export interface RepairReport {
@@ -53,6 +62,9 @@ const meanings = {
     'and the node is in doubt until the other voters have vouched for it; checkpoints come from the leader. If the node is the only ' +
     'voter, all that was in its checkpoint alone is lost for good. If nothing is left, the whole directory is set aside and the node ' +
     'starts empty.',
+  checkpoint:
+    'The node cannot start with this checkpoint. If a later release wrote it, start that release. Otherwise keep a copy of the ' +
+    'directory and report the defect: other nodes may have the same checkpoint, so do not accept this on more than one of them.',
   owner:
     'Accepting sets the whole directory aside. The node then starts as a new member without data, and the others give it theirs.',
   soleVoter:
@@ -67,10 +79,7 @@ const meanings = {
 
 /** Throws IdentityError (DirectoryInUse: the node runs), DamagedLogError or StorageFailedError. */
 export async function repair(options: RepairOptions): Promise<RepairReport> {
-  const names = await options.files.list(options.dataDir)
-  if (!names.includes('store') && !names.includes('wal')) {
-    throw new IdentityError('IdentityMissing', `${options.dataDir} is not the data directory of a node`)
-  }
+  await checkDataDirectory(options.files, options.dataDir)
   const { nodeId, findings, meaning, accept } = await diagnose(options)
   const accepted = options.acceptLoss && accept !== undefined
   if (accepted) await accept()
@@ -140,6 +149,12 @@ async function judge(options: RepairOptions, store: Store, identity: Identity): 
   if (origin === 'missing') findings.push('the store is gone')
   if (checkpoints.damaged) findings.push('the checkpoint is damaged')
   findings.push(...log.findings)
+  const why = await options.whyUnreadable?.(checkpoints)
+  if (why !== undefined) {
+    findings.push(`the state in the checkpoint cannot be read: ${why}`)
+    const meaning = `${meanings.checkpoint} ${meanings.store}`
+    return { nodeId, findings, meaning, accept: () => acceptWithoutStore(options) }
+  }
   const isWhole = mark === undefined && origin === 'stored' && !doubts.isDamaged && !log.forgets
   if (isWhole) return { nodeId, findings }
   const meaning = log.soleVoter === true ? meanings.soleVoter : meanings.voter

@@ -1,0 +1,78 @@
+/**
+ * Reads a whole backup and makes the state of a new cluster from it. A restore begins with this, and `meshmq backup`
+ * does the same with the bytes that it writes. So both judge a backup alike.
+ */
+import { createHash, type Hash } from 'node:crypto'
+import { decodeMembership, type LogIndex, type Membership } from '../../raft/index.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { CheckpointFormatError, CheckpointReader, EntrySet, Machine } from '../queue/index.ts'
+import { type BackupFacts, decodeEntryBody, RecordType } from './format.ts'
+import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
+
+/** The log of the new cluster begins at a multiple of this, and at least as far above the backup's index. */
+const INDEXES_APART = 2 ** 30
+
+export interface BackupContents {
+  readonly facts: BackupFacts
+  /** The membership of the former cluster. */
+  readonly membership: Membership
+  /** Has taken in the checksums of all records. */
+  readonly hash: Hash
+  /** Undefined if the cluster followed a machine version that this program does not know. */
+  readonly state: BackupState | undefined
+}
+
+export interface BackupState {
+  /** The sessions of the former cluster have ended. Its applied index is where the new log begins. */
+  readonly machine: Machine
+  /** Number of log entries that messages refer to, and that the backup lacks. */
+  readonly missingEntries: number
+}
+
+/** Rejects with BackupFileError, or the errors of the stream. */
+export async function readContents(stream: BackupStream, group: number): Promise<BackupContents> {
+  const { name } = stream
+  const reader = new CheckpointReader()
+  const hash = createHash('sha256')
+  const entries = new EntrySet()
+  let described: Pick<BackupContents, 'facts' | 'membership'> | undefined
+  let isKnown = false
+  for await (const { type, body, checksum } of readBackup(stream)) {
+    hash.update(checksum)
+    if (type === RecordType.facts) {
+      const facts = JSON.parse(body.toString()) as BackupFacts
+      described = { facts, membership: decodeMembership(Buffer.from(facts.membership, 'base64')) }
+      isKnown = (described.membership.machineVersion ?? 0) <= MACHINE_VERSION
+    }
+    if (type === RecordType.chunk && isKnown) readOrRefuse(name, () => reader.push(body))
+    if (type === RecordType.entry) entries.add(decodeEntryBody(body).index)
+  }
+  if (described === undefined) throw new BackupFileError(name, 'the file is damaged: it does not say what it is')
+  if (!isKnown) return { ...described, hash, state: undefined }
+  const machine = new Machine(group)
+  readOrRefuse(name, () => machine.restore(reader.finish()))
+  machine.leaveCluster(firstIndexAfter(described.facts.index))
+  // This reads the checkpoint that the members of the new cluster start from.
+  const checkpoint = machine.checkpoint()
+  readOrRefuse(name, () => {
+    const again = new CheckpointReader()
+    for (const chunk of checkpoint.chunks()) again.push(chunk)
+    again.finish()
+  })
+  let missingEntries = 0
+  for (const index of checkpoint.references()) if (!entries.has(index)) missingEntries++
+  return { ...described, hash, state: { machine, missingEntries } }
+}
+
+function firstIndexAfter(index: LogIndex): LogIndex {
+  return (Math.ceil(index / INDEXES_APART) + 1) * INDEXES_APART
+}
+
+function readOrRefuse<T>(name: string, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    if (!(error instanceof CheckpointFormatError)) throw error
+    throw new BackupFileError(name, `the state in the backup cannot be read: ${error.message}`, 'UnknownFormat')
+  }
+}

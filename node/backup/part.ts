@@ -1,0 +1,34 @@
+/** A part of a backup: records that are sent or written together. */
+import { encodeRecordHead, type RecordType } from './format.ts'
+
+/** A part ends behind the record that passes this size. With the largest record they fit into a frame. */
+const PART_BYTES = 1536 * 1024
+
+export class Part {
+  /** Number of the next record. */
+  record: number
+  readonly #parts: Uint8Array[] = []
+  #size = 0
+
+  constructor(record: number) {
+    this.record = record
+  }
+
+  get room(): number {
+    return PART_BYTES - this.#size
+  }
+
+  get hasRoom(): boolean {
+    return this.room > 0
+  }
+
+  get bytes(): Uint8Array {
+    return Buffer.concat(this.#parts)
+  }
+
+  add(type: RecordType, body: readonly Uint8Array[]): void {
+    const parts = [encodeRecordHead(this.record++, type, body), ...body]
+    this.#parts.push(...parts)
+    this.#size += parts.reduce((sum, { length }) => sum + length, 0)
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The directory that a restore fills. It may be a mount point or a link, and somebody has chosen its owner and mode. So
+ * it is filled in place and never replaced.
+ *
+ * While the restore is under way, the directory has the folder `restoring`. No node starts on it then (open-storage.ts).
+ * That folder is a store: its lock keeps a second restore out, and its one key says that the other files are the
+ * remains of a restore, which the next attempt may delete.
+ */
+import { lchown, readdir, rm, rmdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import process from 'node:process'
+import { MeshError } from '../../wire/errors.ts'
+import { RESTORING, type StorageOptions } from '../storage/open-storage.ts'
+
+const BEGUN = 'begun'
+const NAMES_SHOWN_MAX = 5
+/** What a restore makes. */
+const PARTS = ['boot', 'boot.new', 'store', 'wal']
+
+/**
+ * Calls `fill` with a folder for scratch files. The directory becomes usable if `fill` resolves, and is as before if it
+ * rejects.
+ */
+export async function fillDirectory<T>(
+  { dataDir, files, openStore }: Pick<StorageOptions, 'dataDir' | 'files' | 'openStore'>,
+  fill: (scratch: string) => Promise<T>,
+): Promise<T> {
+  const found = await namesIn(dataDir)
+  if (!found?.includes(RESTORING)) checkEmpty(dataDir, found ?? [])
+  const scratch = join(dataDir, RESTORING)
+  const lock = await openStore(join(scratch, 'lock'))
+  const removeParts = () => Promise.all(PARTS.map((name) => rm(join(dataDir, name), { recursive: true, force: true })))
+  const release = async () => {
+    await files.syncDirectory(dataDir)
+    // If the disk is full, this write fails. The key goes with the folder then.
+    await lock.write({ deletes: [BEGUN] }).catch(() => {})
+    await rm(scratch, { recursive: true, force: true })
+    await files.syncDirectory(dataDir)
+  }
+  let isOurs = false
+  try {
+    if ((await lock.get(BEGUN)) !== undefined) await removeParts()
+    checkEmpty(dataDir, await readdir(dataDir))
+    isOurs = true
+    await lock.write({ puts: [[BEGUN, Uint8Array.of(1)]] })
+    const result = await fill(scratch)
+    await giveToOwner(dataDir)
+    await release()
+    return result
+  } catch (error) {
+    if (isOurs) await removeParts()
+    await release()
+    if (found === undefined) await rmdir(dataDir).catch(() => {})
+    throw error
+  } finally {
+    await lock.close()
+  }
+}
+
+/** Undefined: there is no such directory. */
+function namesIn(directory: string): Promise<string[] | undefined> {
+  return readdir(directory).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return undefined
+    throw error
+  })
+}
+
+/** File systems and tools leave folders and hidden files in an empty volume. `lost-…` holds data that was set aside. */
+function checkEmpty(dataDir: string, names: readonly string[]): void {
+  const others = names.filter((name) => name !== RESTORING && !/^(\.|lost\+found$|lost-)/.test(name)).sort()
+  if (others.length === 0) return
+  const shown = `${others.slice(0, NAMES_SHOWN_MAX).join(', ')}${others.length > NAMES_SHOWN_MAX ? ', …' : ''}`
+  const advice = `move them away, for example into ${join(dataDir, 'lost-old')}`
+  throw new MeshError('Precondition', `the directory ${dataDir} is not empty: it has ${shown}; ${advice}`)
+}
+
+/** The node runs as the owner of its directory, and could not write to files of root. */
+async function giveToOwner(dataDir: string): Promise<void> {
+  const { uid, gid } = await stat(dataDir)
+  if (process.geteuid?.() !== 0 || uid === 0) return
+  for (const name of await readdir(dataDir)) {
+    if (!PARTS.includes(name)) continue
+    const part = join(dataDir, name)
+    const inside = (await stat(part)).isDirectory() ? await readdir(part) : []
+    for (const each of [...inside, '']) await lchown(join(part, each), uid, gid)
+  }
+}
