@@ -8,8 +8,14 @@ COPY . .
 # The packages with native parts bring them along, so no install script has to run.
 RUN npm ci --ignore-scripts --no-audit --no-fund \
  && npm run build \
- && npm pack --ignore-scripts --pack-destination /tmp \
- && npm install --global --prefix /opt/meshmq --ignore-scripts --no-audit --no-fund /tmp/meshmq-*.tgz
+ && npm pack --ignore-scripts --pack-destination /tmp
+# Installing the tarball would resolve the dependencies anew. The image gets the versions of the lock file.
+WORKDIR /opt/meshmq/lib/node_modules/meshmq
+RUN tar --extract --gzip --strip-components=1 --file /tmp/meshmq-*.tgz \
+ && cp /source/package-lock.json /source/.npmrc . \
+ && npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
+ && mkdir /opt/meshmq/bin \
+ && ln --symbolic "$PWD/dist/bin/meshmq.js" /opt/meshmq/bin/meshmq
 
 FROM node:24-trixie-slim
 COPY --from=build /opt/meshmq /opt/meshmq

@@ -10,6 +10,19 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The node {{ $labels.instance }} does not answer.'
+      - alert: MeshmqClusterDown
+        # A job that had nodes of meshmq has none now. If its targets are gone too, the alert ends after an hour, because
+        # the cluster may have been removed on purpose.
+        expr: >
+          (
+            count by (job) (last_over_time(meshmq_raft_term[1h]))
+            or (max by (job) (up) == 0 and on (job) last_over_time(meshmq_raft_term[7d]))
+          )
+          unless count by (job) (meshmq_raft_term)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: 'No node of the cluster {{ $labels.job }} answers.'
       - alert: MeshmqNoLeader
         expr: sum by (job) (meshmq_raft_is_leader) == 0
         for: 15s

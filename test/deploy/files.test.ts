@@ -155,6 +155,19 @@ it('the build of the image gets all files that make the package', () => {
   for (const file of needed) expect(passed).toContain(file.split('/')[0])
 })
 
+it('the image gets its packages from the lock file, and has the command of the package', () => {
+  const steps = read('Dockerfile').replace(/^#.*$/gm, '')
+  expect([...steps.matchAll(/\bnpm (\w+)/g)].map(([, command]) => command)).toEqual(['ci', 'run', 'pack', 'ci'])
+  const { bin } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { bin: { meshmq: string } }
+  expect(steps).toContain(`"$PWD/${bin.meshmq}" /opt/meshmq/bin/meshmq`)
+})
+
+it('systemd never gives up restarting a node', () => {
+  const [unit, service] = read('meshmq.service').split('[Service]')
+  expect(unit).toMatch(/^StartLimitIntervalSec=0$/m)
+  expect(service).toMatch(/^Restart=always$/m)
+})
+
 it('commands in a container ask the node on the port that the image exposes', () => {
   const [, port] = /^EXPOSE (\d+)$/m.exec(read('Dockerfile'))!
   expect(read('Dockerfile')).toMatch(new RegExp(`^ENV MESHMQ_SERVERS=ws://127\\.0\\.0\\.1:${port}$`, 'm'))

@@ -2,6 +2,36 @@
 rule_files: [../../monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
+  - interval: 1m
+    input_series:
+      # All nodes are down.
+      - { series: 'up{job="orders",instance="n1"}', values: '1x4 0x200' }
+      - { series: 'meshmq_raft_term{job="orders",instance="n1"}', values: '3x4 stale' }
+      # Service discovery has dropped all nodes.
+      - { series: 'up{job="pods",instance="n1"}', values: '1x4 stale' }
+      - { series: 'meshmq_raft_term{job="pods",instance="n1"}', values: '3x4 stale' }
+      # One node is left.
+      - { series: 'up{job="mail",instance="n1"}', values: '1x4 0x200' }
+      - { series: 'meshmq_raft_term{job="mail",instance="n1"}', values: '3x4 stale' }
+      - { series: 'up{job="mail",instance="n2"}', values: '1x204' }
+      - { series: 'meshmq_raft_term{job="mail",instance="n2"}', values: '3x204' }
+      # This is no cluster of meshmq.
+      - { series: 'up{job="other",instance="x"}', values: '0x204' }
+    alert_rule_test:
+      - alertname: MeshmqClusterDown
+        eval_time: 4m
+      - alertname: MeshmqClusterDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: orders }
+            exp_annotations: { summary: 'No node of the cluster orders answers.' }
+          - exp_labels: { severity: critical, job: pods }
+            exp_annotations: { summary: 'No node of the cluster pods answers.' }
+      - alertname: MeshmqClusterDown
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: orders }
+            exp_annotations: { summary: 'No node of the cluster orders answers.' }
   - interval: 15s
     input_series:
       - { series: 'up{job="orders",instance="n2"}', values: '0x40' }
