@@ -19,6 +19,8 @@ import { contentOf, type TransactionContent, type TransactionResult } from './tr
 import { within } from './within.ts'
 
 const QUERY_RETRY_MS = 100
+/** The machine version that brought times to live above a year. */
+const LONG_TTL_VERSION = 5
 
 export class Direct {
   readonly #session: Session
@@ -39,6 +41,11 @@ export class Direct {
    */
   send(destination: string, bytes: Uint8Array, attributes?: MessageAttributes): Promise<PubAck> {
     return this.#session.publisher.forward({ destination, bytes, attributes })
+  }
+
+  /** The longest `ttlMs` that a message may have. A frame with a longer one would end the session. */
+  get ttlMsMax(): number {
+    return this.#session.machineVersion.isUsable(LONG_TTL_VERSION) ? limits.ttlMsMax : limits.ageMsMax
   }
 
   /** `onResult` is called when the command is applied, before anything that the cluster sent later is read. */

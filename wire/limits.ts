@@ -81,8 +81,10 @@ export const limits = {
   queuedMessagesMax: 50_000_000,
   /** Longest delay of a nack, longest visibility timeout and longest wait of a receive, milliseconds. */
   delayMsMax: 24 * 60 * 60 * 1000,
-  /** Longest time to live of a message, and longest delay of a publish, milliseconds. */
+  /** Longest delay of a publish and longest pause of a queue, milliseconds. Before machine version 5 also `ttlMsMax`. */
   ageMsMax: 366 * 24 * 60 * 60 * 1000,
+  /** Longest time to live of a message, and longest `expiresMs` of a queue, milliseconds: ten years. */
+  ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
   /** Longest time for which the id of a message is remembered, milliseconds. */

@@ -44,7 +44,7 @@ interface AttributeType {
 
 /** The order gives the bits in the header of frames, so new attributes go to the end. */
 const types: Readonly<Record<AttributeName, AttributeType>> = {
-  ttlMs: { max: limits.ageMsMax },
+  ttlMs: { max: limits.ttlMsMax },
   delayMs: { max: limits.ageMsMax },
   deliverAtMs: { max: Number.MAX_SAFE_INTEGER - 1 },
   priority: { max: limits.priorityMax },
@@ -262,7 +262,7 @@ export class AttributeReader {
   }
 
   /** Whether each value is allowed. The bytes up to `end` must be there. Never throws. */
-  isWhole(): boolean {
+  isWhole(ttlMsMax: number): boolean {
     let texts: number
     try {
       texts = this.#checkTexts()
@@ -270,7 +270,7 @@ export class AttributeReader {
       return false
     }
     for (const name of this.#names) {
-      const max = types[name].isText ? texts : types[name].max + 1
+      const max = types[name].isText ? texts : (name === 'ttlMs' ? ttlMsMax : types[name].max) + 1
       const end = this.#columns[name] + VALUE_BYTES * this.#count
       for (let at = this.#columns[name]; at < end; at += VALUE_BYTES) {
         const value = this.#view.getFloat64(at, true)

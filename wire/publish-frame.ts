@@ -308,7 +308,7 @@ export class PublishFrame {
   }
 
   /** Whether the frame ends at `end` and each number and offset in it is right. Never throws, whatever the bytes are. */
-  isWhole(end: number, topicBytesMax: number, messageBytesMax: number): boolean {
+  isWhole(end: number, topicBytesMax: number, messageBytesMax: number, ttlMsMax: number): boolean {
     if (this.#messages > end || !this.#hasTopics(topicBytesMax)) return false
     // Most of the machine's time is spent here, so the loop reads the columns itself.
     const view = this.#view
@@ -322,7 +322,7 @@ export class PublishFrame {
       topicAt += columns.topic
       previous = next
     }
-    return this.#messages + previous === end && (this.#attributes?.isWhole() ?? true)
+    return this.#messages + previous === end && (this.#attributes?.isWhole(ttlMsMax) ?? true)
   }
 
   #end(i: number): number {
@@ -355,7 +355,7 @@ export class PublishFrame {
 /**
  * Reads the frame of `length` bytes at `at`, and checks every count and offset. Returns undefined if the frame is not
  * whole. Never throws, whatever the bytes are. Whether the topics are allowed is checked elsewhere. Machine version 3
- * knows no attributes, and only shorter topics and messages.
+ * knows no attributes, and only shorter topics and messages. Version 4 has a lower `ttlMsMax`.
  */
 export function readPublishFrame(
   bytes: Uint8Array,
@@ -363,6 +363,7 @@ export function readPublishFrame(
   at: number,
   length: number,
   isFirstVersion = false,
+  ttlMsMax: number = limits.ttlMsMax,
 ): PublishFrame | undefined {
   if (length < LOG_HEADER_BYTES || at + length > bytes.length) return undefined
   if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
@@ -373,7 +374,7 @@ export function readPublishFrame(
   const frame = new PublishFrame(bytes, view, at)
   if (frame.count === 0 || frame.count > limits.frameMessagesMax) return undefined
   const isWhole = isFirstVersion
-    ? frame.isWhole(at + length, limits.nameBytesMax, limits.smallMessageBytesMax)
-    : frame.isWhole(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax)
+    ? frame.isWhole(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)
+    : frame.isWhole(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax, ttlMsMax)
   return isWhole ? frame : undefined
 }

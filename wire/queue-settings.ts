@@ -189,17 +189,21 @@ export function isQueueSetting(name: string): name is QueueSettingName {
   return Object.hasOwn(queueSettings, name)
 }
 
-/** Says why the setting cannot have this value. Undefined if it can. */
-export function queueSettingProblem(name: QueueSettingName, value: unknown): string | undefined {
+/** Says why the setting cannot have this value. Undefined if it can. Older machine versions have a lower `ttlMsMax`. */
+export function queueSettingProblem(
+  name: QueueSettingName,
+  value: unknown,
+  ttlMsMax: number = limits.ttlMsMax,
+): string | undefined {
   switch (queueSettings[name].type) {
     case 'boolean':
       return typeof value === 'boolean' ? undefined : `${name} must be true or false`
     case 'milliseconds':
       return numberProblem(name, value, 1, limits.delayMsMax)
     case 'age':
-      return numberProblem(name, value, 1, limits.ageMsMax)
+      return numberProblem(name, value, 1, ttlMsMax)
     case 'time to live':
-      return numberProblem(name, value, 0, limits.ageMsMax)
+      return numberProblem(name, value, 0, ttlMsMax)
     case 'priority':
       return numberProblem(name, value, 0, limits.priorityMax)
     case 'count':

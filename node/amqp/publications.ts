@@ -8,7 +8,6 @@ import type { Packed } from '../../client/outgoing.ts'
 import { exchangeDestination, queueDestination } from '../../wire/destination.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { headersText } from '../../wire/header-text.ts'
-import { limits } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message-attributes.ts'
 import type { Answers } from './answers.ts'
 import type { ChannelHost } from './channel-host.ts'
@@ -78,7 +77,7 @@ export class Publications {
     }
     const keys = [method.routingKey, ...keysIn(headers, 'CC'), ...keysIn(headers, 'BCC')]
     const forwarded = { ...content, properties: this.#forwarded(content.properties, properties) }
-    const attributes = attributesOf(method, properties)
+    const attributes = attributesOf(method, properties, this.#direct)
     return { method, content, forwarded, keys, headers, bytes: messageOf(forwarded), attributes }
   }
 
@@ -220,19 +219,23 @@ function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
   throw new AmqpError(406, `invalid message: the header ${name} is no list of routing keys`)
 }
 
-function attributesOf({ mandatory }: Methods['basic.publish'], properties: Properties): MessageAttributes | undefined {
+function attributesOf(
+  { mandatory }: Methods['basic.publish'],
+  properties: Properties,
+  direct: Direct,
+): MessageAttributes | undefined {
   const { expiration, priority } = properties
   if (expiration === undefined && priority === undefined && !mandatory) return undefined
   return {
-    ttlMs: expiration === undefined ? undefined : ttlOf(expiration),
+    ttlMs: expiration === undefined ? undefined : ttlOf(expiration, direct.ttlMsMax),
     priority,
     requireQueue: mandatory ? 1 : undefined,
   }
 }
 
-function ttlOf(expiration: string): number {
+function ttlOf(expiration: string, ttlMsMax: number): number {
   const ttlMs = /^\d+$/.test(expiration) ? Number(expiration) : Number.NaN
-  if (ttlMs <= limits.ageMsMax) return ttlMs
-  const wanted = `a number of milliseconds up to ${limits.ageMsMax}`
+  if (ttlMs <= ttlMsMax) return ttlMs
+  const wanted = `a number of milliseconds up to ${ttlMsMax}`
   throw new AmqpError(406, `invalid expiration '${expiration}': it must be ${wanted}`)
 }

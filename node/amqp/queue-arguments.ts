@@ -141,8 +141,8 @@ function settingsOf(declared: AmqpDeclaration): QueueSettings {
   const isLimited = maxLength !== undefined || maxBytes !== undefined
   const overflow = (declared['x-overflow'] ?? 'drop-head') as keyof typeof overflows
   const settings: { readonly [K in keyof QueueSettings]: QueueSettings[K] | undefined } = {
-    ttlMs: number('x-message-ttl', limits.ageMsMax),
-    expiresMs: number('x-expires', limits.ageMsMax),
+    ttlMs: number('x-message-ttl', limits.ttlMsMax),
+    expiresMs: number('x-expires', limits.ttlMsMax),
     maxLength,
     maxBytes,
     overflow: isLimited ? overflows[overflow] : undefined,
@@ -216,7 +216,7 @@ function numberProblem(value: Value): string | undefined {
 }
 
 function msProblem(value: Value): string | undefined {
-  return numberProblem(value) ?? (Number(value) > limits.ageMsMax ? `{value_too_large,${value}}` : undefined)
+  return numberProblem(value) ?? (Number(value) > limits.ttlMsMax ? `{value_too_large,${value}}` : undefined)
 }
 
 function priorityProblem(value: Value): string | undefined {

@@ -15,6 +15,7 @@ import { forgetSeen, hasRoom, isSequence, keep, type Rejection, refuseFrame, tel
 import { findFull, mayRefuse } from './overflow.ts'
 import { publishJudge } from './permission.ts'
 import { route } from './routing.ts'
+import { ttlMsMaxOf } from './rules.ts'
 import type { Queue, Route, Session } from './state.ts'
 import type { Step } from './step.ts'
 import { append, divide, isLater, joinAll, put, queueFull, refusalOf, roomIn, takeAsTheyCome } from './storing.ts'
@@ -34,7 +35,7 @@ export function applyPublish(
   length: number,
 ): void {
   const isFirstVersion = !step.state.rules.hasAttributes
-  const frame = readPublishFrame(bytes, view, at, length, isFirstVersion)
+  const frame = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(step.state.rules))
   judgeFrame(step, session, to, view, at, frame?.count, (from) => {
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(step, session, to, frame!, from)

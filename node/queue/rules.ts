@@ -3,6 +3,7 @@
  * rule keeps both of its forms. Other files ask `state.rules`, and compare no version numbers. Commands, settings and
  * stored columns name their first version in their own tables.
  */
+import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 
 /** The first machine version in which each rule holds. */
@@ -30,6 +31,8 @@ const firstVersions = {
   followsClockBack: 5,
   /** A session may end with its node's process. Its deliveries return at once when that process is gone. */
   knowsLocalSessions: 5,
+  /** A time to live, and `expiresMs` of a queue, may be longer than a year. */
+  allowsLongTtl: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }
@@ -41,4 +44,8 @@ const rulesByVersion: readonly Rules[] = Array.from({ length: MACHINE_VERSION + 
 
 export function rulesOf(machineVersion: number): Rules {
   return rulesByVersion[machineVersion]!
+}
+
+export function ttlMsMaxOf(rules: Rules): number {
+  return rules.allowsLongTtl ? limits.ttlMsMax : limits.ageMsMax
 }

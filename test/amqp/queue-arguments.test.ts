@@ -58,7 +58,7 @@ describe('An argument', () => {
     ["'x-message-ttl' for queue 'jobs' in vhost '/': {value_negative,-1}", { 'x-message-ttl': -1 }],
     ['expected integer, got longstr', { 'x-message-ttl': '60000' }],
     ['expected integer, got longstr', { ...quorum, 'x-delivery-limit': '3' }],
-    ['{value_too_large,', { 'x-expires': 367 * 24 * 60 * 60 * 1000 }],
+    ['{value_too_large,', { 'x-expires': 3654 * 24 * 60 * 60 * 1000 }],
     ['{max_value_exceeded,256}', { 'x-max-priority': 256 }],
     ['{unacceptable_type,signedint}', { 'x-single-active-consumer': 1 }],
     ['{unacceptable_type,signedint}', { 'x-dead-letter-exchange': 1 }],

@@ -7,7 +7,7 @@ import { mark } from '../credit.ts'
 import { countUse } from '../disuse.ts'
 import { overflowOf } from '../joining.ts'
 import { applyShares } from '../shares.ts'
-import type { Session } from '../state.ts'
+import type { Session, State } from '../state.ts'
 import type { Step } from '../step.ts'
 import { changedSettings, changeProblem, circleRefusal, settingsRefusal } from './settings.ts'
 import { invalid, limitExceeded, type Verdict } from './verdict.ts'
@@ -35,7 +35,7 @@ function changeOverrides({ state }: Step, { queues: pattern, settings }: Fields)
   }
   if (!isFields(settings)) return invalid('the settings are not a map')
   for (const [name, value] of Object.entries(settings)) {
-    const problem = problemWith(name, value)
+    const problem = problemWith(state, name, value)
     if (problem !== undefined) return invalid(problem)
   }
   const former = state.overrides.get(pattern)
@@ -57,8 +57,8 @@ function changeOverrides({ state }: Step, { queues: pattern, settings }: Fields)
 }
 
 /** A value of null takes the setting back. */
-function problemWith(name: string, value: unknown): string | undefined {
+function problemWith(state: State, name: string, value: unknown): string | undefined {
   if (!isQueueSetting(name)) return 'a queue has no such setting'
   if (queueSettings[name].isFixed) return `${name} cannot change, so only a program can set it`
-  return changeProblem(name, value)
+  return changeProblem(state, name, value)
 }

@@ -56,7 +56,7 @@ export function declareQueue(step: Step, session: Session, fields: Fields): Verd
 export function configureQueue(step: Step, session: Session, { queue: name, settings, mustMatch }: Fields): Verdict {
   if (typeof name !== 'string') return invalid('the queue name is not a string')
   if (!isFields(settings)) return invalid('the settings are not a map')
-  const problem = queueNameProblem(name) ?? settingsProblem(settings)
+  const problem = queueNameProblem(name) ?? settingsProblem(step.state, settings)
   if (problem !== undefined) return invalid(problem)
   const { durable, exclusive, ...changes } = settings as FixedSettings & SettingChanges
   const { state } = step
@@ -130,9 +130,9 @@ function takeOver(state: State, name: string, heir: Session, durable: boolean | 
   queue.owner = heir
 }
 
-function settingsProblem(settings: Fields): string | undefined {
+function settingsProblem(state: State, settings: Fields): string | undefined {
   for (const [name, value] of Object.entries(settings)) {
-    const problem = isQueueSetting(name) ? changeProblem(name, value) : 'a queue has no such setting'
+    const problem = isQueueSetting(name) ? changeProblem(state, name, value) : 'a queue has no such setting'
     if (problem !== undefined) return problem
   }
   return undefined

@@ -11,12 +11,14 @@ import {
 import { canKeepDeadLetters, DEAD_LETTERS, deadLetterQueue } from '../dead-letters.ts'
 import type { Rejection } from '../outcomes.ts'
 import { changeSettings, isWanted } from '../queues.ts'
+import { ttlMsMaxOf } from '../rules.ts'
 import type { Queue, State } from '../state.ts'
 import { invalid } from './verdict.ts'
 
 /** Says why the setting cannot be changed to this value. Null takes a setting back. */
-export function changeProblem(name: QueueSettingName, value: unknown): string | undefined {
-  return value === null && !queueSettings[name].isFixed ? undefined : queueSettingProblem(name, value)
+export function changeProblem(state: State, name: QueueSettingName, value: unknown): string | undefined {
+  if (value === null && !queueSettings[name].isFixed) return undefined
+  return queueSettingProblem(name, value, ttlMsMaxOf(state.rules))
 }
 
 /** Returns the settings after the changes. */
