@@ -4,11 +4,12 @@ import { headersText } from '../../wire/header-text.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Table } from './codec/types.ts'
 import { encodeName } from './names.ts'
+import { encodeKey } from './routing-keys.ts'
 
 /** The end of a binding from which messages come. */
 export function endOf(exchange: string, key: string, table: Table): Omit<ExchangeBinding, 'queue' | 'toExchange'> {
   const hasArguments = Object.keys(table).length > 0
-  return { exchange: encodeName(exchange), key, ...(hasArguments && { arguments: headersText(table) }) }
+  return { exchange: encodeName(exchange), key: encodeKey(key), ...(hasArguments && { arguments: headersText(table) }) }
 }
 
 /** Each queue is bound to the default exchange with its name, and nobody can change that. Throws AmqpError 403. */

@@ -3,6 +3,7 @@ import type { Death, DeathReason } from '../../wire/deliver-frame.ts'
 import { editHeaders, editProperties, readProperties } from './codec/properties.ts'
 import type { Table, Value } from './codec/types.ts'
 import { decodeName } from './names.ts'
+import { keysOfList, valueOfKey } from './routing-keys.ts'
 
 const reasons: Readonly<Record<DeathReason, string>> = {
   rejected: 'rejected',
@@ -19,7 +20,7 @@ export function withDeaths(properties: Uint8Array, deaths: readonly Death[], top
   const { expiration, headers = {} } = readProperties(properties)
   // A client that publishes a dead letter again sends its headers along, and the counts go on.
   const former = (Array.isArray(headers['x-death']) ? headers['x-death'] : []).filter(isTable)
-  const keys = Array.isArray(headers.CC) ? headers.CC.filter((key) => typeof key === 'string') : []
+  const keys = Array.isArray(headers.CC) ? keysOfList(headers.CC) : []
   const rows = deaths.map((death) => rowOf(death, former, expiration, keys))
   const others = former.filter((row) => !rows.some((each) => isSame(each, row)))
   const oldest = rows[deaths.findIndex(({ isFirst }) => isFirst)] ?? rows.at(-1)!
@@ -47,7 +48,7 @@ function rowOf(death: Death, former: readonly Table[], expiration: string | unde
     exchange: decodeName(exchange ?? (topic === queue ? '' : 'amq.topic')),
     queue: decodeName(queue),
     reason: reasons[reason],
-    'routing-keys': [topic === queue ? decodeName(topic) : topic, ...(isFirst ? keys : [])],
+    'routing-keys': [topic === queue ? decodeName(topic) : topic, ...(isFirst ? keys : [])].map(valueOfKey),
     time: new Date(firstWallMs ?? wallMs),
     ...(isFirst && expiration !== undefined && { 'original-expiration': expiration }),
   }

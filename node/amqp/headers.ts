@@ -20,7 +20,7 @@ export function headersOf(table: Table): Headers {
 
 function plainOf(value: Value): unknown {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array || value instanceof Date) return value
-  if (value instanceof Decimal) return Number(`${value.digits}e-${value.places}`)
+  if (value instanceof Decimal) return value.toNumber()
   return isList(value) ? value.map(plainOf) : headersOf(value)
 }
 

@@ -12,13 +12,14 @@ import type { MessageAttributes } from '../../wire/message-attributes.ts'
 import type { Answers } from './answers.ts'
 import type { ChannelHost } from './channel-host.ts'
 import { AmqpError } from './codec/errors.ts'
-import { editHeaders, editProperties, readProperties } from './codec/properties.ts'
+import { editHeaders, editProperties, readProperties, withPortableLongs } from './codec/properties.ts'
 import type { Content, Methods, Properties, Table } from './codec/types.ts'
 import { Confirms } from './confirms.ts'
 import { messageOf } from './message.ts'
 import { encodeName } from './names.ts'
 import { isRefusal, notFound } from './refusals.ts'
 import { isReplyAddress, REPLY_TO, type ReplyAddress } from './reply-address.ts'
+import { encodeKey, keysOfList } from './routing-keys.ts'
 
 export interface Publication {
   readonly method: Methods['basic.publish']
@@ -70,13 +71,17 @@ export class Publications {
   /** Checks and encodes a message. Throws AmqpError. */
   prepare(method: Methods['basic.publish'], content: Content): Publication {
     if (method.immediate) throw new AmqpError(540, 'immediate=true')
-    const properties = readProperties(content.properties)
+    const longs: number[] = []
+    const properties = readProperties(content.properties, (position) => longs.push(position))
     const { userId, headers = {} } = properties
     if (userId !== undefined && userId !== this.#host.user) {
       throw new AmqpError(406, `user_id property set to '${userId}' but authenticated user was '${this.#host.user}'`)
     }
     const keys = [method.routingKey, ...keysIn(headers, 'CC'), ...keysIn(headers, 'BCC')]
-    const forwarded = { ...content, properties: this.#forwarded(content.properties, properties) }
+    const forwarded = {
+      ...content,
+      properties: this.#forwarded(withPortableLongs(content.properties, longs), properties),
+    }
     const attributes = attributesOf(method, properties, this.#direct)
     return { method, content, forwarded, keys, headers, bytes: messageOf(forwarded), attributes }
   }
@@ -185,7 +190,7 @@ function destinationOf({ method, keys, headers }: Publication, tellsHeaders: boo
   if (exchange === '' && keys.length === 1) return queueDestination(encodeName(keys[0]!))
   if (exchange === '') return exchangeDestination({ exchange, keys: keys.map(encodeName) })
   const told = tellsHeaders ? headersText(headers) : undefined
-  return exchangeDestination({ exchange: encodeName(exchange), keys, headers: told })
+  return exchangeDestination({ exchange: encodeName(exchange), keys: keys.map(encodeKey), headers: told })
 }
 
 /**
@@ -215,7 +220,7 @@ function publishRefusal(error: unknown, exchange: string): unknown {
 function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
   const keys = headers[name]
   if (keys === undefined) return []
-  if (Array.isArray(keys)) return keys.filter((key) => typeof key === 'string')
+  if (Array.isArray(keys)) return keysOfList(keys)
   throw new AmqpError(406, `invalid message: the header ${name} is no list of routing keys`)
 }
 

@@ -8,6 +8,7 @@ import { AmqpError } from './codec/errors.ts'
 import type { Methods, Table, Value } from './codec/types.ts'
 import { encodeName } from './names.ts'
 import { inequivalent, named } from './refusals.ts'
+import { encodeKey, keyOfValue } from './routing-keys.ts'
 
 type QueueType = 'classic' | 'quorum' | 'stream'
 
@@ -106,8 +107,9 @@ export function readDeclaration(queue: string, method: Methods['queue.declare'])
 function readArguments(queue: string, table: Table): AmqpDeclaration {
   const declared: Record<string, string | number | boolean> = {}
   const type = table['x-queue-type']
-  for (const [name, value] of Object.entries(table)) {
+  for (const [name, given] of Object.entries(table)) {
     if (!Object.hasOwn(knownArguments, name)) continue
+    const value = name === 'x-dead-letter-routing-key' ? keyOfValue(given) : given
     const argument = knownArguments[name]!
     const problem = argument.problem(value)
     if (problem !== undefined) throw invalid(queue, name, problem)
@@ -176,7 +178,7 @@ function deadLetterOf(declared: AmqpDeclaration): QueueSettings['deadLetter'] {
   const route = { exchange: exchange && encodeName(exchange) }
   if (key === undefined) return route
   // The default exchange takes the key as the name of a queue.
-  return { ...route, key: exchange === '' ? encodeName(key) : key }
+  return { ...route, key: exchange === '' ? encodeName(key) : encodeKey(key) }
 }
 
 /** Throws AmqpError 406 if a queue that was declared as `current` is not as `wanted`. */

@@ -6,7 +6,7 @@ import { TestMesh } from '../integration/mesh.ts'
 import { metricOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { RawClient } from './raw-client.ts'
+import { type Introduction, RawClient } from './raw-client.ts'
 
 let mesh: TestMesh
 let names = 0
@@ -42,8 +42,8 @@ export async function openChannel(): Promise<ConfirmChannel> {
 }
 
 /** A client that says whatever the test wants, with channel 1 open. */
-export async function openRaw(): Promise<RawClient> {
-  const client = closeAfterTest(await RawClient.open(mesh.node('n1').amqpPort!))
+export async function openRaw(introduction?: Introduction): Promise<RawClient> {
+  const client = closeAfterTest(await RawClient.open(mesh.node('n1').amqpPort!, introduction))
   await client.openChannel(1)
   return client
 }

@@ -77,6 +77,15 @@ it('what a script with pika publishes and acknowledges right before its close ta
   expect(await stamped.stats()).toMatchObject({ ready: 6 })
 })
 
+it('what kombu and pika write for large integers, negative decimals and Latin-1 keys arrives', async () => {
+  const { stdout } = await run(PYTHON, ['send_values.py', brokers[0]!], { cwd: folder })
+  expect(stdout.trim().split('\n')).toEqual(["[('above', 2147483648), ('below', -1099511627776)]", "b'gr\\xfc\\xdfe'"])
+  const queue = (await mesh.client('n1')).queue('values')
+  expect(await queue.stats()).toMatchObject({ ready: 1, ttlMs: 40 * 86_400_000 })
+  const [message] = await queue.receive({ waitMs: 10_000 })
+  expect(message!.headers).toEqual({ change: -0.25 })
+})
+
 it('Celery runs tasks, chains and groups, and tries again', { timeout: 90_000 }, async () => {
   const worker = ['-m', 'celery', '-A', 'tasks', 'worker', '--loglevel=info', '--pool=threads', '--concurrency=2']
   await start(worker, 'ready.', { BROKER: brokers[0], PYTHONDONTWRITEBYTECODE: '1' })

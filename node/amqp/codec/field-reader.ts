@@ -2,6 +2,7 @@
  * Reads fields and tables. The bytes may come from anybody: a length is checked before anything is made for it, and
  * tables in tables end at a fixed depth.
  */
+import { hasEscapes, textOfBytes } from './byte-text.ts'
 import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
 
@@ -18,8 +19,11 @@ export class FieldReader {
   #bytes: Buffer
   #at = 0
   #end: number
+  readonly #onTypeL: ((position: number) => void) | undefined
 
-  constructor(bytes: Uint8Array) {
+  /** `onTypeL` gets the position of the type of each value that has the type `L`. */
+  constructor(bytes: Uint8Array, onTypeL?: (position: number) => void) {
+    this.#onTypeL = onTypeL
     this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     this.#end = bytes.length
   }
@@ -55,8 +59,8 @@ export class FieldReader {
     return this.#bytes.subarray(first, first + length)
   }
 
-  /** `isStrict`: text that is not UTF-8 is refused. Otherwise its bad bytes become U+FFFD. */
-  shortstr(isStrict = true): string {
+  /** Bytes that are not UTF-8 are escaped (byte-text.ts). */
+  shortstr(): string {
     const length = this.octet()
     if (length === 0) return ''
     const first = this.#take(length)
@@ -64,12 +68,9 @@ export class FieldReader {
     const cached = texts[place]
     if (cached !== undefined && cached.length === length && this.#isAt(cached, first)) return cached
     const text = this.#bytes.toString('utf8', first, this.#at)
-    if (text.includes('\ufffd')) {
-      if (isStrict) this.#checkText(first)
-    } else if (text.length === length) {
-      // Each character is one byte.
-      texts[place] = text
-    }
+    if (text.includes('\ufffd') || hasEscapes(text)) return textOfBytes(this.#bytes.subarray(first, this.#at))
+    // Each character is one byte.
+    if (text.length === length) texts[place] = text
     return text
   }
 
@@ -77,10 +78,10 @@ export class FieldReader {
     const end = this.#enter(depth)
     const table: Record<string, Value> = {}
     while (this.#at < end) {
-      const name = this.shortstr(false)
+      const name = this.shortstr()
       const value = this.#value(depth)
       // An assignment would set the prototype instead of a field.
-      if (name === '__proto__') Object.defineProperty(table, name, { value, enumerable: true })
+      if (name === '__proto__') Object.defineProperty(table, name, { value, enumerable: true, configurable: true })
       else table[name] = value
     }
     this.#leave(end)
@@ -92,13 +93,14 @@ export class FieldReader {
     const end = this.#enter(0)
     while (this.#at < end) {
       const first = this.#at
-      const name = this.shortstr(false)
+      const name = this.shortstr()
       this.#value(0)
       visit(name, this.#bytes.subarray(first, this.#at))
     }
     this.#leave(end)
   }
 
+  /** The types are those of RabbitMQ's errata to AMQP 0-9-1. RabbitMQ also reads the specification's `L`, but not its `U`. */
   #value(depth: number): Value {
     const type = String.fromCharCode(this.octet())
     switch (type) {
@@ -116,6 +118,9 @@ export class FieldReader {
         return this.#bytes.readInt32BE(this.#take(4))
       case 'i':
         return this.long()
+      case 'L':
+        this.#onTypeL?.(this.#at - 1)
+        return numberOr(this.#bytes.readBigInt64BE(this.#take(8)))
       case 'l':
         return numberOr(this.#bytes.readBigInt64BE(this.#take(8)))
       case 'f':
@@ -180,14 +185,6 @@ export class FieldReader {
     const bytes = this.#bytes
     for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) !== bytes[first + i]) return false
     return true
-  }
-
-  #checkText(first: number): void {
-    try {
-      strictDecoder.decode(this.#bytes.subarray(first, this.#at))
-    } catch {
-      throw new AmqpError(501, 'a short string is not UTF-8')
-    }
   }
 
   /** Moves on by `length` bytes, and returns where they begin. */

@@ -1,4 +1,5 @@
 /** Writes fields and tables, one behind the other, into buffers that grow and are shared. */
+import { bytesOfText, hasEscapes } from './byte-text.ts'
 import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
 
@@ -75,10 +76,11 @@ export class FieldWriter {
     this.bytes(value)
   }
 
-  /** Throws if the text takes more than 255 bytes. */
+  /** Escapes become their bytes again (byte-text.ts). Throws if the text takes more than 255 bytes. */
   shortstr(text: string): void {
     this.#reserve(1 + 3 * text.length)
-    const length = this.#text(text, this.#at + 1)
+    let length = this.#text(text, this.#at + 1)
+    if (length !== text.length && hasEscapes(text)) length = bytesOfText(text).copy(this.#bytes, this.#at + 1)
     if (length > SHORTSTR_BYTES_MAX) throw new AmqpError(502, `a short string has ${length} bytes, and 255 is the most`)
     this.#bytes[this.#at] = length
     this.#at += 1 + length

@@ -1,5 +1,6 @@
 /** Writes methods, messages and heartbeats as frames. Everything since the last `take` leaves in one write. */
 import { FieldWriter } from './field-writer.ts'
+import { fitHeaders } from './fit-headers.ts'
 import { FRAME_OVERHEAD_BYTES, FrameType } from './frame-reader.ts'
 import { numbersOf, writeMethod } from './methods.ts'
 import type { Content, Method } from './types.ts'
@@ -7,6 +8,9 @@ import type { Content, Method } from './types.ts'
 const FRAME_END = 0xce
 /** Bodies from this size on are sent as they are. Copying smaller ones costs less than a further part of the write. */
 const COPIED_BYTES_MAX = 4 * 1024
+
+/** Class, weight and size of the body, which precede the properties. */
+const CONTENT_HEADER_BYTES = 12
 
 export class FrameWriter {
   /** The most bytes of a whole frame. */
@@ -28,6 +32,8 @@ export class FrameWriter {
   method(channel: number, method: Method, content?: Content): void {
     const fields = this.#fields
     const before = fields.size
+    const propertyBytesMax = this.frameMax - FRAME_OVERHEAD_BYTES - CONTENT_HEADER_BYTES
+    const properties = content && fitHeaders(content.properties, propertyBytesMax)
     try {
       const from = this.#begin(FrameType.method, channel)
       writeMethod(fields, method)
@@ -36,7 +42,7 @@ export class FrameWriter {
       fields.undo(before)
       throw error
     }
-    if (content !== undefined) this.#content(channel, numbersOf(method.name).classId, content)
+    if (content !== undefined) this.#content(channel, numbersOf(method.name).classId, properties!, content.body)
   }
 
   heartbeat(): void {
@@ -52,7 +58,7 @@ export class FrameWriter {
     return parts
   }
 
-  #content(channel: number, classId: number, { properties, body }: Content): void {
+  #content(channel: number, classId: number, properties: Uint8Array, body: Uint8Array): void {
     const fields = this.#fields
     const from = this.#begin(FrameType.header, channel)
     fields.short(classId)

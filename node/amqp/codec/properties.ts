@@ -20,14 +20,38 @@ export const noProperties = new Uint8Array(2)
 
 const writer = new FieldWriter()
 
-/** Throws AmqpError. Text that is not UTF-8 has U+FFFD for its bad bytes. */
-export function readProperties(bytes: Uint8Array): Properties {
-  const reader = new FieldReader(bytes)
+/** Throws AmqpError. `onTypeL` is as for FieldReader. */
+export function readProperties(bytes: Uint8Array, onTypeL?: (position: number) => void): Properties {
+  const reader = new FieldReader(bytes, onTypeL)
   const flags = readFlags(reader)
   const properties: Record<string, unknown> = {}
-  for (const { name, type, flag } of list) if ((flags & flag) !== 0) properties[name] = readProperty(reader, type)
+  for (const { name, type, flag } of list) if ((flags & flag) !== 0) properties[name] = readField(reader, type)
   reader.finish()
   return properties
+}
+
+/**
+ * Returns the properties with the type `l` at these positions of the type `L`. Celery writes `L`, which amqplib cannot read.
+ * Negative values keep `L`, because older clients for Python read `l` without a sign.
+ */
+export function withPortableLongs(bytes: Uint8Array, positions: readonly number[]): Uint8Array {
+  if (positions.length === 0) return bytes
+  const copy = Buffer.from(bytes)
+  for (const position of positions) if (copy.readInt8(position + 1) >= 0) copy.write('l', position)
+  return copy
+}
+
+/** Returns the bytes that each header takes, by its name. */
+export function headerSizes(bytes: Uint8Array): Map<string, number> {
+  const sizes = new Map<string, number>()
+  const reader = new FieldReader(bytes)
+  const flags = readFlags(reader)
+  for (const { name, type, flag } of list) {
+    if ((flags & flag) === 0) continue
+    if (name !== 'headers') readField(reader, type)
+    else reader.visitTable((header, entry) => sizes.set(header, (sizes.get(header) ?? 0) + entry.length))
+  }
+  return sizes
 }
 
 /** Properties that are undefined are left out. */
@@ -77,7 +101,7 @@ function edit(
   let newFlags = 0
   for (const { name, type, flag } of list) {
     const first = reader.position
-    if ((flags & flag) !== 0) readProperty(reader, type)
+    if ((flags & flag) !== 0) readField(reader, type)
     const old = bytes.subarray(first, reader.position)
     const replacement = replace(name, old)
     if (replacement === undefined) writer.bytes(old)
@@ -100,11 +124,6 @@ function writeHeaders(old: Uint8Array, changes: Readonly<Record<string, Value | 
   }
   writer.entries(changes)
   writer.patchLong(from)
-}
-
-function readProperty(reader: FieldReader, type: FieldType): unknown {
-  // RabbitMQ passes on whatever bytes a publisher takes for text.
-  return type === 'shortstr' ? reader.shortstr(false) : readField(reader, type)
 }
 
 function readFlags(reader: FieldReader): number {

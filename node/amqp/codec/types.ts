@@ -3,12 +3,18 @@ import type { methodTable, propertyTable } from './specification.ts'
 
 /** A number with a fixed number of decimal places: `new Decimal(1999, 2)` is 19.99. */
 export class Decimal {
+  /** The 32 bits without a sign. Stored bindings of headers exchanges have them in this form. */
   readonly digits: number
   readonly places: number
 
   constructor(digits: number, places: number) {
     this.digits = digits
     this.places = places
+  }
+
+  /** The nearest number. The 32 bits are signed, as RabbitMQ's errata say and as the clients for Python write them. */
+  toNumber(): number {
+    return Number(`${this.digits | 0}e-${this.places}`)
   }
 }
 

@@ -1,0 +1,34 @@
+/**
+ * The properties of a message must fit into one frame (AMQP 0-9-1, 4.2.3), and a consumer may have smaller frames than the
+ * publisher. Such a consumer gets the message without its largest headers, and further headers say which are missing. The
+ * stored message keeps them.
+ */
+import { editHeaders, headerSizes } from './properties.ts'
+
+/** The most bytes of the list of omitted names. With it and all other properties, a message fits into the smallest frame. */
+const NAMES_BYTES_MAX = 900
+/** The type and the length of a name in the list. */
+const NAME_OVERHEAD_BYTES = 5
+/** The two further headers without the names in the list, rounded up. */
+const NOTICE_BYTES = 64
+
+/** Returns properties of at most `bytesMax` bytes. */
+export function fitHeaders(properties: Uint8Array, bytesMax: number): Uint8Array {
+  if (properties.length <= bytesMax) return properties
+  const omitted: Record<string, undefined> = Object.create(null)
+  const names: string[] = []
+  let count = 0
+  let namesBytes = 0
+  let keptBytes = properties.length
+  for (const [name, size] of [...headerSizes(properties)].sort(([, a], [, b]) => b - a)) {
+    if (keptBytes + NOTICE_BYTES + namesBytes <= bytesMax) break
+    omitted[name] = undefined
+    count++
+    keptBytes -= size
+    const nameBytes = NAME_OVERHEAD_BYTES + Buffer.byteLength(name)
+    if (namesBytes + nameBytes > NAMES_BYTES_MAX) continue
+    names.push(name)
+    namesBytes += nameBytes
+  }
+  return editHeaders(properties, { ...omitted, 'x-omitted-headers': names, 'x-omitted-header-count': count })
+}
