@@ -13,6 +13,20 @@ const capabilities: Table = {
   direct_reply_to: true,
 }
 
+/**
+ * Clients choose their behaviour by `product` and `version`. Celery raises the prefetch of its whole channel for each task
+ * with a countdown only if it sees RabbitMQ from 3.3 on, and since kombu 5.7 only below 4.0. With any other server a worker
+ * stalls behind such tasks.
+ */
+const compatibleWith: Table = { product: 'RabbitMQ', version: '3.13.0' }
+
 export function serverProperties(version: string, clusterName: string): Table {
-  return { product: 'meshmq', version, platform: 'Node.js', cluster_name: clusterName, capabilities }
+  return {
+    ...compatibleWith,
+    information: `meshmq ${version}, compatible with RabbitMQ`,
+    meshmq_version: version,
+    platform: 'Node.js',
+    cluster_name: clusterName,
+    capabilities,
+  }
 }

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import amqp, { type ChannelModel } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { connect as connectSdk } from '../../client/index.ts'
+import { packageVersion } from '../../node/version.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { metricOf } from '../support/admin.ts'
 import { TestAuthority } from '../support/certificates.ts'
@@ -39,6 +40,15 @@ describe('a node without users and tokens', () => {
     expect(await metricOf(mesh.url('n1'), 'meshmq_amqp_connections')).toBe(1)
     await connection.close()
     await eventually(async () => (await metricOf(mesh.url('n1'), 'meshmq_amqp_connections')) === 0)
+  })
+
+  it('calls itself a version of RabbitMQ for which Celery raises the prefetch of its channel', async () => {
+    const client = closeAfterTest(new RawClient(port))
+    client.socket.write(header)
+    expect((await client.next('connection.start')).serverProperties).toMatchObject({
+      ...{ product: 'RabbitMQ', version: '3.13.0' },
+      meshmq_version: packageVersion(),
+    })
   })
 
   it.each<[string, number, Introduction]>([

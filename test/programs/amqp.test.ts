@@ -86,12 +86,14 @@ it('what kombu and pika write for large integers, negative decimals and Latin-1 
   expect(message!.headers).toEqual({ change: -0.25 })
 })
 
-it('Celery runs tasks, chains and groups, and tries again', { timeout: 90_000 }, async () => {
+it('Celery runs tasks, chains and groups, tries again, and does not stall behind countdowns', {
+  timeout: 90_000,
+}, async () => {
   const worker = ['-m', 'celery', '-A', 'tasks', 'worker', '--loglevel=info', '--pool=threads', '--concurrency=2']
   await start(worker, 'ready.', { BROKER: brokers[0], PYTHONDONTWRITEBYTECODE: '1' })
   const env = { ...process.env, BROKER: brokers[2], PYTHONDONTWRITEBYTECODE: '1' }
   const { stdout } = await run(PYTHON, ['call_tasks.py'], { cwd: folder, env })
-  expect(stdout.trim().split('\n')).toEqual(['5', '12', '[0, 2, 4, 6]', '2'])
+  expect(stdout.trim().split('\n')).toEqual(['5', '12', '[0, 2, 4, 6]', '2', '9'])
 })
 
 it('amqp-tools declare, fill and read a queue', async () => {
