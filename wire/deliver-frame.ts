@@ -20,7 +20,7 @@ const ROW_BYTES = 32
 /** The place of a message's end in its row. */
 const END_AT = 24
 const encoder = new TextEncoder()
-const decoder = new TextDecoder()
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const nothing = new Uint8Array(0)
 
 /** Why a message left a queue and became a dead letter. */

@@ -3,11 +3,15 @@
  * of their own, and no extension types. So any MessagePack library can speak the protocol (trap 49). Bodies have a
  * codec of their own, see value-writer.ts.
  *
+ * msgpackr does not read them: its extension types cannot be turned off, and without its native helper it drops the
+ * byte-order mark of a long string.
+ *
  * `decode` copies nothing: byte strings in its result are views of the input.
  */
 import { Packr } from 'msgpackr'
+import { readPlainValue } from './value-reader.ts'
 
-const packr = new Packr({ useRecords: false, mapsAsObjects: true, int64AsType: 'number', moreTypes: false })
+const packr = new Packr({ useRecords: false, mapsAsObjects: true, moreTypes: false })
 
 export function encode(value: unknown): Uint8Array {
   return packr.pack(value)
@@ -15,5 +19,5 @@ export function encode(value: unknown): Uint8Array {
 
 /** Throws if the bytes are not exactly one MessagePack value. */
 export function decode(bytes: Uint8Array): unknown {
-  return packr.unpack(bytes)
+  return readPlainValue(bytes)
 }

@@ -6,7 +6,7 @@ import { encode } from './msgpack.ts'
 import type { SessionFrames } from './session-frames.ts'
 import { encodeSessionFrame } from './session-frames.ts'
 import { TokenWriter } from './token-writer.ts'
-import { readValue } from './value-reader.ts'
+import { readPlainValue } from './value-reader.ts'
 
 type Rows = readonly (readonly unknown[])[]
 
@@ -34,7 +34,7 @@ export function encodeRows(rows: Rows): Uint8Array {
 
 /** Returns the rows behind the kind byte, without checking them. Throws if the bytes are not MessagePack. */
 export function decodeRowFrame(frame: Uint8Array): unknown {
-  return readValue(frame, 1)
+  return readPlainValue(frame, 1)
 }
 
 /** Whether a decoded value is a list of rows. A sparse array is not accepted. */

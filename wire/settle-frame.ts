@@ -14,7 +14,7 @@ import { limits } from './limits.ts'
 
 const SETTLE_ITEM_BYTES = 32
 const encoder = new TextEncoder()
-const decoder = new TextDecoder()
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 /** Never renumber. */
 export const SettleOutcome = {

@@ -3,7 +3,8 @@
  * may come from anybody. So only the extension types of value-types.ts are read, no field reaches a prototype, and
  * memory grows only with the number of bytes.
  *
- * Also reads the MessagePack of other programs, which differs in maps, extensions and malformed strings.
+ * Also reads the MessagePack of other programs, which differs in maps, extensions and malformed strings, and the plain
+ * MessagePack of frames.
  */
 import { foreignExtension, foreignMap } from './foreign-values.ts'
 import { binaryTypes, Extension, MapForm } from './value-types.ts'
@@ -36,6 +37,8 @@ let at = 0
 let elementsLeft = 0
 /** Whether another program has written the input. */
 let isForeign = false
+/** Whether the input is a frame. */
+let isPlain = false
 
 /** Throws if the bytes from `start` on are not exactly one value. Byte arrays in the result are views of the input. */
 export function readValue(input: Uint8Array, start = 0): unknown {
@@ -59,6 +62,19 @@ export function readForeignValue(input: Uint8Array): unknown {
     return readValue(input)
   } finally {
     isForeign = false
+  }
+}
+
+/**
+ * The same for frames, which have no extension types but those that msgpackr writes for `undefined` and dates. Nodes read
+ * frames of strangers, and a megabyte of other extensions, such as errors, would take seconds.
+ */
+export function readPlainValue(input: Uint8Array, start = 0): unknown {
+  isPlain = true
+  try {
+    return readValue(input, start)
+  } finally {
+    isPlain = false
   }
 }
 
@@ -293,6 +309,9 @@ function extension(length: number): unknown {
   const type = uint8()
   const first = take(length)
   if (isForeign) return foreignExtension((type << 24) >> 24, bytes.subarray(first, at))
+  if (isPlain && type !== Extension.undefined && type !== Extension.date) {
+    throw new RangeError(`the extension type ${type} is only for bodies`)
+  }
   switch (type) {
     case Extension.undefined:
       return undefined
