@@ -52,6 +52,11 @@ export class Farewell {
     await this.#tell(nodes, 2)
   }
 
+  /** Tells the last stage again. Resolves when the nodes have confirmed it, and so taken in all that was sent before. */
+  repeat(nodes: readonly string[]): Promise<void> {
+    return this.#tell(nodes, 2)
+  }
+
   /**
    * Takes another node's note. `settle` is called before the note is confirmed: everything for that node has to leave
    * before.

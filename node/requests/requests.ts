@@ -8,7 +8,8 @@
  *
  * Sessions move while requests are under way. Epochs tell which of two nodes knows the later attachment: the node that
  * is behind holds the request until it has caught up, and the node that is ahead sends the request on. When an asker
- * moves, its waiting requests move with it (`waits`).
+ * moves, its waiting requests move with it (`waits`). A reply may take another way and get there first; it is then held
+ * until they arrive. What cannot be sent for want of a link is held until there is one (missing-links.ts).
  *
  * The asker hears "nobody responds" only after a ReadIndex barrier and a second look, since the replica may be behind.
  * Where there was a responder until just now, or a responder refuses for the moment, the request is held for a short
@@ -34,6 +35,7 @@ import { AbsentSessions } from './absent-sessions.ts'
 import { Choice } from './choice.ts'
 import { Farewell } from './farewell.ts'
 import { HeldRequests } from './held-requests.ts'
+import { MissingLinks } from './missing-links.ts'
 import { Outgoing, requestBytes, type UnsentDesk } from './outgoing.ts'
 import { type ReplyDesk, Responders } from './responders.ts'
 import { Strays } from './strays.ts'
@@ -50,8 +52,11 @@ const SWEEP_MS = 1_000
  */
 const PATIENCE_MS = 3_000
 const PATIENCE_SHARE = 0.8
-/** The longest time that a reply waits for an asker that is attached nowhere, milliseconds. */
+/** The longest time that a node holds a reply whose asker is between two nodes or out of reach, milliseconds. */
 const BETWEEN_NODES_MS = 10_000
+
+/** A reply that this node has held before keeps its deadline. Other nodes do not get this field. */
+type HeldReply = VolatileReply & { readonly untilMs?: number }
 
 export interface RequestsOptions {
   /** This node's id. */
@@ -63,7 +68,7 @@ export interface RequestsOptions {
   readonly mintNonce: () => number
   readonly group: Pick<Group, 'barrier' | 'machine' | 'ready'>
   readonly gateway: Pick<Gateway, 'session'>
-  readonly mesh: Pick<Mesh, 'sendNotes' | 'sendReplies' | 'sendRequests'>
+  readonly mesh: Pick<Mesh, 'connected' | 'sendNotes' | 'sendReplies' | 'sendRequests'>
 }
 
 export class Requests implements RequestDesk, RequestInbox, SessionWatcher, ReplyDesk, UnsentDesk {
@@ -74,6 +79,9 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   readonly #choice: Choice
   readonly #absent: AbsentSessions
   readonly #held: HeldRequests
+  readonly #missingLinks: MissingLinks
+  /** When sessions were attached here, if that was less than `BETWEEN_NODES_MS` ago. */
+  readonly #arrivedMs = new Map<number, number>()
   readonly #responders: Responders
   readonly #out: Outgoing
   readonly #endSweeps: () => void
@@ -105,9 +113,14 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
       onGone: (sessions) => this.#respondersGone(sessions),
     })
     this.#held = new HeldRequests(clock, (...held) => this.#retryHeld(...held))
-    this.#endSweeps = every(clock, SWEEP_MS, () => {
-      this.#waiting.sweep(clock.now(), (asker) => this.#isOver(asker))
-    })
+    const onLinked = (linked: string) => this.#catchUp(linked)
+    this.#missingLinks = new MissingLinks({ clock, mesh, waitMs: BETWEEN_NODES_MS, onLinked })
+    this.#endSweeps = every(clock, SWEEP_MS, () => this.#sweep(clock.now()))
+  }
+
+  #sweep(nowMs: number): void {
+    this.#waiting.sweep(nowMs, (asker) => this.#isOver(asker))
+    for (const [session, atMs] of this.#arrivedMs) if (nowMs - atMs >= BETWEEN_NODES_MS) this.#arrivedMs.delete(session)
   }
 
   stop(): void {
@@ -115,15 +128,22 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     this.#strays.stop()
     this.#absent.stop()
     this.#held.stop()
+    this.#missingLinks.stop()
   }
 
   /**
-   * Takes leave of the other nodes once the sessions that were here are elsewhere. Never rejects, and takes a second at
-   * most.
+   * Takes leave of the other nodes once the sessions that were here are elsewhere. Never rejects, and takes three seconds
+   * at most.
    */
-  leave(nodes: readonly string[]): Promise<void> {
+  async leave(nodes: readonly string[]): Promise<void> {
     this.#out.flush()
-    return this.#farewell.leave(nodes)
+    const missing = this.#missingLinks.nodes
+    if (missing.length > 0) await this.#missingLinks.linked()
+    const all = [...new Set([...nodes, ...missing])]
+    await this.#farewell.leave(all)
+    // Replies came until just now and were sent on. They must have arrived before the links are cut.
+    this.#out.flush()
+    await this.#farewell.repeat(all)
   }
 
   /** Takes the requests of a client of this node. */
@@ -171,10 +191,29 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   onNotes(from: string, notes: readonly VolatileNote[]): void {
+    const askers = new Set<number>()
     for (const note of notes) {
-      if (note.type === 'waits') this.#takeOver(note)
-      else if (note.type !== 'disk') this.#farewell.receive(from, note, () => this.#out.flush())
+      if (note.type === 'waits') {
+        this.#takeOver(note)
+        askers.add(note.asker)
+      } else if (note.type !== 'disk') this.#farewell.receive(from, note, () => this.#out.flush())
     }
+    for (const asker of askers) this.#tookOver(asker)
+  }
+
+  /** Waiting requests of the asker have arrived. Their replies may be here already, and the asker may have moved on. */
+  #tookOver(asker: number): void {
+    const { group, node } = this.#options
+    const at = group.machine.session(asker)?.attachment
+    if (at?.node === node) return this.#strays.attached(at)
+    // Only a replica that has caught up can tell an asker that has left from one that is still to come.
+    group.barrier().then(
+      () => {
+        const to = group.machine.session(asker)?.attachment
+        if (to !== undefined) this.#sendOn(to)
+      },
+      () => {},
+    )
   }
 
   /** Follows the sessions of all nodes: where they are attached, and when they are detached. */
@@ -187,17 +226,31 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
 
   #attached(to: Attachment): void {
     this.#absent.attached(to.session)
+    if (to.node === this.#options.node) this.#arrivedMs.set(to.session, this.#options.clock.now())
+    this.#sendOn(to)
+  }
+
+  /** There is a link to the node now. Sends what was held for its sessions. */
+  #catchUp(node: string): void {
+    for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#sendOn(to)
+  }
+
+  /** Where the sessions are attached for which this node holds anything. */
+  #attachmentsOfHeld(): Attachment[] {
+    const { machine } = this.#options.group
+    const sessions = new Set([...this.#waiting.askers(), ...this.#strays.sessions()])
+    return [...sessions].flatMap((session) => machine.session(session)?.attachment ?? [])
+  }
+
+  /** Passes what this node holds for a session on to the place where it is attached. */
+  #sendOn(to: Attachment): void {
     if (to.node !== this.#options.node) this.#handWaiting(to)
     this.#strays.attached(to)
   }
 
   /** A later state has replaced the machine's. Sessions may have been attached elsewhere meanwhile. */
   resync(): void {
-    const { machine } = this.#options.group
-    for (const session of new Set([...this.#waiting.askers(), ...this.#strays.sessions()])) {
-      const to = machine.session(session)?.attachment
-      if (to !== undefined) this.#attached(to)
-    }
+    for (const to of this.#attachmentsOfHeld()) this.#attached(to)
     for (const [, , { responder }] of this.#waiting.filter(() => true)) this.#watch(responder)
   }
 
@@ -305,14 +358,13 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     else this.#out.reply(node, reply)
   }
 
-  /** Takes a reply for an asker of this node. `untilMs` is given if the reply has been held before. */
-  #receive(reply: VolatileReply, untilMs?: number): void {
+  /** Takes a reply for an asker of this node. */
+  #receive(reply: HeldReply): void {
     const { asker, request } = reply
-    if (reply.checked) return this.#tell(reply, untilMs)
+    if (reply.checked) return this.#tell(reply)
     const waiting = this.#waiting.get(asker, request)
     if (waiting === undefined) {
-      // The asker has moved. A node that has only just started does not know that yet, and will find out.
-      if (!this.#follow(reply) && !this.#options.group.ready) this.#hold(reply, untilMs)
+      if (!this.#follow(reply) && this.#mayBeEarly(reply)) this.#hold(reply)
       return
     }
     // The reply comes too late, or from a client that was not asked.
@@ -322,13 +374,25 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     this.#lookAgain(asker, request, waiting)
   }
 
+  /**
+   * Whether the request of a reply may still wait at another node, which will hand it over. Otherwise the reply is late,
+   * and must not take the room of those that are needed.
+   */
+  #mayBeEarly({ asker, epoch }: VolatileReply): boolean {
+    const { machine, ready } = this.#options.group
+    // A node that has only just started does not know yet where the asker is.
+    if (!ready) return true
+    if (this.#isOver(asker)) return false
+    return epoch !== undefined || this.#arrivedMs.has(asker) || machine.session(asker)?.attachment === undefined
+  }
+
   #finish(reply: VolatileReply): void {
     this.#waiting.delete(reply.asker, reply.request)
     this.#tell(reply)
   }
 
   /** Gives a reply that was checked to its asker, wherever the asker is. */
-  #tell(reply: VolatileReply, untilMs?: number): void {
+  #tell(reply: VolatileReply): void {
     const { asker, request, message, code, error, thrown } = reply
     const session = this.#options.gateway.session(asker)
     if (session?.socket.open) {
@@ -337,7 +401,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
       return
     }
     const checked = { ...reply, checked: true }
-    if (!this.#follow(checked)) this.#hold(checked, untilMs)
+    if (!this.#follow(checked)) this.#hold(checked)
   }
 
   /**
@@ -352,20 +416,24 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     return true
   }
 
-  /** Keeps a reply whose asker is between two nodes, or will be found elsewhere once this node has caught up. */
-  #hold(reply: VolatileReply, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS): void {
+  /** Keeps a reply until its asker is attached again, its request is handed over, or a missing link is up. */
+  #hold(given: HeldReply): void {
+    const { message, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS } = given
+    // The message is copied out of its frame, which may be far larger than what the strays count.
+    const isCopied = message === null || given.untilMs !== undefined
+    const reply = isCopied ? { ...given, untilMs } : { ...given, untilMs, message: new Uint8Array(message) }
     this.#strays.hold(reply.asker, {
-      bytes: reply.message?.length ?? 0,
+      bytes: message?.length ?? 0,
       expiresMs: untilMs,
       arrive: ({ node, epoch }) => {
-        if (node === this.#options.node) this.#receive(reply, untilMs)
+        if (node === this.#options.node) this.#receive(reply)
         else this.#out.reply(node, { ...reply, epoch })
       },
       expire: () => {},
     })
   }
 
-  /** Hands the session's waiting requests to its new node. Requests that cannot be handed over wait here. */
+  /** Hands the session's waiting requests to its new node. Requests that cannot be handed over yet wait here. */
   #handWaiting(to: Attachment): void {
     const nowMs = this.#options.clock.now()
     const notes: Extract<VolatileNote, { type: 'waits' }>[] = []
@@ -386,7 +454,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
       })
     }
     for (const rows of inFrames(notes, requestBytes)) {
-      if (!this.#options.mesh.sendNotes(to.node, rows)) return
+      if (!this.#options.mesh.sendNotes(to.node, rows)) return this.#missingLinks.add(to.node)
       for (const { request } of rows) this.#waiting.delete(to.session, request)
     }
   }
@@ -407,14 +475,13 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     this.reply(origin || this.#options.node, { asker, request, nonce, message: null, unseen: true })
   }
 
-  /**
-   * Sends a reply to its asker's new node once that is known. A reply that already follows its asker is lost, as
-   * volatile messages may be.
-   */
-  unsentReply(gone: string, reply: VolatileReply): void {
-    if (reply.epoch !== undefined) return
+  /** Sends a reply to its asker's new node if that is known. Otherwise holds it. */
+  unsentReply(unreached: string, reply: VolatileReply): void {
     const at = this.#options.group.machine.session(reply.asker)?.attachment
-    if (at === undefined || at.node === gone) this.#hold(reply)
-    else this.reply(at.node, { ...reply, epoch: at.epoch })
+    if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {
+      return this.reply(at.node, { ...reply, epoch: at.epoch })
+    }
+    this.#hold(reply)
+    if (at?.node === unreached) this.#missingLinks.add(unreached)
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Replies and requests for sessions that are not attached here: the asker is between two nodes, or this node has not
+ * Replies and requests that cannot be passed on yet: the asker is between two nodes or out of reach, or this node has not
  * applied the responder's attachment yet. Each waits until the session is attached again, at whichever node, or until
  * its time is over.
  *

@@ -60,6 +60,7 @@ class TestNode {
       group: this,
       gateway: { session: (id) => this.#sessions.get(id)?.session },
       mesh: {
+        connected: (to) => peer(to) !== undefined,
         sendRequests: (to, rows) => {
           this.#cluster.sent.push(`requests of ${this.id} to ${to}`)
           peer(to)?.volatile.onRequests(this.id, decodeRequests(encodeRequests(rows)))
@@ -250,6 +251,104 @@ describe('a reply to an asker that has moved', () => {
     expect(await cluster.replied(asker, 'n2')).toEqual([])
     cluster.catchUp()
     expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it.each(['n1', 'n3'])('waits at %s if it overtakes its request, which the node in between hands over', async (to) => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    cluster.move(asker, to, 'n2')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, to)).toEqual([])
+    cluster.catchUp()
+    expect(await cluster.replied(asker, to)).toEqual([[1, answer]])
+  })
+
+  it('waits at the first node while the asker has lost the socket to its second one', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    asker.detach()
+    cluster.catchUp()
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    cluster.move(asker, 'n3')
+    expect(await cluster.replied(asker, 'n3')).toEqual([[1, answer]])
+  })
+
+  it("waits for a link to the asker's new node", async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    cluster.cut.add('n2')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    cluster.cut.delete('n2')
+    await cluster.clock.advance(50)
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('finds its request at the new node, since the old one waits for a link to it before it stops', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.cut.add('n2')
+    cluster.move(asker, 'n2')
+    void cluster
+      .on('n1')
+      .volatile.leave(['n3'])
+      .then(() => cluster.cut.add('n1'))
+    await cluster.clock.advance(1_000)
+    cluster.cut.delete('n2')
+    await cluster.clock.advance(50)
+    expect([...cluster.cut]).toEqual(['n1'])
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('does not keep the old node from stopping if that link never comes', async () => {
+    const { cluster, asker } = await asked()
+    cluster.cut.add('n2')
+    cluster.move(asker, 'n2')
+    void cluster
+      .on('n1')
+      .volatile.leave(['n3'])
+      .then(() => cluster.cut.add('n1'))
+    await cluster.clock.advance(1_500)
+    expect([...cluster.cut]).toEqual(['n2', 'n1'])
+  })
+
+  it('finds its request although that was handed to a node which the asker had left already', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2', 'n1')
+    cluster.move(asker, 'n3', 'n1')
+    cluster.catchUp()
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n3')).toEqual([[1, answer]])
+  })
+
+  it('is sent on and confirmed before the old node stops, even if it came at the last moment', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    const { volatile } = cluster.on('n3')
+    const onNotes = volatile.onNotes.bind(volatile)
+    // This reply was on its way when n1 said that it takes no more.
+    volatile.onNotes = (from, notes) => {
+      if (notes.some((note) => note.type === 'parting' && note.stage === 2)) {
+        volatile.answer([[token, answer]])
+        volatile.onNotes = onNotes
+        onNotes(from, [{ type: 'parting', stage: 1 }])
+      }
+      onNotes(from, notes)
+    }
+    await cluster.on('n1').volatile.leave(['n2', 'n3'])
+    cluster.cut.add('n1')
+    expect(cluster.sent.lastIndexOf('notes of n2 to n1')).toBeGreaterThan(cluster.sent.indexOf('replies of n1 to n2'))
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('is not held if it comes late for an asker that has been here for long', async () => {
+    const { cluster, asker, token } = await asked()
+    await cluster.clock.advance(62_000)
+    const { timers } = cluster.clock
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n1')).toEqual([])
+    expect(cluster.clock.timers).toBe(timers)
   })
 
   it('cannot be forged by a client that was not asked', async () => {

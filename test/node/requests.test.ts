@@ -91,6 +91,7 @@ class TwoNodes {
         },
       },
       mesh: {
+        connected: () => true,
         sendRequests: (to, requests) => {
           const parcel = encodeRequests(requests)
           this.parcels.push(parcel.length)

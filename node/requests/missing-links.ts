@@ -1,0 +1,78 @@
+/**
+ * Nodes that this node holds replies or waiting requests for, because there is no link to them yet. A node that has just
+ * started takes clients as soon as it reaches the leader, which may be before its other links are up.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { every } from '../clock.ts'
+import type { Mesh } from '../peers/mesh.ts'
+
+/** Between two looks at the links, while any is missing. Milliseconds. */
+const LOOK_MS = 20
+/** A node that stops waits this long for missing links, which is more than a dialer's longest pause. Milliseconds. */
+const LEAVE_MS = 1_500
+
+export interface MissingLinksOptions {
+  readonly clock: Clock
+  readonly mesh: Pick<Mesh, 'connected'>
+  /** A link counts as missing for this long after the last `add`, milliseconds. */
+  readonly waitMs: number
+  readonly onLinked: (node: string) => void
+}
+
+export class MissingLinks {
+  readonly #options: MissingLinksOptions
+  /** Until when each link is awaited. */
+  readonly #untilMs = new Map<string, number>()
+  #endLooks: (() => void) | undefined
+  #onNone = () => {}
+
+  constructor(options: MissingLinksOptions) {
+    this.#options = options
+  }
+
+  /** Something could not be sent to the node. If that is for want of a link, `onLinked` is called when there is one. */
+  add(node: string): void {
+    const { clock, mesh, waitMs } = this.#options
+    if (mesh.connected(node)) return
+    this.#untilMs.set(node, clock.now() + waitMs)
+    this.#endLooks ??= every(clock, LOOK_MS, () => this.#look())
+  }
+
+  get nodes(): string[] {
+    return [...this.#untilMs.keys()]
+  }
+
+  /** For a node that stops. Resolves when no link is missing, or after `LEAVE_MS`. */
+  linked(): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#options.clock.setTimer(LEAVE_MS, resolve)
+      this.#onNone = () => {
+        cancel()
+        resolve()
+      }
+      this.#rest()
+    })
+  }
+
+  stop(): void {
+    this.#untilMs.clear()
+    this.#rest()
+  }
+
+  #look(): void {
+    const { clock, mesh, onLinked } = this.#options
+    for (const [node, untilMs] of [...this.#untilMs]) {
+      const isLinked = mesh.connected(node)
+      if (isLinked || clock.now() >= untilMs) this.#untilMs.delete(node)
+      if (isLinked) onLinked(node)
+    }
+    this.#rest()
+  }
+
+  #rest(): void {
+    if (this.#untilMs.size > 0) return
+    this.#endLooks?.()
+    this.#endLooks = undefined
+    this.#onNone()
+  }
+}

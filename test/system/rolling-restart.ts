@@ -1,0 +1,121 @@
+/**
+ * A graceful rolling restart in the system simulator, with no other fault. Each node stops as soon as the one before is
+ * ready again, while clients publish, query, and send each other requests. Some answers outlast several restarts.
+ */
+import type { Client } from '../../client/index.ts'
+import { fastDisk } from '../simulation/disk.ts'
+import { Scheduler } from '../simulation/scheduler.ts'
+import { Trace } from '../simulation/trace.ts'
+import { Random } from '../support/random.ts'
+import { SimulatedClient } from './client.ts'
+import { MembershipWatch } from './membership-watch.ts'
+import { Network } from './network.ts'
+import { SimulatedNode, type World } from './node.ts'
+import { Oracle } from './oracle.ts'
+import { installations } from './programs.ts'
+import { drawSwarm, type Swarm } from './swarm.ts'
+
+const ROUNDS = 2
+/** No step of a run takes this long, in simulated milliseconds. */
+const STEP_MS_MAX = 60_000
+
+export interface RollingRestart {
+  readonly failures: string[]
+  /** The number of successful calls of each kind. */
+  readonly calls: Record<string, number>
+  /** The slowest call of each kind, in simulated milliseconds. A request counts without the time of its handler. */
+  readonly slowestMs: Record<string, number>
+}
+
+export async function runRollingRestart(seed: number, print?: (line: string) => void): Promise<RollingRestart> {
+  const random = new Random(seed)
+  const scheduler = new Scheduler(3)
+  const trace = new Trace(() => scheduler.now(), print)
+  const network = new Network(scheduler, random.fork(), trace)
+  network.weather = { delayMs: [0.05, random.pick([0.5, 5])], spikeChance: random.pick([0, 0.02]), spikeMs: 30 }
+  const result: RollingRestart = { failures: [], calls: {}, slowestMs: {} }
+  const ids = ['n1', 'n2', 'n3']
+  const world: World = {
+    ids,
+    installations: await installations(),
+    swarm: calm(drawSwarm(random.fork())),
+    scheduler,
+    network,
+    oracle: new Oracle(),
+    members: new MembershipWatch(network, () => {}),
+    trace,
+    onMoment: () => {},
+    onDiskFailure: () => {},
+    onOutdated: () => {},
+    onFailure: (error) => result.failures.push(`node: ${error}`),
+  }
+  const nodes = ids.map((id) => new SimulatedNode(id, world, random.fork(), 'present'))
+
+  /** Runs `begin` as an event after `afterMs`, and then lets time pass until `isDone`. */
+  async function step(afterMs: number, begin: () => void, isDone: () => boolean): Promise<void> {
+    const look = () => {
+      for (const node of nodes) node.look()
+    }
+    let hasBegun = false
+    scheduler.after(afterMs, () => {
+      hasBegun = true
+      begin()
+    })
+    await scheduler.runUntil(scheduler.now() + STEP_MS_MAX, look, () => hasBegun && isDone())
+    if (!isDone()) throw new Error(`seed ${seed}: never true: ${isDone}; ${result.failures}`)
+  }
+
+  let open = 0
+  function note(what: string, call: Promise<unknown>, handlerMs = 0): void {
+    const sinceMs = scheduler.now() + handlerMs
+    open++
+    const succeeded = () => {
+      result.calls[what] = (result.calls[what] ?? 0) + 1
+      result.slowestMs[what] = Math.max(result.slowestMs[what] ?? 0, scheduler.now() - sinceMs)
+    }
+    void call.then(succeeded, (error) => result.failures.push(`${what}: ${error}`)).finally(() => open--)
+  }
+
+  let isBusy = false
+  async function work(index: number): Promise<void> {
+    const process = new SimulatedClient(`c${index}`, network, random.fork(), 0)
+    const client: Client = await process.connect({ servers: ids })
+    await client.subscribe(`own.${index}`, () => {}, { queue: `own-${index}` })
+    await client.respond(`echo.${index}`, ({ body }) => {
+      return new Promise((resolve) => process.clock.setTimer(body as number, () => resolve(body)))
+    })
+    const tick = () => {
+      process.clock.setTimer(random.exponential(5), tick)
+      if (!isBusy) return
+      const handlerMs = random.below(random.pick([5, 100, 1_000]))
+      note('request', client.request(`echo.${random.below(ids.length)}`, handlerMs), handlerMs)
+      if (random.chance(0.05)) note('publish', client.publish(`own.${random.below(ids.length)}`, 0))
+      if (random.chance(0.02)) note('query', client.queue(`own-${index}`).stats({ consistent: true }))
+    }
+    tick()
+  }
+
+  const areReady = () => nodes.every(({ core }) => core?.group.ready === true)
+  const areCallsOver = () => open === 0
+  await step(0, () => nodes.map((node) => node.start()), areReady)
+  await step(0, () => ids.map((_, index) => note('connect', work(index))), areCallsOver)
+  isBusy = true
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const node of nodes) {
+      await step(
+        0,
+        () => note('stop', node.stop()),
+        () => !node.isUp,
+      )
+      await step(random.between(0, 100), () => node.start(), areReady)
+    }
+  }
+  await step(0, () => (isBusy = false), areCallsOver)
+  return result
+}
+
+/** Leaves only the sizes of caches and checkpoints to chance. */
+function calm(swarm: Swarm): Swarm {
+  const patience = { nodeGraceMs: 10_000, sessionLeaseMs: 60_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
+  return { ...swarm, ...patience, disk: fastDisk, clockSkew: 0, upgrade: undefined }
+}
