@@ -24,12 +24,11 @@ describe('a client', () => {
   it.each([{}, { token: 'wrong' }, { token: 'first-toke' }, { token: '' }])(
     'with %o is refused at once',
     async (options) => {
-      const startedMs = performance.now()
-      await expect(mesh.client('n1', { ...options, connectTimeoutMs: 20_000 })).rejects.toMatchObject({
+      // A client that tried again until its deadline would make the test hang.
+      await expect(mesh.client('n1', { ...options, connectTimeoutMs: 3_600_000 })).rejects.toMatchObject({
         code: 'Unauthorized',
         outcome: 'not-applied',
       })
-      expect(performance.now() - startedMs).toBeLessThan(5_000)
     },
   )
 

@@ -31,7 +31,8 @@ it('A message is found in every queue that has it, in work, delayed and as a dea
   const [bad] = await second.receive()
   await bad!.reject({ error: 'no price' })
   const { id: later } = await client.publish('orders', 'pen', { delayMs: 600_000 })
-  const { id: scheduled } = await second.send('ink', { deliverAt: new Date(Date.now() + 900_000) })
+  const dueMs = Date.now() + 900_000
+  const { id: scheduled } = await second.send('ink', { deliverAt: new Date(dueMs) })
   const expectAll = async () => {
     expect(await copiesOf(id)).toMatchObject([
       { queue: 'first', state: 'held', attempt: 1, client: 'worker', node: 'n1', since: expect.any(Date) },
@@ -48,7 +49,7 @@ it('A message is found in every queue that has it, in work, delayed and as a dea
     ])
     const [copy] = await copiesOf(scheduled)
     expect(copy).toMatchObject({ queue: 'second', state: 'delayed' })
-    expect(Math.abs(copy!.until!.getTime() - Date.now() - 900_000)).toBeLessThan(120_000)
+    expect(Math.abs(copy!.until!.getTime() - dueMs)).toBeLessThan(120_000)
   }
   await expectAll()
   await mesh.stopNode('n1')

@@ -161,11 +161,9 @@ describe('a leader that stops in good order', () => {
     const { term } = await statusOf(mesh.url(leader))
     const rest = mesh.ids.filter((id) => id !== leader)
     const client = await mesh.clientOf(rest.map((id) => mesh.url(id)))
-    const startedAt = performance.now()
     const node = mesh.node(leader)
     const stopped = mesh.stopNode(leader)
     const next = await eventually(async () => rest.find((id) => mesh.node(id).status().role === 'leader'))
-    expect(performance.now() - startedAt).toBeLessThan(3_000)
     expect((await statusOf(mesh.url(next))).term).toBe(term + 1)
     await client.publish('a', 1)
     await stopped

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, type Message, PermanentError } from '../../client/index.ts'
 import { limits } from '../../wire/limits.ts'
+import { expectBetween } from '../support/between.ts'
 import { eventually } from '../support/eventually.ts'
 import { Held } from '../support/held.ts'
 import { TestMesh } from './mesh.ts'
@@ -47,7 +48,7 @@ describe('a message', () => {
     expect(message!.headers).toEqual({ tenant: 'acme' })
     expect(message!.body).toMatchObject({ ...body, bytes: expect.anything() })
     expect([...(message!.body as typeof body).bytes]).toEqual([1, 2, 3])
-    expect(Math.abs(Number(message!.timestamp) - beforeMs)).toBeLessThan(10_000)
+    expectBetween(Number(message!.timestamp), beforeMs, Date.now(), 10_000)
   })
 
   it('of 1 MiB arrives in order with small ones', async () => {

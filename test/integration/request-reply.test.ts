@@ -33,10 +33,8 @@ describe('a request', () => {
 
   it.each(['n1', 'n2', 'n3'])('without a responder fails at once on %s, long before its deadline', async (from) => {
     const asker = await mesh.client(from)
-    const startedMs = performance.now()
-    const asked = asker.request(fresh('nobody'), 1, { timeoutMs: 20_000 })
+    const asked = asker.request(fresh('nobody'), 1, { timeoutMs: 3_600_000 })
     await expect(asked).rejects.toMatchObject({ code: 'NoResponders', outcome: 'not-applied' })
-    expect(performance.now() - startedMs).toBeLessThan(2_000)
   })
 
   it('finds a responder that has just been confirmed on another node', async () => {

@@ -1,7 +1,7 @@
 /**
  * A rolling restart as an operator does it: each node is stopped in good order and started again, one after the other,
  * twice. Meanwhile clients use everything that the SDK offers. No call may fail, and none may end with an unknown
- * outcome. Calls may only take longer.
+ * outcome. Calls may only take longer; test/system/rolling-restart.test.ts says how much, in simulated time.
  */
 import { afterAll, describe, expect, it } from 'vitest'
 import { systemClock } from '../../client/clock.ts'
@@ -13,11 +13,8 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestMesh } from './mesh.ts'
 
-/**
- * Three times the longest time that a call took, on two cores under a load of six. Most of that is the start of the
- * node. A stop takes 20–250 ms.
- */
-const SLOWEST_MS = 2_500
+/** A node that waits for a client which does not leave makes the test hang. Milliseconds. */
+const DRAIN_MS = 3_600_000
 /** Some answers take this long, which is longer than the restart of a node. Milliseconds. */
 const SLOW_ANSWER_MS = 2_000
 
@@ -45,7 +42,7 @@ describe('a rolling restart', () => {
   afterAll(() => mesh?.close())
 
   it('fails no call, loses no message, delivers none twice and keeps their order', async () => {
-    mesh = await TestMesh.start()
+    mesh = await TestMesh.start({ drainMs: DRAIN_MS })
     const { urls } = mesh
     const book = new CallBook()
     // Each client begins at another node, and goes on with the others.
@@ -98,24 +95,17 @@ describe('a rolling restart', () => {
       setTimeout(tick, 5)
     }
     tick()
-    const stopsMs: number[] = []
     for (let round = 0; round < 2; round++) {
       for (const id of mesh.ids) {
-        const sinceMs = performance.now()
         await mesh.stopNode(id)
-        stopsMs.push(performance.now() - sinceMs)
         await mesh.startNode(id)
         await mesh.ready()
       }
     }
+    await eventually(() => ticks > 150, { what: 'enough calls were made' })
     isOver = true
     await book.settled()
     expect(book.failures).toEqual([])
-    for (const what of ['publish', 'ack', 'query', 'command'])
-      expect(book.slowestMs[what], what).toBeLessThan(SLOWEST_MS)
-    expect(book.slowestMs.request).toBeLessThan(SLOW_ANSWER_MS + SLOWEST_MS)
-    // The nodes did not have to wait for clients, since these moved as soon as they were asked to.
-    expect(Math.max(...stopsMs)).toBeLessThan(SLOWEST_MS)
     for (const what of ['publish', 'request', 'ack']) expect(book.calls[what]).toBeGreaterThan(300)
     const all = published.reduce((sum, count) => sum + count, 0)
     await eventually(() => shared.numbers.length >= all, { what: 'everything has come out of the shared queue' })
@@ -127,10 +117,10 @@ describe('a rolling restart', () => {
       expect(acked[i]!.numbers).toEqual(numbers)
     }
     expect(shared.numbers).toHaveLength(all)
-  }, 60_000)
+  })
 
   it('of all nodes at once does not wait for clients, since they cannot move without a majority', async () => {
-    const whole = closeAfterTest(await TestMesh.start({ drainMs: 25_000 }))
+    const whole = closeAfterTest(await TestMesh.start({ drainMs: DRAIN_MS }))
     const openDeaf: OpenSocket = (url, handlers) => {
       const onFrame = (frame: Uint8Array) => {
         if (frame[0] !== FrameKind.goodbye) handlers.onFrame(frame)
@@ -140,8 +130,7 @@ describe('a rolling restart', () => {
     for (const _ of whole.ids) await (await whole.clientOf()).subscribe('a', () => {})
     // If this client were alone, its node would wait for the whole grace.
     closeAfterTest(await connectWith(openDeaf, whole.url('n1')))
-    const sinceMs = performance.now()
     await Promise.all(whole.ids.map((id) => whole.stopNode(id)))
-    expect(performance.now() - sinceMs).toBeLessThan(10_000)
-  }, 40_000)
+    expect(whole.runningUrls).toEqual([])
+  })
 })

@@ -124,13 +124,13 @@ it('reports soon that the node of a responder died, and finds the next responder
   const { child, told } = run(silentResponder, urls[0]!)
   await eventually(() => told.includes('ready'))
   const asked = asker.request('ask.price', 'a question', { timeoutMs: 60_000 })
-  const failed = expect(asked).rejects.toMatchObject({ code: 'Connection', outcome: 'unknown' })
+  // The loss of the links says so, and not the end of the node's grace, which has another text.
+  const message = expect.stringContaining('cannot be reached')
+  const failed = expect(asked).rejects.toMatchObject({ code: 'Connection', outcome: 'unknown', message })
   await eventually(() => told.includes('a question'))
 
   await Promise.all([nodes[0]!.kill(), kill(child)])
-  const killedMs = performance.now()
   await failed
-  expect(performance.now() - killedMs).toBeLessThan(10_000)
   await asker.respond('ask.#', () => 'an answer')
   await eventually(async () => (await asker.request('ask.price', 'again', { timeoutMs: 1_000 })).body === 'an answer')
 }, 120_000)

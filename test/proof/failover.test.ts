@@ -10,8 +10,6 @@ import { packMeshmq } from './packed.ts'
 
 const MESSAGES = 20_000
 const KILLS = 5
-/** Generous, since elections take longer on a busy machine. The test prints the real times. */
-const STALL_MS_MAX = 5_000
 /**
  * Confirmations that were under way when the leader was killed may still arrive. They do not show that the cluster goes
  * on.
@@ -54,6 +52,7 @@ it('loses, doubles and reorders no message, and no publisher gets an error, whil
   }
   const published = Promise.all(publishers)
 
+  // These are only printed. test/system/finales/elections.ts limits the stall, in simulated time.
   const stalls: number[] = []
   for (let kill = 1; kill <= KILLS; kill++) {
     const calm = ledger.acked + random.between(200, 2_000)
@@ -86,6 +85,5 @@ it('loses, doubles and reorders no message, and no publisher gets an error, whil
   expect(audit.judge(ledger)).toEqual(flawless)
   expect(audit.redeliveries).toBe(0)
   expect(live.judge(ledger)).toEqual(flawless)
-  expect(Math.max(...stalls)).toBeLessThan(STALL_MS_MAX)
   await running.agreedState()
 }, 180_000)

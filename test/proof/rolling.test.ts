@@ -18,7 +18,8 @@ async function client(servers: string[]): Promise<Client> {
 beforeAll(packMeshmq, 200_000)
 
 it('fails no call while every process gets SIGTERM and is started again', async () => {
-  const running = await startCluster()
+  // A node that waited for a client to the end of this time would make the test hang.
+  const running = await startCluster({ drainMs: 3_600_000 })
   const { urls } = running
   const book = new CallBook()
   const roaming = await Promise.all(urls.map((_, i) => client([...urls.slice(i), ...urls.slice(0, i)])))
@@ -54,6 +55,4 @@ it('fails no call while every process gets SIGTERM and is started again', async 
   expect(book.failures).toEqual([])
   await eventually(() => received.length >= sent, { what: 'all messages have come' })
   expect(received).toEqual(Array.from({ length: sent }, (_, i) => i))
-  // A stop that uses its whole grace takes five seconds.
-  expect(Math.max(...stopsMs)).toBeLessThan(4_000)
-}, 60_000)
+})

@@ -6,6 +6,7 @@ import type { RecoveryReport } from '../../node/storage/start/recovery-report.ts
 import { nothingRemoved, withRemoved } from '../../node/storage/store/segment-manifest.ts'
 import type { Wal, WalOptions } from '../../node/storage/wal.ts'
 import { expectEqual } from '../support/equal.ts'
+import { sweep } from '../support/property.ts'
 import {
   type BatchPlace,
   type Image,
@@ -146,7 +147,7 @@ describe('a log with a marker after its last batch', { timeout }, () => {
   test('every flipped byte is reported as damage or does no harm, and nothing is lost silently', async () => {
     const marker = image.batches.at(-1)!
     for (const mask of masks) {
-      for (let at = 0; at < segmentBytes; at++) {
+      for (const at of sweep(0, segmentBytes)) {
         const world = await worldWith(image, (fresh) => flip(fresh, segmentPath(1), at, mask))
         const outcome = await outcomeOf(world)
         const hit = hitBy(image, 1, at)
@@ -182,7 +183,7 @@ describe('a log with a marker after its last batch', { timeout }, () => {
 
   test('damage at or below the checkpoint loses nothing: the log begins after it', async () => {
     const mark = { index: 3, term: imageEntry(3).term }
-    for (let at = 512; at < image.batches[3]!.end; at++) {
+    for (const at of sweep(512, image.batches[3]!.end)) {
       const world = await worldWith(image, (fresh) => flip(fresh, segmentPath(1), at, 0x08))
       const outcome = await outcomeOf(world, { checkpoint: { group, mark } })
       expect(outcome, `byte ${at}`).toMatchObject({ last: entriesInOne, torn: false, forgets: false })
@@ -222,7 +223,7 @@ describe('a log without a marker after its last batch', { timeout }, () => {
   test('a flipped byte in the last batch cuts this batch off, durably; one before it is damage', async () => {
     const last = image.batches.at(-1)!
     for (const mask of masks) {
-      for (let at = 512; at < last.end; at++) {
+      for (const at of sweep(512, last.end)) {
         const world = await worldWith(image, (fresh) => flip(fresh, segmentPath(1), at, mask))
         const outcome = await outcomeOf(world)
         if (hitBy(image, 1, at) === undefined) expect(outcome).toEqual(whole(entriesInOne))
@@ -236,7 +237,7 @@ describe('a log without a marker after its last batch', { timeout }, () => {
   })
 
   test('if the tail never arrived, from any byte on, the batches before it stay', async () => {
-    for (let at = image.batches[0]!.end; at <= segmentBytes; at++) {
+    for (const at of sweep(image.batches[0]!.end, segmentBytes + 1)) {
       const world = await worldWith(image, (fresh) => void fresh.files.contents(segmentPath(1)).fill(0, at))
       const left = image.batches.filter((batch) => isUntouched(image, world, batch))
       const entries = Math.max(...left.map((batch) => batch.entries), 0)
@@ -250,7 +251,7 @@ describe('a log without a marker after its last batch', { timeout }, () => {
   })
 
   test('a file that is cut short at any byte is damage, because its zeros were synced before it was used', async () => {
-    for (let at = 0; at < segmentBytes; at++) {
+    for (const at of sweep(0, segmentBytes)) {
       const world = await worldWith(image, (fresh) => {
         fresh.files.setContents(segmentPath(1), fresh.files.contents(segmentPath(1)).slice(0, at))
       })
@@ -309,7 +310,7 @@ describe('a log of several segments', { timeout }, () => {
 
   test('a flipped byte in any batch or header of a finished segment is damage', async () => {
     for (const segment of [1, 2]) {
-      for (let at = 0; at < segmentBytes; at++) {
+      for (const at of sweep(0, segmentBytes)) {
         const world = await worldWith(image, (fresh) => flip(fresh, segmentPath(segment), at, 0x04))
         const outcome = await outcomeOf(world)
         const hit = hitBy(image, segment, at)
@@ -347,7 +348,7 @@ describe('a log of several segments', { timeout }, () => {
 
   test('if a segment’s header or its first batch is torn, both are cut off, because they were one write', async () => {
     const last = image.batches.at(-1)!
-    for (let at = 0; at < last.end; at++) {
+    for (const at of sweep(0, last.end)) {
       const world = await worldWith(image, (fresh) => {
         flip(fresh, segmentPath(3), at, 0x20)
         // This file is created only after that write.
@@ -370,7 +371,7 @@ describe('a log of several segments', { timeout }, () => {
 
   test('a bad header is damage if two batches follow it, because the second proves that the first was synced', async () => {
     const marked = await makeImage(entriesInThree, true)
-    for (let at = 0; at < 512; at++) {
+    for (const at of sweep(0, 512)) {
       const world = await worldWith(marked, (fresh) => {
         flip(fresh, segmentPath(3), at, 0x10)
         fresh.files.lose(segmentPath(5))

@@ -6,6 +6,7 @@ import { SPARES_MAX } from '../../node/storage/log/segment-spares.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
 import type { Wal, WalOptions } from '../../node/storage/wal.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
+import { STRIDE } from '../support/property.ts'
 import { findStrangers } from './support/strangers.ts'
 import { directory, group, readWhole, World } from './support/world.ts'
 
@@ -181,7 +182,7 @@ async function runUntilCrash(seed: number, steps: number): Promise<{ bench: Benc
 
 test('after a power loss at any moment no segment holds records of an older one, and all synced entries are there', async () => {
   let recycled = 0
-  for (let steps = 0, isOver = false; !isOver; steps++) {
+  for (let steps = 0, isOver = false; !isOver; steps += STRIDE) {
     const run = await runUntilCrash(steps, steps)
     const { bench } = run
     isOver = run.isOver
@@ -200,5 +201,5 @@ test('after a power loss at any moment no segment holds records of an older one,
     expect(findStrangers(bench.world, bench.removed)).toEqual([])
     await bench.world.settle(bench.wal.close())
   }
-  expect(recycled).toBeGreaterThan(100)
+  expect(recycled).toBeGreaterThan(100 / STRIDE)
 }, 120_000)

@@ -4,7 +4,7 @@
  */
 
 export interface EventuallyOptions {
-  /** Gives up after this many milliseconds. Default 10,000. */
+  /** Gives up after this many milliseconds. Default 60,000: the limit is for hangs, and a slow machine must not reach it. */
   readonly withinMs?: number
   /** A description of the condition, for the error message. */
   readonly what?: string
@@ -19,7 +19,7 @@ const PAUSE_MS = 10
  */
 export async function eventually<T>(
   look: () => T | Promise<T>,
-  { withinMs = 10_000, what = look.toString() }: EventuallyOptions = {},
+  { withinMs = 60_000, what = look.toString() }: EventuallyOptions = {},
 ): Promise<Exclude<T, undefined | null | false>> {
   const deadline = performance.now() + withinMs
   let cause: unknown

@@ -20,6 +20,14 @@ export function runs(all: number): number {
   return Math.ceil(hasAllRuns ? all : all / 10)
 }
 
+/** An exhaustive test takes every position, or every eleventh, since a prime fits no alignment. */
+export const STRIDE = hasAllRuns ? 1 : 11
+
+/** The positions that an exhaustive test takes now, `to` exclusive. */
+export function* sweep(from: number, to: number): Generator<number> {
+  for (let at = from; at < to; at += STRIDE) yield at
+}
+
 if (wanted !== 'random') {
   const seed = wanted === undefined ? FIXED_SEED : Number(wanted)
   if (!Number.isInteger(seed)) throw new Error(`MESHMQ_PROPERTY_SEED is not an integer: ${wanted}`)

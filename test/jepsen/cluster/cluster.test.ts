@@ -7,6 +7,7 @@ import { Cluster, type ClusterOptions } from '../../../jepsen-lite/cluster/clust
 import { seeded } from '../../../jepsen-lite/random.ts'
 import { packedBin, packMeshmq } from '../../proof/packed.ts'
 import { get, type statusOf } from '../../support/admin.ts'
+import { expectBetween } from '../../support/between.ts'
 import { eventually } from '../../support/eventually.ts'
 import { realDiskFolder } from '../../support/place.ts'
 
@@ -145,8 +146,9 @@ it('starts no node while its files are worked on', async () => {
 })
 
 it('reads the time and the metrics of a node', async () => {
+  const beforeMs = Date.now()
   const time = await cluster.timeOf('n1')
-  expect(Math.abs(time! - Date.now())).toBeLessThan(3_000)
+  expectBetween(time!, beforeMs, Date.now(), 3_000)
   expect([await cluster.metric('n1', 'meshmq_disk_full'), await cluster.metric('n1', 'nonsense')]).toEqual([
     0,
     undefined,

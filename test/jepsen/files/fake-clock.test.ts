@@ -39,7 +39,8 @@ describe('a fake clock', () => {
     child.on('message', (now: { wall: number; steady: number }) => {
       seen.offMs = now.wall - Date.now()
       if (last !== undefined) {
-        expect(now.steady - last.steady).toBeLessThan(10_000)
+        // Had the monotonic clock jumped too, this would be an hour.
+        expect(now.steady - last.steady).toBeLessThan(600_000)
         seen.rates = [...seen.rates.slice(-9), (now.wall - last.wall) / (now.steady - last.steady)]
       }
       seen.steady = now.steady
