@@ -1,5 +1,5 @@
 /**
- * Packs the package, installs the tarball into an empty project and uses it there as users will: from ESM, CommonJS,
+ * Takes the tarball that the tests with processes use too, installs it into an empty project and uses it there as users will: from ESM, CommonJS,
  * TypeScript, a shell and a browser's bundle (the files of test/packaging/). Then publint and attw check the tarball.
  *
  * The project has only what a user would have. It never uses the checkout's own dist/ or node_modules.
@@ -9,6 +9,7 @@ import os from 'node:os'
 import path from 'node:path'
 import vm from 'node:vm'
 import { build } from 'esbuild'
+import { packedTarball } from '../test/proof/packed.ts'
 import { expect, root, run, runChecks, succeed } from './run.js'
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-packaging-'))
@@ -43,11 +44,7 @@ try {
 }
 
 async function packAndInstall() {
-  await succeed('npm', ['pack', '--pack-destination', scratch])
-  tarball = path.join(
-    scratch,
-    readdirSync(scratch).find((file) => file.endsWith('.tgz')),
-  )
+  tarball = await packedTarball()
   await succeed('npm', ['install', '--no-audit', '--no-fund', tarball], { cwd: project })
   expect(!existsSync(path.join(project, 'node_modules/typescript')), 'a development dependency was installed')
 }

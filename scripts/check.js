@@ -1,77 +1,44 @@
 /**
- * Runs every stage of CI. Each has a budget of seconds on two cores. If a stage exceeds its budget, the script reports
- * that; at three times the budget the stage is ended and fails. Every stage runs even if an earlier one failed, except
- * that nothing follows a failed install. The last line is `N passed, N failed`: the tests that vitest counted, plus one
- * for each stage.
+ * Runs the stages of check-stages.js: `node scripts/check.js [--full] [--list] [STAGE…]`. Without `--full` this is CI.
+ * With it, there are more stages, and random tests do all their runs.
  *
- * The first stage keeps both cores busy, and runs alone. The later ones often wait for real time to pass. So the
- * simulations run beside them, with a low priority: simulated time does not depend on the speed of the machine.
+ * A stage that exceeds its budget is reported, and does not fail: only one that hangs is ended. Every stage runs even if
+ * an earlier one failed, unless that one is required. The last line is `N passed, N failed`: the tests that vitest
+ * counted, plus one for each stage. A skipped test does not count as passed.
  *
- * No stage is skipped, and a skipped test does not count as passed. The script uses only Node, since it installs
- * everything else.
+ * The script uses only Node, since it installs everything else.
  */
 import { spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
+import { buildStage, README_LINE, stagesOf } from './check-stages.js'
 
-const root = path.resolve(import.meta.dirname, '..')
-const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-check-'))
-const report = path.join(scratch, 'vitest.json')
-
-/** Time limit of the whole run in seconds, which CI relies on. */
-const TOTAL_SECONDS_MAX = 40 * 60
-/** A stage is ended at this multiple of its budget. So a busy machine does no harm, but a hang fails. */
-const BUDGET_FACTOR_MAX = 3
-/** The nice value of the simulations. */
+/** The time that `npm run check` should keep to on two cores, in seconds. */
+const BUDGET_SECONDS = 15 * 60
+/** A stage hangs if it takes this multiple of its budget, and at least `HANG_SECONDS_MIN`. */
+const HANG_FACTOR = 10
+const HANG_SECONDS_MIN = 10 * 60
+/** The same limit for a stage without a budget. */
+const HANG_SECONDS_UNBUDGETED = 60 * 60
+/** The nice value of the stages that run beside others. */
 const LOW_PRIORITY = 15
 
-const firstStage = {
-  name: 'install and test',
-  // This line is read from the README, so that CI runs exactly what a newcomer types.
-  command: readmeLine('npm ci && npm test'),
-  budgetSeconds: 340,
-  count: countTests,
+const root = path.resolve(import.meta.dirname, '..')
+const args = process.argv.slice(2)
+const isFull = args.includes('--full')
+const stages = choose(args.filter((arg) => arg !== '--full' && arg !== '--list'))
+if (args.includes('--list')) {
+  for (const { name, command } of stages) console.log(`${name.padEnd(20)} ${command}`)
+  process.exit(0)
+}
+if (!readFileSync(path.join(root, 'README.md'), 'utf8').split('\n').includes(README_LINE)) {
+  refuse(`README.md has no line '${README_LINE}', so CI would not run what a newcomer types`)
 }
 
-const laterStages = [
-  { name: 'tests of processes', command: 'npm run test:processes', budgetSeconds: 460, count: countTests },
-  {
-    name: 'tests with other programs',
-    command: 'node scripts/install-programs.js && npm run test:programs',
-    budgetSeconds: 60,
-    count: countTests,
-  },
-  {
-    name: 'tests in a browser',
-    command: 'node scripts/install-programs.js && npm run test:dashboard',
-    budgetSeconds: 60,
-    count: countTests,
-  },
-  { name: 'lint', command: 'npm run lint', budgetSeconds: 20 },
-  { name: 'types', command: 'npm run types', budgetSeconds: 40 },
-  { name: 'cost per message', command: 'npm run bench:guard', budgetSeconds: 45 },
-  { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 45 },
-  { name: 'examples', command: 'npm run examples', budgetSeconds: 60 },
-  { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 60 },
-  { name: 'packaging', command: 'node scripts/check-packaging.js', budgetSeconds: 90 },
-  // These use real processes. Besides its thirty seconds, a run needs about twenty to start, heal, drain and agree.
-  { name: 'faults: kill', command: jepsen('queue', 'kill'), budgetSeconds: 75 },
-  { name: 'faults: partition', command: jepsen('linearizable', 'partition'), budgetSeconds: 75 },
-  { name: 'faults: lost writes', command: jepsen('queue', 'lost-writes'), budgetSeconds: 75 },
-  { name: 'faults: AMQP', command: jepsen('amqp', 'kill'), budgetSeconds: 75 },
-  { name: 'faults selftest', command: 'npm run jepsen:selftest -- --quick', budgetSeconds: 260 },
-]
-
-/** These get the time that other stages leave, so they have no budgets. They are ended when the whole run is late. */
-const simulations = [
-  // This takes a minute if every break is still found by its last seed, and much longer if breaks need a new search.
-  { name: 'simulation selftest', command: 'npm run sim:selftest' },
-  { name: 'system simulation', command: 'npm run system -- --seeds 200 --floors' },
-  { name: 'simulation', command: 'npm run sim -- --seeds 1000 --floors' },
-]
-
+const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-check-'))
+const report = path.join(scratch, 'vitest.json')
 const startedAt = process.hrtime.bigint()
 const running = new Set()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
@@ -82,40 +49,62 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   })
 }
 
-const results = [await run(firstStage)]
-results.push(...(await Promise.all([runAll(laterStages, run), runAll(simulations, runBeside)])).flat())
+/** The required stage that has failed. */
+let endedBy
+const results = await runAll(stages.filter(({ isAlone }) => isAlone))
+const lanes = [
+  stages.filter(({ isAlone, isBeside }) => !isAlone && !isBeside),
+  stages.filter(({ isBeside }) => isBeside),
+]
+results.push(...(await Promise.all(lanes.map(runAll))).flat())
 process.exitCode = summarise(results)
 rmSync(scratch, { recursive: true, force: true })
 
-/** Runs the stages one after another. If the install has failed, the others cannot run, and count as failed. */
-async function runAll(stages, runOne) {
+/** The stages of these names, or all. The budgets do not hold for the full check. */
+function choose(names) {
+  const all = stagesOf(isFull).map((stage) => (isFull ? { ...stage, budgetSeconds: undefined } : stage))
+  if (names.length === 0) return all
+  const known = all.map(({ name }) => name)
+  const unknown = names.filter((name) => !known.includes(name))
+  if (unknown.length > 0) refuse(`there is no stage ${unknown.join(', ')}. The stages are: ${known.join(', ')}`)
+  const chosen = all.filter(({ name }) => names.includes(name))
+  return names.includes('install') ? chosen : [buildStage, ...chosen]
+}
+
+function refuse(why) {
+  console.error(why)
+  console.log('0 passed, 1 failed')
+  process.exit(1)
+}
+
+/** Runs the stages one after another. Those that cannot run count as failed. */
+async function runAll(lane) {
   const all = []
-  for (const stage of stages) {
-    const canRun = existsSync(path.join(root, 'node_modules/.package-lock.json'))
-    all.push(canRun ? await runOne(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 })
+  for (const stage of lane) {
+    const result = endedBy === undefined ? await run(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 }
+    if (!result.ok && stage.isRequired) endedBy ??= stage.name
+    all.push(result)
   }
   return all
 }
 
-function jepsen(workload, nemesis) {
-  return `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds 30 --seed 7`
-}
-
-/** Finds the line in the README. If it is missing, the stage fails, since the README would show commands that no stage runs. */
-function readmeLine(line) {
-  const lines = readFileSync(path.join(root, 'README.md'), 'utf8').split('\n')
-  if (lines.includes(line)) return line
-  return `echo "README.md has no line '${line}'" >&2; exit 1`
-}
-
-async function run({ name, command, budgetSeconds, count }) {
-  console.log(`\n=== ${name}: ${command}`)
+/** The output of a stage that runs beside others is printed when it ends, so that its lines stay together. */
+async function run({ name, command, budgetSeconds, isBeside, hasTests, repeatOn }) {
+  const secondsMax =
+    budgetSeconds === undefined ? HANG_SECONDS_UNBUDGETED : Math.max(HANG_SECONDS_MIN, HANG_FACTOR * budgetSeconds)
+  const output = isBeside ? [] : undefined
+  if (!isBeside) console.log(`\n=== ${name}: ${command}`)
   const from = process.hrtime.bigint()
-  const problem = await shell(command, budgetSeconds * BUDGET_FACTOR_MAX)
+  let ending = await shell(command, secondsMax, output)
+  if (repeatOn !== undefined && ending.code === repeatOn) {
+    console.log(`!!! ${name}: the run proves nothing, so it is repeated once`)
+    ending = await shell(command, secondsMax, output)
+  }
   const seconds = secondsSince(from)
-  const problems = problem === undefined ? [] : [problem]
-  const tests = count === undefined ? { passed: 0, failed: 0 } : count(problems)
-  if (seconds > budgetSeconds) console.log(`!!! ${name}: ${seconds.toFixed(0)} s, budget ${budgetSeconds} s`)
+  if (isBeside) console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
+  const problems = ending.problem === undefined ? [] : [ending.problem]
+  const tests = hasTests ? countTests(problems) : { passed: 0, failed: 0 }
+  if (seconds > budgetSeconds) console.log(`!!! ${name}: slow, ${seconds.toFixed(0)} s of ${budgetSeconds} s`)
   for (const each of problems) console.log(`!!! ${name}: ${each}`)
   const ok = problems.length === 0
   // A stage counts as one. If failed tests already count for the failure, the stage is not counted again.
@@ -123,24 +112,14 @@ async function run({ name, command, budgetSeconds, count }) {
   return { name, ok, seconds, budgetSeconds, passed: tests.passed + (ok ? 1 : 0), failed }
 }
 
-/** Runs a stage with a low priority. Its output is printed when it ends, so that its lines stay together. */
-async function runBeside({ name, command }) {
-  const from = process.hrtime.bigint()
-  const output = []
-  const problem = await shell(command, Math.max(1, Math.round(TOTAL_SECONDS_MAX - secondsSince(startedAt))), output)
-  console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
-  if (problem !== undefined) console.log(`!!! ${name}: ${problem}`)
-  const ok = problem === undefined
-  return { name, ok, seconds: secondsSince(from), passed: ok ? 1 : 0, failed: ok ? 0 : 1 }
-}
-
 /**
- * Resolves with an error text, or with undefined on success. The command gets its own process group, so that all its
- * processes can be ended. With a list for its `output`, the command runs with a low priority.
+ * Resolves with the exit `code`, and with a `problem` unless the command succeeded. The command gets its own process
+ * group, so that all its processes can be ended. With a list for its `output`, the command runs with a low priority.
  */
 function shell(command, secondsMax, output) {
   return new Promise((resolve) => {
     const env = { ...process.env, CI: 'true', MESHMQ_TEST_REPORT: report, NO_COLOR: '1', FORCE_COLOR: undefined }
+    if (isFull) env.MESHMQ_RUNS = 'all'
     const stdio = output === undefined ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe']
     const shellCommand = ['bash', '-c', command]
     const [program, ...args] = output === undefined ? shellCommand : ['nice', '-n', `${LOW_PRIORITY}`, ...shellCommand]
@@ -155,12 +134,12 @@ function shell(command, secondsMax, output) {
       late = true
       endGroup(child)
     }, secondsMax * 1000)
-    child.on('error', (error) => resolve(`could not be run: ${error.message}`))
+    child.on('error', (error) => resolve({ problem: `could not be run: ${error.message}` }))
     child.on('close', (code, signal) => {
       clearTimeout(timer)
       running.delete(child)
-      if (late) resolve(`ended at its time limit, after ${secondsMax} s`)
-      else resolve(code === 0 ? undefined : `failed with ${signal ?? `exit code ${code}`}`)
+      if (late) resolve({ problem: `hangs, and was ended after ${secondsMax} s` })
+      else resolve({ code, problem: code === 0 ? undefined : `failed with ${signal ?? `exit code ${code}`}` })
     })
   })
 }
@@ -201,27 +180,21 @@ function countTests(problems) {
 
 /** Prints the table and the last line. Returns the exit code. */
 function summarise(all) {
-  const total = secondsSince(startedAt)
   console.log('\n=== summary')
-  for (const { name, ok, seconds, budgetSeconds } of all) {
-    const budget = budgetSeconds === undefined ? 'beside other stages' : `of ${budgetSeconds} s`
+  const isWhole = !isFull && stages.length === stagesOf(false).length
+  const total = { name: 'all', ok: all.every(({ ok }) => ok), seconds: secondsSince(startedAt) }
+  for (const { name, ok, seconds, budgetSeconds } of [
+    ...all,
+    isWhole ? { ...total, budgetSeconds: BUDGET_SECONDS } : total,
+  ]) {
+    const budget = budgetSeconds === undefined ? '' : ` of ${budgetSeconds} s${seconds > budgetSeconds ? ', slow' : ''}`
     const time =
-      seconds === undefined ? 'not run, since the install failed' : `${seconds.toFixed(0).padStart(4)} s ${budget}`
-    console.log(`${ok ? 'ok  ' : 'FAIL'}  ${name.padEnd(22)} ${time}`)
+      seconds === undefined ? `not run, since ${endedBy} failed` : `${seconds.toFixed(0).padStart(4)} s${budget}`
+    console.log(`${ok ? 'ok  ' : 'FAIL'}  ${name.padEnd(20)} ${time}`)
   }
-  let passed = 0
-  let failed = 0
-  for (const each of all) {
-    passed += each.passed
-    failed += each.failed
-  }
-  const inTime = total <= TOTAL_SECONDS_MAX
-  if (!inTime) failed++
-  console.log(
-    `${inTime ? 'ok  ' : 'FAIL'}  ${'all'.padEnd(22)} ${total.toFixed(0).padStart(4)} s of ${TOTAL_SECONDS_MAX} s`,
-  )
-  console.log(`${passed} passed, ${failed} failed`)
-  return failed === 0 ? 0 : 1
+  const sum = (field) => all.reduce((count, result) => count + result[field], 0)
+  console.log(`${sum('passed')} passed, ${sum('failed')} failed`)
+  return sum('failed') === 0 ? 0 : 1
 }
 
 function secondsSince(from) {

@@ -64,7 +64,7 @@ function packageDoors(): string[] {
 }
 
 function isStarted(file: string): boolean {
-  const starters = ['.ci/run', 'scripts/check.js', 'vitest.config.ts']
+  const starters = ['.ci/run', 'scripts/check-stages.js', 'vitest.config.ts']
   const text = [...Object.values(manifest.scripts), ...starters.map((starter) => readText(starter))].join('\n')
   return text.includes(file)
 }

@@ -1,6 +1,7 @@
 /**
  * The package as users get it: packed from a copy of the sources, which also builds it, and installed by npm into an
- * empty project. This is done once for each state of the sources. The checkout's own dist/ is neither used nor changed.
+ * empty project. This is done once for each state of the sources. The checkout's own dist/ is not changed; a copy of it
+ * saves the build if it was made from the same sources.
  */
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -36,10 +37,15 @@ const inputs = [
   'monitoring',
   'scripts',
   'package.json',
+  'package-lock.json',
   'tsconfig.json',
   'tsconfig.build.json',
   '.npmrc',
+  'README.md',
+  'CHANGELOG.md',
+  'LICENSE',
 ]
+const TARBALL = 'meshmq.tgz'
 
 /** How many milliseconds another process may take to make the same project. */
 const PACKING_MS_MAX = 180_000
@@ -51,10 +57,17 @@ let project: string | undefined
  * meshmq installed.
  */
 export async function packMeshmq(): Promise<void> {
-  const given = process.env.MESHMQ_PROOF_PROJECT
-  const made = given ?? path.join(os.tmpdir(), `meshmq-packed-${hashOfInputs()}`)
-  if (!existsSync(made)) await inTurn(made, () => install(made))
-  project = made
+  project = await projectAt(process.env.MESHMQ_PROOF_PROJECT)
+}
+
+/** The tarball of the present sources. */
+export async function packedTarball(): Promise<string> {
+  return path.join(await projectAt(), TARBALL)
+}
+
+async function projectAt(folder = path.join(os.tmpdir(), `meshmq-packed-${hashOfInputs()}`)): Promise<string> {
+  if (!existsSync(folder)) await inTurn(folder, () => install(folder))
+  return folder
 }
 
 /**
@@ -114,13 +127,16 @@ async function install(made: string): Promise<void> {
   try {
     const source = path.join(scratch, 'source')
     for (const input of inputs) cpSync(path.join(root, input), path.join(source, input), { recursive: true })
+    const dist = path.join(root, 'dist')
+    if (existsSync(dist)) cpSync(dist, path.join(source, 'dist'), { recursive: true })
     symlinkSync(path.join(root, 'node_modules'), path.join(source, 'node_modules'))
     await npm(source, 'pack', '--pack-destination', scratch)
     const tarball = readdirSync(scratch).find((file) => file.endsWith('.tgz'))!
     const target = path.join(scratch, 'project')
     mkdirSync(target)
     writeFileSync(path.join(target, 'package.json'), '{ "name": "proof", "private": true, "type": "module" }\n')
-    await npm(target, 'install', '--no-audit', '--no-fund', '--prefer-offline', path.join(scratch, tarball))
+    renameSync(path.join(scratch, tarball), path.join(target, TARBALL))
+    await npm(target, 'install', '--no-audit', '--no-fund', '--prefer-offline', `./${TARBALL}`)
     renameSync(target, made)
   } finally {
     rmSync(scratch, { recursive: true, force: true })

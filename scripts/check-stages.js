@@ -1,0 +1,67 @@
+/**
+ * The stages of `npm run check` and `npm run check:full`, in their order. scripts/check.js runs them.
+ *
+ * | Field           | Meaning                                                                          |
+ * |-----------------|----------------------------------------------------------------------------------|
+ * | `budgetSeconds` | its usual time on two cores in `npm run check`. A slower stage is only reported  |
+ * | `isRequired`    | if it fails, the run ends                                                        |
+ * | `isAlone`       | it keeps both cores busy, so nothing runs beside it                              |
+ * | `isBeside`      | it runs with a low priority while the other stages wait for real time to pass    |
+ * | `hasTests`      | vitest reports what passed                                                       |
+ * | `repeatOn`      | the exit code after which it is run once more                                    |
+ */
+
+/** The README's line for the tests. CI runs its two commands, with lint and types between them. */
+export const README_LINE = 'npm ci && npm test'
+const [INSTALL, TEST] = README_LINE.split(' && ')
+
+/** jepsen-lite's exit code for a run that found nothing wrong, but proves nothing. An invalid run has another one. */
+const VERDICT_UNKNOWN = 2
+
+/** Takes the place of `install` when stages are chosen by name. */
+export const buildStage = {
+  name: 'build',
+  command: 'npm run build',
+  budgetSeconds: 30,
+  isRequired: true,
+  isAlone: true,
+}
+
+export function stagesOf(isFull) {
+  const onlyFull = (...stages) => (isFull ? stages : [])
+  const seeds = (few, all) => (isFull ? `--seeds ${all} --floors` : `--seeds ${few}`)
+  const withPrograms = (command) => `node scripts/install-programs.js && ${command}`
+  return [
+    { name: 'install', command: INSTALL, budgetSeconds: 40, isRequired: true, isAlone: true },
+    { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, isAlone: true },
+    { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, isAlone: true },
+    { name: 'test', command: TEST, budgetSeconds: 100, isAlone: true, hasTests: true },
+    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 280, hasTests: true },
+    { name: 'programs', command: withPrograms('npm run test:programs'), budgetSeconds: 50, hasTests: true },
+    { name: 'dashboard', command: withPrograms('npm run test:dashboard'), budgetSeconds: 30, hasTests: true },
+    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 20 },
+    { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 15 },
+    { name: 'examples', command: 'npm run examples', budgetSeconds: 20 },
+    { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 30 },
+    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 35 },
+    faults('faults-lost-writes', 'queue', 'lost-writes'),
+    faults('faults-partition', 'linearizable', 'partition'),
+    ...onlyFull(
+      faults('faults-kill', 'queue', 'kill'),
+      faults('faults-amqp', 'amqp', 'kill'),
+      { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
+      { name: 'tools', command: 'npm run test:full', hasTests: true },
+      // This takes a minute if every break is still found by its last seed, and much longer if breaks need a new search.
+      { name: 'sim-selftest', command: 'npm run sim:selftest', isBeside: true },
+    ),
+    // The coverage floors hold only over all seeds.
+    { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, isBeside: true },
+    { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, isBeside: true },
+  ]
+}
+
+/** Besides its thirty seconds, a run needs about fifteen to start, heal, drain and agree. */
+function faults(name, workload, nemesis) {
+  const command = `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds 30 --seed 7`
+  return { name, command, budgetSeconds: 45, repeatOn: VERDICT_UNKNOWN }
+}

@@ -1,0 +1,56 @@
+/** Runs scripts/check.js in a folder of its own, where the commands of the stages do what each test says. */
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+
+const root = path.resolve(import.meta.dirname, '../..')
+
+function check(args: string[], scripts: Record<string, string>) {
+  const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-stages-'))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  for (const file of ['scripts/check.js', 'scripts/check-stages.js', 'README.md']) {
+    cpSync(path.join(root, file), path.join(folder, file))
+  }
+  // The comment sign takes the arguments that a stage adds.
+  const logged = Object.entries({ build: 'true', ...scripts }).map(([name, script]) => {
+    return [name, `echo ${name}$MESHMQ_RUNS >> ran; ${script} #`]
+  })
+  writeFileSync(path.join(folder, 'ran'), '')
+  writeFileSync(
+    path.join(folder, 'package.json'),
+    JSON.stringify({ type: 'module', scripts: Object.fromEntries(logged) }),
+  )
+  const env = { ...process.env, MESHMQ_RUNS: undefined }
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['scripts/check.js', ...args], { cwd: folder, env })
+  const ran = readFileSync(path.join(folder, 'ran'), 'utf8').split('\n').filter(Boolean)
+  return { status, ran, last: `${stdout}`.trimEnd().split('\n').at(-1), stderr: `${stderr}` }
+}
+
+it('runs nothing after lint has failed', () => {
+  const scripts = { lint: 'exit 1', types: 'true', sim: 'true' }
+  const expected = { status: 1, ran: ['build', 'lint'], last: '1 passed, 3 failed' }
+  expect(check(['sim', 'types', 'lint'], scripts)).toMatchObject(expected)
+})
+
+it.each([
+  ['unknown once', '[ -e once ] || { touch once; exit 2; }', 2, 0],
+  ['unknown twice', 'exit 2', 2, 1],
+  ['invalid', 'exit 1', 1, 1],
+])('a fault run that is %s', (_, jepsen, runs, status) => {
+  expect(check(['faults-partition'], { jepsen })).toMatchObject({
+    status,
+    ran: ['build', ...Array(runs).fill('jepsen')],
+  })
+})
+
+it('does all runs in the full check, and goes on after a stage that is not required', () => {
+  const result = check(['--full', 'faults-kill', 'guard'], { 'bench:guard': 'exit 1', jepsen: 'true' })
+  expect(result).toMatchObject({ status: 1, ran: ['buildall', 'bench:guardall', 'jepsenall'] })
+})
+
+it('names the stages if it is asked for one that it does not have', () => {
+  const stderr = expect.stringMatching(/no stage faults-kill\. The stages are: install, lint, /)
+  expect(check(['faults-kill'], {})).toMatchObject({ status: 1, ran: [], stderr })
+})

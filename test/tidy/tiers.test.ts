@@ -1,0 +1,32 @@
+import { readdirSync } from 'node:fs'
+import path from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { createVitest } from 'vitest/node'
+import { readText } from './sources.ts'
+
+const root = path.resolve(import.meta.dirname, '../..')
+const { stagesOf } = await import(path.join(root, 'scripts/check-stages.js'))
+const { scripts } = JSON.parse(readText('package.json'))
+
+/** Everything in the repository that is named like a test. */
+function testFiles(): string[] {
+  return readdirSync(root, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory() && !/^(\.|node_modules$|dist|data$)/.test(entry.name))
+    .flatMap(({ name }) =>
+      readdirSync(path.join(root, name), { recursive: true }).map((file) => path.join(root, name, `${file}`)),
+    )
+    .filter((file) => /\.(test|spec)\.[cm]?[jt]sx?$/.test(file))
+}
+
+it('every test file is run by exactly one stage of the full check', async () => {
+  const vitest = await createVitest('test', { root, watch: false })
+  onTestFinished(() => vitest.close())
+  const specifications = await vitest.globTestSpecifications()
+  const run = stagesOf(true).flatMap(({ command, hasTests }: { command: string; hasTests?: true }) => {
+    if (!hasTests) return []
+    const script = scripts[/npm (?:run )?(\S+)$/.exec(command)![1]!]
+    const projects = new RegExp(`^${/--project "?([^" ]+)/.exec(script)![1]!.replace('*', '.*')}$`)
+    return specifications.filter(({ project }) => projects.test(project.name)).map(({ moduleId }) => moduleId)
+  })
+  expect(run.toSorted()).toEqual(testFiles().toSorted())
+})
