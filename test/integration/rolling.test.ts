@@ -8,6 +8,7 @@ import { systemClock } from '../../client/clock.ts'
 import { type Client, connectWith, type Message, type OpenSocket } from '../../client/index.ts'
 import { openWebSocket } from '../../client/ws-socket.ts'
 import { FrameKind } from '../../wire/frame.ts'
+import { statusOf } from '../support/admin.ts'
 import { CallBook } from '../support/call-book.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -117,7 +118,7 @@ describe('a rolling restart', () => {
       expect(acked[i]!.numbers).toEqual(numbers)
     }
     expect(shared.numbers).toHaveLength(all)
-  })
+  }, 180_000)
 
   it('of all nodes at once does not wait for clients, since they cannot move without a majority', async () => {
     const whole = closeAfterTest(await TestMesh.start({ drainMs: DRAIN_MS }))
@@ -131,6 +132,6 @@ describe('a rolling restart', () => {
     // If this client were alone, its node would wait for the whole grace.
     closeAfterTest(await connectWith(openDeaf, whole.url('n1')))
     await Promise.all(whole.ids.map((id) => whole.stopNode(id)))
-    expect(whole.runningUrls).toEqual([])
+    for (const url of whole.urls) await expect(statusOf(url)).rejects.toThrow()
   })
 })

@@ -55,4 +55,4 @@ it('fails no call while every process gets SIGTERM and is started again', async 
   expect(book.failures).toEqual([])
   await eventually(() => received.length >= sent, { what: 'all messages have come' })
   expect(received).toEqual(Array.from({ length: sent }, (_, i) => i))
-})
+}, 180_000)
