@@ -1,5 +1,5 @@
 /** Values that only some clients write: bytes in place of text, large and negative numbers, and headers above a frame. */
-import fc from 'fast-check'
+
 import { describe, expect, it } from 'vitest'
 import { bytesOfText, textOfBytes } from '../../node/amqp/codec/byte-text.ts'
 import { FieldReader } from '../../node/amqp/codec/field-reader.ts'
@@ -11,6 +11,7 @@ import { type Content, Decimal, type Method } from '../../node/amqp/codec/types.
 import { headersOf } from '../../node/amqp/headers.ts'
 import { hasHalfCharacter } from '../../wire/name-checks.ts'
 import { eventually } from '../support/eventually.ts'
+import { fc } from '../support/property.ts'
 import { newName, nextOf, openChannel, openRaw, sdk } from './rabbit.ts'
 import type { RawClient } from './raw-client.ts'
 

@@ -1,8 +1,8 @@
-import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { JsonEncoder } from '../../wire/json-encoder.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, encodeMessage } from '../../wire/message.ts'
+import { fc } from '../support/property.ts'
 
 function encode(json: string, bytesMax: number = limits.messageBytesMax) {
   const encoder = new JsonEncoder(json, bytesMax)
