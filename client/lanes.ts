@@ -108,9 +108,10 @@ export class Lanes {
     this.of(delivery).waiting.insert(delivery, (other) => other.isBehind(delivery) ?? isPassed)
   }
 
-  of({ topic, exchange }: Delivery): Lane {
+  of({ row: { dispatchTopic, topic: published, exchange } }: Delivery): Lane {
+    const topic = dispatchTopic ?? published
     // A message of any other exchange has a routing key and no topic, so no subscription can name it by its pattern.
-    const isOnTopic = exchange === undefined || exchange === TOPICS_EXCHANGE
+    const isOnTopic = dispatchTopic !== undefined || exchange === undefined || exchange === TOPICS_EXCHANGE
     // No key has the character NUL.
     const name = isOnTopic ? topic : `\0${topic}`
     const known = this.#byTopic.get(name)

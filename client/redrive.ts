@@ -39,6 +39,7 @@ interface Progress {
   readonly redrive: number
   readonly moved: number
   readonly isDone: boolean
+  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
 }
 
 /** The machine version that brought redrives. */
@@ -132,12 +133,26 @@ async function follow(
       moved = progress.moved
       onProgress?.(moved)
     }
-    if (redrives !== undefined && (progress === undefined || progress.isDone)) return moved
+    if (redrives !== undefined && (progress === undefined || progress.isDone)) return resultOf(progress, moved)
     const { clock } = session
     // A test awaits this call while its time stands still. The cluster needs a millisecond after each full log entry.
     if (clock.advance && !hasRate && (hasProgressed || pauseMs === PAUSE_MS)) await clock.advance(hasProgressed ? 1 : 0)
     else await pause(clock, pauseMs, signal)
   }
+}
+
+/** Throws unless all messages were moved. Without `progress` the cluster has forgotten the redrive. */
+function resultOf(progress: Progress | undefined, moved: number): number {
+  if (progress === undefined) {
+    const message = `the move has ended after at least ${moved} messages, and the cluster no longer knows its result`
+    throw new MeshError('NotFound', message, { outcome: 'unknown', moved })
+  }
+  if (progress.stoppedBy === undefined) return moved
+  const { queue, reason } = progress.stoppedBy
+  const cause = `the queue '${queue}' ${reason === 'full' ? 'is full' : 'was deleted'}`
+  const message = `${cause}: ${moved} messages were moved, and the others stay where they are`
+  const outcome = moved > 0 ? 'applied' : 'not-applied'
+  throw new MeshError(reason === 'full' ? 'QueueFull' : 'NotFound', message, { outcome, moved })
 }
 
 /** Returns undefined if no answer came. The redrive goes on, so the client asks again. */

@@ -167,7 +167,7 @@ describe('the documents', () => {
     const newest = Object.fromEntries(tableRows(protocol, 'Format')!.map(([format, version]) => [format, version]))
     expect(newest).toEqual(versions)
     const { checkpoints, machine } = versions
-    const told = `checkpoint version (${checkpoints}), machine version (3 or ${machine}),`
+    const told = `checkpoint version (${checkpoints}), machine version (3 to ${machine}),`
     expect(readText('docs/internals/STORAGE.md')).toContain(told)
   })
 

@@ -64,6 +64,11 @@ export interface OutgoingDelivery {
   /** As published. */
   readonly key?: string | undefined
   readonly priority?: number | undefined
+  /**
+   * Of a message that came from another queue, if no binding of this queue matches its topic: the topic by which a client
+   * chooses the subscription. It is the one that the message had in this queue before, or else the name of the queue.
+   */
+  readonly dispatchTopic?: string | undefined
 }
 
 export interface IncomingDelivery extends OutgoingDelivery {
@@ -78,6 +83,7 @@ const rowExtras = {
   key: (value: unknown) => typeof value === 'string',
   priority: Number.isInteger,
   exchange: (value: unknown) => typeof value === 'string',
+  dispatchTopic: (value: unknown) => typeof value === 'string',
 } as const
 type RowExtra = keyof typeof rowExtras
 const rowExtraNames = Object.keys(rowExtras) as RowExtra[]
@@ -142,11 +148,12 @@ function encodeExtras(deliveries: readonly OutgoingDelivery[], fence: number | u
   const extras: Extras = fence === undefined ? {} : { fence }
   const { length } = deliveries
   for (let row = 0; row < length; row++) {
-    const { deaths, key, priority, exchange } = deliveries[row]!
+    const { deaths, key, priority, exchange, dispatchTopic } = deliveries[row]!
     if (deaths !== undefined) extras.deaths = withFact(extras.deaths, length, row, deaths)
     if (key !== undefined) extras.key = withFact(extras.key, length, row, key)
     if (priority !== undefined) extras.priority = withFact(extras.priority, length, row, priority)
     if (exchange !== undefined) extras.exchange = withFact(extras.exchange, length, row, exchange)
+    if (dispatchTopic !== undefined) extras.dispatchTopic = withFact(extras.dispatchTopic, length, row, dispatchTopic)
   }
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
@@ -204,6 +211,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             key: factOf(extras.key, i),
             priority: factOf(extras.priority, i),
             exchange: factOf(extras.exchange, i),
+            dispatchTopic: factOf(extras.dispatchTopic, i),
           },
     )
     start = end

@@ -81,11 +81,14 @@ export class MeshError extends Error {
   /** Whether the same call may succeed later. */
   readonly retryable: boolean
   readonly outcome: Outcome
+  /** Of a move or redrive that stopped early: the number of messages that it has moved. */
+  declare readonly moved?: number
 
-  constructor(code: ErrorCode, message: string, options: { outcome?: Outcome; cause?: unknown } = {}) {
+  constructor(code: ErrorCode, message: string, options: { outcome?: Outcome; cause?: unknown; moved?: number } = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })
     this.code = code
     this.retryable = errorKinds[code].retryable
     this.outcome = options.outcome ?? errorKinds[code].outcome
+    if (options.moved !== undefined) this.moved = options.moved
   }
 }

@@ -37,13 +37,13 @@ export interface QueueSettings {
   readonly deadLetter?: string | false | DeadLetterRoute
   /**
    * A message that has been in the queue for this long becomes a dead letter. One that a consumer holds is judged when it
-   * comes back. Applies to messages that join from then on. Milliseconds, up to a year; default: messages stay. With 0, a
+   * comes back. A change also applies to the messages that wait. Milliseconds, up to a year; default: messages stay. With 0, a
    * message becomes a dead letter unless a consumer can have it at once.
    */
   readonly ttlMs?: number
   /** The most messages that may wait in the queue. Those that a consumer holds do not count, nor do delayed ones. */
   readonly maxLength?: number
-  /** The most bytes of messages that may wait in the queue. Messages count that came while the queue had this setting. */
+  /** The most bytes of messages that may wait in the queue. Messages count that were published while any queue had this setting. */
   readonly maxBytes?: number
   /**
    * What happens above `maxLength` or `maxBytes`, which need this setting. `reject`: publishes fail with `QueueFull`.

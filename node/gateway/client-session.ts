@@ -33,6 +33,7 @@ import type { Attachment, Effect } from '../queue/index.ts'
 import type { FrameSocket } from '../socket.ts'
 import { readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
 import { DeliveryPump } from './delivery-pump.ts'
+import type { Bindings } from './dispatch-topic.ts'
 import { QueryTurns } from './query-turns.ts'
 import { type Traffic, UnjudgedFrames } from './traffic.ts'
 
@@ -63,6 +64,7 @@ export interface SessionOptions {
   readonly bufferBytesMax: number
   readonly router: Router
   readonly bodies: Bodies
+  readonly bindings: Bindings
   readonly requests: RequestDesk
   readonly queries: QueryDesk
   readonly traffic: Traffic

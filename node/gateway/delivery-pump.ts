@@ -15,6 +15,7 @@ import { type Bodies, MessageReader } from '../group/bodies.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Death, Effect } from '../queue/index.ts'
 import type { FrameSocket } from '../socket.ts'
+import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 import { toldDeath, withDeaths } from './told-deaths.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -25,6 +26,7 @@ const REST_BYTES_MAX = 1024 * 1024
 export interface PumpOptions {
   readonly group: number
   readonly bodies: Bodies
+  readonly bindings: Bindings
   readonly logger: Logger
   /** Nothing is sent while more bytes than this wait for the client. */
   readonly bufferBytesMax: number
@@ -114,7 +116,7 @@ export class DeliveryPump {
 
   /** Sends as many rows as are at hand and fit into one frame. Returns false when the first body has to be fetched. */
   #sendSome(lane: Lane, effect: Deliver): boolean {
-    const { clientFrameBytesMax, group, logger } = this.#options
+    const { bindings, clientFrameBytesMax, group, logger } = this.#options
     const first = lane.sent
     const deliveries: OutgoingDelivery[] = []
     let bytes = 0
@@ -131,7 +133,8 @@ export class DeliveryPump {
       if (delivery === undefined) break
       isTooLarge = delivery.message.length + REST_BYTES_MAX > clientFrameBytesMax
       if (isTooLarge) break
-      deliveries.push(deaths === undefined ? delivery : withDeaths(delivery, deaths, told(lane, deaths, delivery)))
+      const whole = deaths === undefined ? delivery : withDeaths(delivery, deaths, told(lane, deaths, delivery))
+      deliveries.push(effect.transferred?.[row] ? withDispatchTopic(bindings, effect.consumer, whole) : whole)
       bytes += delivery.message.length
       row++
     }

@@ -414,6 +414,7 @@ export class Gateway implements ClientEffects {
       bufferBytesMax: config.clientBufferBytesMax,
       router: group.router,
       bodies,
+      bindings: group.machine,
       requests: this.#node.requests,
       queries: this.#queries,
       traffic,

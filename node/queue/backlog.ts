@@ -15,13 +15,14 @@ import type { DeathReason } from '../../wire/deliver-frame.ts'
 import { defaults } from '../../wire/limits.ts'
 import type { PerKeyRule } from '../../wire/queue-settings.ts'
 import type { DeadLetterLines } from './dead-letter-lines.ts'
-import { type History, isSuspect } from './history.ts'
+import { expiresMs, type History, isSuspect, MOMENT_MS } from './history.ts'
 import type { KeyGroup } from './key-group.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import type { CapturedLine } from './line.ts'
 import { byOrder, type MessageRun } from './order.ts'
 import type { Pace } from './pace.ts'
 import { Rank } from './rank.ts'
+import { RankOrder } from './rank-order.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
@@ -38,11 +39,26 @@ export interface CapturedBacklog {
   readonly scheduled: SortedMessages | undefined
 }
 
+/** A queue's TTL counts from when a message joined, or from `sinceMs` if that is later. */
+export interface QueueTtl {
+  readonly ttlMs: number
+  /** The machine time since which the queue has had a TTL without a break. */
+  readonly sinceMs: number
+}
+
 export class Backlog {
   /** Messages without a key and with the usual priority. */
   readonly #usual = new Rank(defaults.priority)
   /** Messages without a key, by priority. The highest comes first. */
   readonly #ranks: Rank[] = [this.#usual]
+  /** The same ranks, with their priorities as indexes. Empty while there is only the usual one. */
+  readonly #byPriority: Rank[] = []
+  /** Number of messages in all ranks but the usual one. */
+  #inOtherRanks = 0
+  /** Undefined until somebody asks for the oldest message or the next expiry among several ranks. */
+  #rankOrder: RankOrder | undefined
+  /** The TTL of the queue, as far as it is not part of the messages' own. Undefined: there is none. */
+  #ttl: QueueTtl | undefined
   /** Undefined if no message ever had a key. */
   #keyed: KeyedMessages | undefined
   #rule: PerKeyRule = {}
@@ -55,6 +71,7 @@ export class Backlog {
   readonly #delayed = new SortedMessages()
   /** Messages that were published with a delay. They join the end of the queue when it is over. */
   readonly #coming = new SortedMessages()
+  #unrouted = 0
   /** Messages that were published for a time of the wall clock. Undefined if the queue never had one, as most queues. */
   #scheduled: SortedMessages | undefined
 
@@ -65,19 +82,18 @@ export class Backlog {
   /** Number of messages that wait for a consumer, or for others with the same key. */
   get ready(): number {
     if (this.#turns === 0) return this.#usual.length
-    let ready = this.#keyed?.length ?? 0
-    for (const rank of this.#ranks) ready += rank.length
-    return ready
+    return this.#usual.length + this.#inOtherRanks + (this.#keyed?.length ?? 0)
   }
 
   /** Whether a consumer may get a message now, beside others. */
   get hasNext(): boolean {
     if (this.#usual.length > 0) return true
-    return this.#turns > 0 && (this.#keyed?.next !== undefined || this.#firstRank !== undefined)
+    return this.#turns > 0 && (this.#inOtherRanks > 0 || this.#keyed?.next !== undefined)
   }
 
   /** The rank with the highest priority that has messages. */
   get #firstRank(): Rank | undefined {
+    if (this.#inOtherRanks === 0) return this.#usual.length > 0 ? this.#usual : undefined
     for (const rank of this.#ranks) if (rank.length > 0) return rank
     return undefined
   }
@@ -120,7 +136,40 @@ export class Backlog {
 
   /** Machine time at which messages expire next, or infinity if none does. */
   get expiresMs(): number {
+    return this.#ttl === undefined ? this.#ownExpiresMs : Math.min(this.#ownExpiresMs, this.#oldestExpiresMs)
+  }
+
+  /** The same by the TTLs of the messages alone. */
+  get #ownExpiresMs(): number {
     return this.#turns === 0 && this.#suspects.length === 0 ? this.#usual.expiresMs : this.#expiresFirst().expiresMs
+  }
+
+  /** The same by the TTL of the queue alone. It is equal for all messages, so the oldest one expires first. */
+  get #oldestExpiresMs(): number {
+    const first = this.#isSuspectOldest ? this.firstSuspect : this.oldest
+    return first === undefined ? Number.POSITIVE_INFINITY : this.#queueExpiresMs(first.history)
+  }
+
+  get #isSuspectOldest(): boolean {
+    const { firstSuspect } = this
+    if (firstSuspect === undefined) return false
+    const { oldest } = this
+    return oldest === undefined || byOrder(firstSuspect, oldest) < 0
+  }
+
+  /** Machine time at which a message that has joined expires, by its own TTL or by that of the queue. */
+  expiresMsOf(history: History | undefined): number {
+    return Math.min(expiresMs(history), this.#queueExpiresMs(history))
+  }
+
+  #queueExpiresMs(history: History | undefined): number {
+    if (this.#ttl === undefined) return Number.POSITIVE_INFINITY
+    return Math.max(history?.joinedMs ?? 0, this.#ttl.sinceMs) + (this.#ttl.ttlMs || MOMENT_MS)
+  }
+
+  /** From now on this TTL applies to all messages, also to those that are there already. */
+  setTtl(ttl: QueueTtl | undefined): void {
+    this.#ttl = ttl
   }
 
   /** Machine time at which `look` has something to do, or infinity. */
@@ -130,8 +179,19 @@ export class Backlog {
 
   /** The message that `takeOldest` takes first. Undefined if none is ready. */
   get oldest(): MessageRun | undefined {
-    const source = this.#oldestIn()
+    const source = this.#oldestIn(this.#keyed?.oldest)
     return source instanceof Rank ? source.first : source?.head
+  }
+
+  /** The message that `takeMovable` takes first. Undefined if there is none. */
+  get oldestMovable(): MessageRun | undefined {
+    const source = this.#oldestIn(this.#keyed?.oldestIdle)
+    return source instanceof Rank ? source.first : source?.head
+  }
+
+  /** Number of dead letters among the coming messages. They wait for their routing (dead-letters.ts). */
+  get unrouted(): number {
+    return this.#unrouted
   }
 
   /** The message that `takeSuspect` takes. Undefined if there is none. */
@@ -157,11 +217,13 @@ export class Backlog {
     const rank = this.#rankOf(run)
     if (this.#turns > 0 && rank.length === 0) rank.turn = ++this.#turns
     rank.append(run)
+    this.#count(rank, run, 1)
   }
 
   /** Keeps messages that were published with a delay until they join. */
   postpone(run: MessageRun, dueMs: number): void {
     this.#coming.push(dueMs, run)
+    if (run.history?.isDead) this.#unrouted += run.count
   }
 
   /** Keeps messages that were published for a time of the wall clock until they join. */
@@ -188,7 +250,11 @@ export class Backlog {
       if (hasKey(run.history)) {
         this.#keyed!.giveBack(run)
         this.#keyed!.release(run.history!, run.count, isUndone)
-      } else this.#rankOf(run).giveBack(run)
+      } else {
+        const rank = this.#rankOf(run)
+        rank.giveBack(run)
+        this.#count(rank, run, 1)
+      }
     }
   }
 
@@ -209,7 +275,10 @@ export class Backlog {
 
   /** Takes messages that are due to join, at most `most`. Undefined if there are none. */
   takeComing(nowMs: number, most: number): MessageRun | undefined {
-    return this.#coming.length > 0 && this.#coming.dueMs <= nowMs ? takeJoining(this.#coming, most) : undefined
+    if (this.#coming.length === 0 || this.#coming.dueMs > nowMs) return undefined
+    const run = takeJoining(this.#coming, most)
+    if (run.history?.isDead) this.#unrouted -= run.count
+    return run
   }
 
   /** Takes the next message, and those that follow it directly, at most `most` in all. `hasNext` must be true. */
@@ -219,19 +288,27 @@ export class Backlog {
 
   /** Takes the message that has waited for longest, and those that follow it directly, at most `most`. There must be one. */
   takeOldest(most: number): MessageRun {
-    const source = this.#oldestIn()!
-    return this.#weigh(source instanceof Rank ? source.take(most) : this.#keyed!.drop(source, most), -1)
+    return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
+  }
+
+  /** The same, but for the messages of keys that are busy: in another queue they would overtake the one that is away. */
+  takeMovable(most: number): MessageRun {
+    return this.#takeFrom(this.#oldestIn(this.#keyed?.oldestIdle)!, most)
+  }
+
+  #takeFrom(source: Rank | KeyGroup, most: number): MessageRun {
+    const run = source instanceof Rank ? this.#count(source, source.take(most), -1) : this.#keyed!.drop(source, most)
+    return this.#weigh(run, -1)
   }
 
   /** Takes the oldest dead letter from this queue, and those that follow it directly, at most `most`. There must be one. */
   takeDeadLetters(origin: string, reason: DeathReason | undefined, most: number): MessageRun {
-    return this.#weigh(this.deadLetters!.takeOf(origin, reason, most), -1)
+    return this.#weigh(this.#count(this.#usual, this.deadLetters!.takeOf(origin, reason, most), -1), -1)
   }
 
-  /** Returns where the message is that has waited for longest: among those without a key, or with one. */
-  #oldestIn(): Rank | KeyGroup | undefined {
-    const rank = this.#ranks.filter(({ length }) => length > 0).sort((a, b) => byOrder(a.first!, b.first!))[0]
-    const group = this.#keyed?.oldest
+  /** Returns where the message is that has waited for longest: among those without a key, or with this one. */
+  #oldestIn(group: KeyGroup | undefined): Rank | KeyGroup | undefined {
+    const rank = this.#ranks.length === 1 ? this.#firstRank : this.#sortedRanks.oldest
     return group !== undefined && (rank === undefined || byOrder(group.head, rank.first!) < 0) ? group : rank
   }
 
@@ -244,14 +321,21 @@ export class Backlog {
     this.#turns++
     if (isOfKey) return this.#keyed!.take(group!, this.#turns, nowMs)
     rank!.turn = this.#turns
-    return rank!.take(difference === 0 ? 1 : most)
+    return this.#count(rank!, rank!.take(difference === 0 ? 1 : most), -1)
   }
 
   /** Takes messages that expire next. There must be some. */
   takeExpiring(most: number): MessageRun {
+    if (this.#ttl !== undefined && this.#oldestExpiresMs <= this.#ownExpiresMs) {
+      return this.#isSuspectOldest ? this.#released(this.takeSuspect()) : this.takeOldest(most)
+    }
     const source = this.#expiresFirst()
     const run = source.takeExpiring(most)
-    if (source !== this.#suspects) return this.#weigh(run, -1)
+    if (source === this.#suspects) return this.#released(run)
+    return this.#weigh(source instanceof Rank ? this.#count(source, run, -1) : run, -1)
+  }
+
+  #released(run: MessageRun): MessageRun {
     this.release(run.history, run.count)
     return run
   }
@@ -272,16 +356,24 @@ export class Backlog {
     this.#keyed?.setRule(rule, nowMs)
   }
 
+  /** What `clear` and `setRule` look at one by one: keys, and messages that keep their keys busy. */
+  get keyRows(): number {
+    return this.#keyed === undefined ? 0 : this.#keyed.size + this.#suspects.length + this.#delayed.length
+  }
+
   clear(): void {
     for (const rank of this.#ranks) rank.clear()
+    this.#inOtherRanks = 0
+    this.#rankOrder = undefined
+    this.#unrouted = 0
     if (this.#keyed !== undefined) {
       while (this.#suspects.length > 0) this.release(this.#suspects.take(1).history, 1)
-      while (this.#delayed.length > 0) this.release(this.#delayed.take().history, 1)
+      for (const { run } of this.#delayed.rows()) this.release(run.history, run.count)
     }
     this.#suspects.clear()
     this.#delayed.clear()
     this.#coming.clear()
-    this.#keyed?.clear()
+    this.#keyed = this.#keyed?.cleared()
     this.#scheduled = undefined
     this.#waitingBytes = 0
   }
@@ -345,6 +437,18 @@ export class Backlog {
     return run
   }
 
+  /** Counts messages that have joined or left the rank. */
+  #count(rank: Rank, run: MessageRun, change: 1 | -1): MessageRun {
+    if (rank !== this.#usual) this.#inOtherRanks += change * run.count
+    this.#rankOrder?.changed(rank)
+    return run
+  }
+
+  get #sortedRanks(): RankOrder {
+    this.#rankOrder ??= new RankOrder(this.#ranks)
+    return this.#rankOrder
+  }
+
   #keys(): KeyedMessages {
     if (this.#keyed === undefined) {
       this.#keyed = new KeyedMessages()
@@ -360,8 +464,10 @@ export class Backlog {
   }
 
   #rankOfPriority(priority: number): Rank {
-    for (const known of this.#ranks) if (known.priority === priority) return known
+    const known = priority === defaults.priority ? this.#usual : this.#byPriority[priority]
+    if (known !== undefined) return known
     const rank = new Rank(priority)
+    this.#byPriority[priority] = rank
     this.#ranks.push(rank)
     this.#ranks.sort((a, b) => b.priority - a.priority)
     this.#turns ||= 1
@@ -369,8 +475,9 @@ export class Backlog {
   }
 
   #expiresFirst(): Rank | KeyedMessages {
-    const sources = [...this.#ranks, ...(this.#keyed === undefined ? [] : [this.#keyed]), this.#suspects]
-    return sources.reduce((first, each) => (each.expiresMs < first.expiresMs ? each : first))
+    const rank = (this.#ranks.length === 1 ? undefined : this.#sortedRanks.expiresFirst) ?? this.#usual
+    const first = this.#keyed !== undefined && this.#keyed.expiresMs < rank.expiresMs ? this.#keyed : rank
+    return this.#suspects.expiresMs < first.expiresMs ? this.#suspects : first
   }
 }
 

@@ -21,6 +21,18 @@ export const TIMER_RUN_MAX = 4096
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
+/**
+ * What the dead letters that one entry publishes again may cost, counted as for publishes. The run that reaches the bound may
+ * overrun it, and later ones wait for the next entries.
+ */
+export const DEAD_LETTER_ROUTING_PER_ENTRY_MAX = 131_072
+
+/** Queues and keys that the commands of one entry may walk through. The command that reaches the bound may overrun it. */
+export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
+
+/** What it counts to apply changed settings to one queue: about as much time as to walk past this many. */
+export const SETTINGS_WORK = 8
+
 /** Deliveries that one entry may cause. What is left is assigned by the next entries. */
 export const ASSIGNMENTS_PER_ENTRY_MAX = 32_768
 
@@ -60,6 +72,9 @@ export const FAILURES_REPORTED = 20
 
 /** In how many ways a message can have died, by queue and reason, before the oldest one but the first is forgotten. */
 export const DEATHS_KEPT_MAX = 64
+
+/** The most copies that dead letters become by being published again several times, with no rejection in between. */
+export const DEAD_LETTER_COPIES_MAX = 256
 
 /** Redrives that are under way or remembered. */
 export const REDRIVES_MAX = 100

@@ -36,7 +36,8 @@ export function applyControl(
     tell(step, to, session.outcomes.get(sequence) ?? { sequence })
     return
   }
-  if (sequence > expected || !hasRoom(step.state, session)) {
+  const mustWait = step.state.rules.boundsCommandWork && step.commandWork <= 0
+  if (sequence > expected || mustWait || !hasRoom(step.state, session)) {
     step.effects.push({ type: 'gap', to, expected })
     return
   }

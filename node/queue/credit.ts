@@ -20,6 +20,26 @@ export function mark(state: State, queue: Queue): void {
   state.unassigned.push(queue)
 }
 
+/**
+ * Sets the timer for the next message that expires. Messages with nearly the same TTL share a list, so one that leaves may
+ * uncover another that expires earlier.
+ */
+export function watchExpiry({ rules, timers, timeMs }: State, { backlog, expiry }: Queue): void {
+  if (rules.appliesTtlChanges) timers.setNoLater(expiry, Math.max(backlog.expiresMs, timeMs))
+}
+
+/** Messages have left the queue in another way than to a consumer. Among them may be expired ones that held the others back. */
+export function watchRemoval(state: State, queue: Queue): void {
+  if (!state.rules.appliesTtlChanges) return
+  watchExpiry(state, queue)
+  mark(state, queue)
+}
+
+/** Whether messages of the queue must expire before any other one leaves. Without its timer the queue has none that expire. */
+export function hasExpired({ rules, timeMs }: State, { backlog, expiry }: Queue): boolean {
+  return expiry.slot >= 0 && rules.appliesTtlChanges && backlog.expiresMs <= timeMs
+}
+
 /** Puts the consumer at the end of the ring if it has credit and is not there yet. */
 export function grantCredit(state: State, consumer: Consumer): void {
   const { queue } = consumer
@@ -178,6 +198,8 @@ interface Batch {
   readonly attempts: number[]
   /** Has holes for the messages that never were dead letters. */
   readonly deaths: (readonly Death[])[]
+  /** Has holes for the messages that were published into the queue. */
+  readonly transferred: true[]
 }
 
 interface Figures {
@@ -193,7 +215,7 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
   const batches = new Map<Consumer, Batch>()
   const figures = { delivered: 0, redelivered: 0 }
   let used = 0
-  while (used < allowance && backlog.suspects > 0) {
+  while (used < allowance && backlog.suspects > 0 && !hasExpired(state, queue)) {
     const consumer = idleConsumer(queue)
     if (consumer === undefined) break
     activate(step, consumer)
@@ -202,7 +224,7 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
   }
   let batch: Batch | undefined
   let room = roomOf(queue, state.timeMs)
-  while (used < allowance && room > 0 && backlog.hasNext) {
+  while (used < allowance && room > 0 && backlog.hasNext && !hasExpired(state, queue)) {
     const consumer = takerOf(queue)
     if (consumer === undefined) break
     if (batch?.consumer !== consumer) batch = batchFor(state, consumer, batches)
@@ -221,12 +243,13 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
       used += given
       room -= given
       most -= given
-    } while (most > 0 && backlog.hasNext)
+    } while (most > 0 && backlog.hasNext && !hasExpired(state, queue))
     if (consumer.open.size >= consumer.prefetch) leaveTurns(consumer)
     // A full channel has stopped all of its consumers.
     else passTurn(consumer)
   }
   count(state, queue, figures)
+  if (queue.expiry.slot >= 0) watchExpiry(state, queue)
   if (queue.shares !== undefined) setRest(state, queue)
   for (const made of batches.values()) {
     emit(step, made)
@@ -248,7 +271,8 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
   const known = batches.get(consumer)
   if (known !== undefined) return known
   if (inForce(consumer.session) === undefined) return undefined
-  const batch = { consumer, firstDelivery: consumer.nextDelivery, indexes: [], positions: [], attempts: [], deaths: [] }
+  const firstDelivery = consumer.nextDelivery
+  const batch = { consumer, firstDelivery, indexes: [], positions: [], attempts: [], deaths: [], transferred: [] }
   batches.set(consumer, batch)
   state.timers.setNoLater(consumer.visibility, state.timeMs + consumer.visibilityTimeoutMs)
   return batch
@@ -256,7 +280,7 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
 
 /** Hands the messages out. Returns their number. */
 function give(state: State, batch: Batch, run: MessageRun, figures: Figures): number {
-  const { consumer, indexes, positions, attempts, deaths } = batch
+  const { consumer, indexes, positions, attempts, deaths, transferred } = batch
   const { index, position, count, history } = run
   const attempt = Math.min(run.attempts + 1, ATTEMPTS_MAX)
   const startMs = state.rules.storesDeliveryTimes ? state.timeMs : 0
@@ -264,6 +288,7 @@ function give(state: State, batch: Batch, run: MessageRun, figures: Figures): nu
   consumer.nextDelivery += count
   for (let i = 0; i < count; i++) {
     if (history !== undefined && history.deaths.length > 0) deaths[indexes.length] = history.deaths
+    if (history?.transfer !== undefined) transferred[indexes.length] = true
     indexes.push(index)
     positions.push(position + i)
     attempts.push(attempt)
@@ -291,7 +316,7 @@ function count(state: State, queue: Queue, { delivered, redelivered }: Figures):
 }
 
 function emit(step: Step, batch: Batch): void {
-  const { consumer, firstDelivery, indexes, positions, attempts, deaths } = batch
+  const { consumer, firstDelivery, indexes, positions, attempts, deaths, transferred } = batch
   consumer.session.open += indexes.length
   const to = inForce(consumer.session)!
   const fence = fenceOf(consumer)
@@ -301,6 +326,7 @@ function emit(step: Step, batch: Batch): void {
     positions,
     attempts,
     ...(deaths.length > 0 && { deaths }),
+    ...(transferred.length > 0 && { transferred }),
     ...(fence && { fence }),
   }
   step.effects.push({ type: 'deliver', to, consumer: consumer.id, ...rows })

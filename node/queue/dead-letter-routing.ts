@@ -1,8 +1,8 @@
 /**
  * Where dead letters go that are published again, through an exchange or on a topic. They may reach several queues, or none.
  *
- * Never: an endless circle that no consumer takes part in. A message that was not rejected does not return to a queue if it
- * was not rejected on the way since it was there.
+ * Never: an endless circle that no consumer takes part in, or copies without bound. A dead letter does not return to a queue
+ * unless it was rejected or moved since it was there.
  */
 
 import type { DeathReason } from '../../wire/deliver-frame.ts'
@@ -17,8 +17,9 @@ import { headersTextIn } from '../../wire/header-reader.ts'
 import { NO_HEADERS } from '../../wire/header-text.ts'
 import type { PublishFrame } from '../../wire/publish-frame.ts'
 import type { DeadLetterRoute } from '../../wire/queue-settings.ts'
+import { DEAD_LETTER_COPIES_MAX, DEATHS_KEPT_MAX } from './constants.ts'
 import { routeExchange } from './exchange-routing.ts'
-import { type Death, destinationOf, type History } from './history.ts'
+import { BY_HAND, type Death, destinationOf, type History, type Transfer } from './history.ts'
 import { type Queue, type State, settingOf } from './state.ts'
 
 /** Characters of a destination that a message remembers. A message with more routing keys than fit in keeps the first ones. */
@@ -79,33 +80,50 @@ export function deadLetterDestination(
   return exchangeDestination({ exchange, keys: wayOf(sent).keys })
 }
 
+/** Counts a death. A rejection is a consumer's doing, so the count begins anew with it. */
+export function nextHop(history: History | undefined, reason: DeathReason): Transfer {
+  const { hops, copies } = history?.transfer ?? BY_HAND
+  return reason === 'rejected' ? BY_HAND : { hops: hops + 1, copies }
+}
+
+/** The queues in which the dead letter has died since it was last published, rejected or moved. Undefined before machine version 5. */
+export function queuesPassed({ deaths, transfer }: History): ReadonlySet<string> | undefined {
+  return transfer && new Set(deaths.slice(0, transfer.hops).map(({ queue }) => queue))
+}
+
+/** Whether the dead letter would forget some of these queues with its next death. Then a circle could go unnoticed. */
+export function hasTooManyHops({ transfer }: History): boolean {
+  return transfer !== undefined && transfer.hops >= DEATHS_KEPT_MAX - 1
+}
+
 /**
- * Returns the queues that get the dead letter. Its last death is the first one of `deaths`. Undefined: the way depends on
- * the headers of the message, which it does not remember.
+ * Returns the queues that get a dead letter, whose latest death has its destination, and what it took to find them. `queues`
+ * is undefined if the way depends on headers that the message does not remember, or if it is too long or makes too many copies.
  */
-export function deadLetterQueues(
+export function deadLetterRoute(
   state: State,
-  destination: string,
-  reason: DeathReason,
-  { deaths, sent }: History,
-): readonly Queue[] | undefined {
-  const reached = queuesAt(state, { ...wayOf(destination), headers: sent && destinedExchange(sent)?.headers })
-  if (reached === undefined) return undefined
-  return reason === 'rejected' ? reached : reached.filter((queue) => !isCircle(queue, deaths))
-}
-
-function queuesAt(state: State, { exchange, keys, headers }: ExchangeDestination): readonly Queue[] | undefined {
+  history: History,
+): { readonly queues: readonly Queue[] | undefined; readonly cost: number } {
+  const { deaths, sent, transfer } = history
+  const { exchange, keys } = wayOf(deaths[0]!.to!)
+  const headers = sent && destinedExchange(sent)?.headers
   const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS)
-  if ('code' in route) return []
-  const isUnknown = headers === undefined && route.usesHeaders && route.queues.length === 0
-  return isUnknown ? undefined : route.queues
+  const cost = 1 + (route.cost ?? 0)
+  if ('code' in route) return { queues: [], cost }
+  if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
+  const passed = queuesPassed(history) ?? queuesSinceRejection(deaths)
+  const queues = route.queues.filter(({ name }) => !passed.has(name))
+  const isTooMany = transfer !== undefined && multipliesTooOften(transfer, queues.length)
+  return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(history)) ? undefined : queues, cost }
 }
 
-/** Whether the message was in the queue before, and nobody has rejected it since. */
-function isCircle({ name }: Queue, deaths: readonly Death[]): boolean {
-  for (const { queue, reason } of deaths) {
-    if (reason === 'rejected') return false
-    if (queue === name) return true
-  }
-  return false
+/** The first fan-out of a dead letter is as free as that of a publish. */
+function multipliesTooOften({ copies }: Transfer, queues: number): boolean {
+  return copies > 1 && queues > 1 && copies * queues > DEAD_LETTER_COPIES_MAX
+}
+
+/** The rule of machine version 4, which does not notice moves, or circles longer than the list of deaths. */
+function queuesSinceRejection(deaths: readonly Death[]): ReadonlySet<string> {
+  const end = deaths.findIndex(({ reason }) => reason === 'rejected')
+  return new Set((end < 0 ? deaths : deaths.slice(0, end)).map(({ queue }) => queue))
 }

@@ -3,8 +3,8 @@
  * one, where they begin anew. Their bodies stay where they are in the log.
  */
 import type { DeathReason } from '../../wire/deliver-frame.ts'
-import { deadLetterDestination, deadLetterQueues } from './dead-letter-routing.ts'
-import { type Death, type ErrorPlace, type History, isSameDeath, withDeath } from './history.ts'
+import { deadLetterDestination, deadLetterRoute, hasTooManyHops, nextHop, queuesPassed } from './dead-letter-routing.ts'
+import { type Death, type ErrorPlace, type History, isSameDeath, withDeath, withTransfer } from './history.ts'
 import { joinQueue } from './joining.ts'
 import type { MessageRun } from './order.ts'
 import { reordered } from './priorities.ts'
@@ -63,6 +63,7 @@ export function makeDeadLetters(
   const route = typeof setting === 'object' ? setting : undefined
   if (route !== undefined && 'drop' in route) return
   const to = route && deadLetterDestination(route, run.history)
+  const origin = state.rules.tracksTransfers && run.history?.isDead ? run.history.deaths[0]!.queue : undefined
   const death = shared(step, {
     queue: queue.name,
     reason,
@@ -71,27 +72,75 @@ export function makeDeadLetters(
     count: 1,
     ...(error && { error }),
     ...(to !== undefined && { to }),
+    ...(origin !== undefined && { origin }),
   })
-  const history = withDeath(run.history, death)
-  const routed = to === undefined ? undefined : deadLetterQueues(state, to, reason, history)
-  // If nobody can tell the way, the common queue keeps the message, so that nothing is lost.
-  const target = route === undefined ? deadLetterQueue(state, queue, reason) : commonQueue(state)
-  const targets = routed ?? (target === undefined ? [] : [target])
-  if (targets.length === 0) return
+  const died = withDeath(run.history, death)
+  const history = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.history, reason)) : died
+  const common = commonQueue(state)
+  if (to !== undefined && common !== undefined && mustDefer(step, common)) defer(step, queue, common, run, history)
+  else {
+    const named = route === undefined ? deadLetterQueue(state, queue, reason) : common
+    const targets = to === undefined ? namedTargets(state, named, history) : routedTargets(step, history)
+    if (targets.length === 0) return
+    state.totals.joined += run.count * targets.length
+    joinDead(step, queue, targets, run, history)
+  }
   queue.deadLettered += run.count
   step.deaths ??= new Map()
   step.deaths.set(reason, (step.deaths.get(reason) ?? 0) + run.count)
-  for (const each of targets) {
-    // What was published again is an ordinary message, but for the queue that keeps nothing else than dead letters.
-    const isDead = to === undefined || each.name === DEAD_LETTERS
-    joinDead(step, queue, each, run, isDead ? history : { ...history, isDead })
+}
+
+/** A dead letter that would go in a circle ends in the common queue. */
+function namedTargets(state: State, named: Queue | undefined, history: History): readonly Queue[] {
+  const isCircle = named !== undefined && (hasTooManyHops(history) || queuesPassed(history)?.has(named.name))
+  const target = isCircle ? commonQueue(state) : named
+  return target === undefined ? [] : [target]
+}
+
+/** If nobody can tell the way, or it is too long or too wide, the common queue keeps the message. So nothing is lost. */
+function routedTargets(step: Step, history: History): readonly Queue[] {
+  const { queues, cost } = deadLetterRoute(step.state, history)
+  step.deadLetterRouting -= cost
+  return queues ?? [commonQueue(step.state)].filter((queue) => queue !== undefined)
+}
+
+function joinDead(step: Step, from: Queue, targets: readonly Queue[], run: MessageRun, died: History): void {
+  const { index, position, count } = run
+  const { transfer, deaths } = died
+  const dead =
+    transfer === undefined ? died : withTransfer(died, { ...transfer, copies: transfer.copies * targets.length })
+  // What was published again is an ordinary message, but for the queue that keeps nothing else than dead letters.
+  const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false }
+  for (const to of targets) {
+    const history = reordered(step.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
+    joinQueue(step, to, { index, position, count, attempts: 0, ...step.join(count), history })
   }
 }
 
-function joinDead(step: Step, from: Queue, to: Queue, { index, position, count }: MessageRun, history: History): void {
-  step.state.totals.joined += count
-  const order = step.join(count)
-  joinQueue(step, to, { index, position, count, attempts: 0, ...order, history: reordered(from, to, history) })
+/** Whether the entry has routed enough dead letters, or earlier ones still wait for their routing. */
+function mustDefer(step: Step, common: Queue): boolean {
+  return step.state.rules.boundsDeadLetters && (step.deadLetterRouting <= 0 || common.backlog.unrouted > 0)
+}
+
+/**
+ * Keeps dead letters until a later entry routes them. They wait as delayed messages of the common queue, since their own
+ * queue may be deleted meanwhile.
+ */
+function defer(step: Step, from: Queue, common: Queue, { index, position, count }: MessageRun, died: History): void {
+  const { state } = step
+  const history = reordered(state, from, common, died)
+  state.totals.joined += count
+  common.backlog.postpone({ index, position, count, attempts: 0, ...step.join(count), history }, state.timeMs)
+  state.timers.setNoLater(common.release, state.timeMs)
+}
+
+/** Routes dead letters that have waited in the common queue for it. One copy of each is counted already. */
+export function routeDeferred(step: Step, common: Queue, run: MessageRun): void {
+  const { totals } = step.state
+  const targets = routedTargets(step, run.history!)
+  if (targets.length === 0) totals.dropped += run.count
+  else totals.joined += run.count * (targets.length - 1)
+  joinDead(step, common, targets, run, run.history!)
 }
 
 /** The messages, which no consumer holds, have been in their queue for too long. Returns their number. */

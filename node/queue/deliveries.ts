@@ -7,7 +7,7 @@
 import type { RetryRule } from '../../wire/queue-settings.ts'
 import { FAILURES_REPORTED } from './constants.ts'
 import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
-import { type ErrorPlace, expiresMs, isExpired, isSuspect, withFailure, withMark } from './history.ts'
+import { type ErrorPlace, isSuspect, withFailure, withMark } from './history.ts'
 import type { OpenDeliveries } from './open-deliveries.ts'
 import { type MessageRun, partOf, withHistory } from './order.ts'
 import { retryPauseMs } from './retry-pause.ts'
@@ -134,13 +134,14 @@ function maxAttemptsOf(state: State, queue: Queue): number {
 /** `isUndone`: nothing was wrong with the messages, so they come next again. */
 function giveBack(step: Step, queue: Queue, run: MessageRun, dueMs: number, isUndone = false): void {
   const { timers, timeMs } = step.state
-  if (isExpired(run.history, timeMs)) {
+  const expiresMs = queue.backlog.expiresMsOf(run.history)
+  if (expiresMs <= timeMs) {
     queue.backlog.release(run.history, run.count)
     expire(step, queue, run)
     return
   }
   // A message that expires before its delay is over leaves then.
-  const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs(run.history))
+  const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
   queue.backlog.giveBack(run, untilMs, isUndone)
   if (untilMs > 0) timers.setNoLater(queue.release, untilMs)
   else timers.setNoLater(queue.expiry, queue.backlog.expiresMs)

@@ -3,7 +3,6 @@
  * receives are consumers too. Whoever declares it, changes its settings or counts its messages has used it as well.
  */
 import { DEAD_LETTERS } from './dead-letters.ts'
-import { deleteQueue, isWanted } from './queues.ts'
 import { type Queue, type State, settingOf } from './state.ts'
 
 /** Somebody uses the queue, or has just ended to do so. */
@@ -12,10 +11,4 @@ export function countUse(state: State, queue: Queue): void {
   const mayStay = expiresMs === undefined || queue.name === DEAD_LETTERS
   if (mayStay || queue.consumers.size > 0 || queue.deleted) state.timers.stop(queue.disuse)
   else state.timers.set(queue.disuse, state.timeMs + expiresMs)
-}
-
-/** The time is over. A queue that gets the dead letters of others stays. */
-export function endDisuse(state: State, queue: Queue): void {
-  if (isWanted(state, queue)) countUse(state, queue)
-  else deleteQueue(state, queue)
 }

@@ -7,14 +7,14 @@
  */
 import { TIMER_RUN_MAX } from './constants.ts'
 import { endConsumer, expireDeliveries } from './consumers.ts'
-import { endReservation, mark } from './credit.ts'
-import { expire } from './dead-letters.ts'
-import { endDisuse } from './disuse.ts'
+import { endReservation, hasExpired, mark } from './credit.ts'
+import { expire, routeDeferred } from './dead-letters.ts'
+import { countUse } from './disuse.ts'
 import { Fifo } from './fifo.ts'
-import { isExpired } from './history.ts'
 import { joinLate } from './joining.ts'
 import { dropFrom, isCrowded } from './overflow.ts'
 import { resumeQueue } from './pausing.ts'
+import { deleteQueue, isWanted } from './queues.ts'
 import { continueRedrive } from './redrive.ts'
 import { joinScheduled } from './schedule.ts'
 import { closeSession, endGrace, keptUntilMs } from './sessions.ts'
@@ -62,7 +62,10 @@ const rules: { readonly [T in Due['type']]: (step: Step, due: DueOf<T>, most: nu
   dedup: ({ state }, _due, most) => forgetIds(state, most),
   schedule: (step, { queue }, most) => joinScheduled(step, queue, most),
   disuse({ state }, { queue }) {
-    endDisuse(state, queue)
+    // A queue that gets the dead letters of others stays.
+    if (!isWanted(state, queue)) deleteQueue(state, queue)
+    else if (state.rules.restsWantedQueues) state.timers.stop(queue.disuse)
+    else countUse(state, queue)
     return 1
   },
 }
@@ -111,15 +114,18 @@ function releaseDelayed(step: Step, queue: Queue, most: number): number {
   let released = 0
   for (; released < most && backlog.returnsMs <= timeMs; released++) {
     const run = backlog.takeReturned()
-    if (isExpired(run.history, timeMs)) {
+    if (backlog.expiresMsOf(run.history) <= timeMs) {
       backlog.release(run.history, run.count)
       expire(step, queue, run)
     } else backlog.giveBack(run)
   }
   while (released < most) {
-    const run = backlog.takeComing(timeMs, most - released)
+    // This entry has routed enough dead letters, so the timer's run is used up.
+    if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && step.deadLetterRouting <= 0) released = most
+    const run = released < most ? backlog.takeComing(timeMs, most - released) : undefined
     if (run === undefined) break
-    joinLate(step, queue, run)
+    if (run.history?.isDead) routeDeferred(step, queue, run)
+    else joinLate(step, queue, run)
     released += run.count
   }
   if (backlog.delayed === 0) state.timers.stop(queue.release)
@@ -165,7 +171,7 @@ export function endWaits(step: Step): void {
     if (work.length > 0 || unassigned.length > 0) return
     const { id, session, queue } = wait.due
     left--
-    if (queue.backlog.dueMs <= timeMs || queue.backlog.scheduledMs <= clockMs) {
+    if (queue.backlog.dueMs <= timeMs || queue.backlog.scheduledMs <= clockMs || hasExpired(state, queue)) {
       if (!takeTurns) return
       waits.set(wait, timeMs + 1)
       continue

@@ -53,6 +53,8 @@ export type Effect =
       readonly attempts: readonly number[]
       /** For rows whose messages were dead letters before, their deaths. There are holes for the others. */
       readonly deaths?: readonly (readonly Death[] | undefined)[]
+      /** True for rows whose messages came from another queue. There are holes for the others. */
+      readonly transferred?: readonly (true | undefined)[]
       /** Rises with each new consumer of a queue that has one at a time. Undefined for other queues. */
       readonly fence?: number
     }

@@ -21,7 +21,20 @@ export interface Death extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
   readonly from?: string
   /** The destination to which it was published again the last time. Undefined: it moved to another queue as it was. */
   readonly to?: string
+  /** The message was a dead letter in this queue already, and had come from that one. */
+  readonly origin?: string
 }
+
+/** How a message came from another queue. Both numbers count from when it was last published, rejected or moved. */
+export interface Transfer {
+  /** Number of times that it became a dead letter. These are its latest deaths. */
+  readonly hops: number
+  /** The numbers of queues that these dead letters reached, multiplied. */
+  readonly copies: number
+}
+
+/** The transfer of a message that an operator has moved, or a consumer has rejected. */
+export const BY_HAND: Transfer = { hops: 0, copies: 1 }
 
 export interface History {
   /** Number of failures since the message joined its queue. */
@@ -32,13 +45,15 @@ export interface History {
   readonly deaths: readonly Death[]
   /** True while the message is in the queue in which it is a dead letter. */
   readonly isDead: boolean
-  /** How long the message may be in its queue, milliseconds; infinity if it may stay. */
+  /** The message's own TTL in milliseconds, or infinity. Before machine version 5: that of its queue if it is shorter. */
   readonly ttlMs: number
   /** The machine time at which it has been there for so long. */
   readonly expiresMs: number
+  /** The machine time at which it joined its queue. 0 if the queue had no TTL then, and before machine version 5. */
+  readonly joinedMs: number
   /**
    * The size of the message, rounded up to 7 significant bits, so that many messages share a history. 0: unknown. Only
-   * messages that join a queue with `maxBytes` need it.
+   * messages that may come to a queue with `maxBytes` need it.
    */
   readonly bytes: number
   /** Messages with the same key are handed out one after the other. */
@@ -49,6 +64,8 @@ export interface History {
   readonly given: number | undefined
   /** The destination to which it was published. Undefined unless its queue needs that for dead letters. */
   readonly sent: string | undefined
+  /** Undefined if it was published into its queue, and before machine version 5. */
+  readonly transfer: Transfer | undefined
 }
 
 /** A message with as many marks is handed out alone. */
@@ -62,11 +79,13 @@ const none: History = {
   deaths: noDeaths,
   isDead: false,
   ...forEver,
+  joinedMs: 0,
   bytes: 0,
   key: undefined,
   priority: defaults.priority,
   given: undefined,
   sent: undefined,
+  transfer: undefined,
 }
 /** The histories of messages that never died, by failures and marks. So a million of them cost a few objects. */
 const known: History[] = [none]
@@ -130,6 +149,21 @@ export function revived(history = none): History | undefined {
   const { deaths } = history
   if (deaths.length === 0) return newlyJoined(history)
   return { ...none, ...lasting(history), deaths }
+}
+
+/**
+ * The history of a dead letter that goes back to the queue that it came from. If it was a dead letter there too, it is one
+ * again, and its death before that comes first. So the next redrive takes it further back. Undefined: it was none.
+ */
+export function returnedDead(history: History): History | undefined {
+  const { deaths } = history
+  const former = deaths.find(({ queue }) => queue === deaths[0]!.origin)
+  if (former === undefined) return undefined
+  return { ...none, ...lasting(history), deaths: [former, ...deaths.filter((each) => each !== former)], isDead: true }
+}
+
+export function withTransfer(history = none, transfer: Transfer): History {
+  return { ...history, transfer }
 }
 
 /** The histories of new messages without a key and a size, by their priorities. */
@@ -211,19 +245,21 @@ export const MOMENT_MS = 0.5
 
 /** The history of a message that joins a queue in which it may stay for `ttlMs`. */
 export function withTtl(history = none, ttlMs: number, nowMs: number): History {
-  return withTimes(history, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs))
+  return withTimes(history, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs), 0)
+}
+
+/** The history of a message that joins a queue with a TTL now. */
+export function withJoinTime(history = none, nowMs: number): History {
+  return withTimes(history, history.ttlMs, history.expiresMs, nowMs)
 }
 
 /** Returns the history with other times. It copies field by field, since a spread takes several times as long. */
-export function withTimes(history: History, ttlMs: number, expiresMs: number): History {
-  const { failures, marks, deaths, isDead, bytes, key, priority, given, sent } = history
-  return { failures, marks, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent }
+export function withTimes(history: History, ttlMs: number, expiresMs: number, joinedMs: number): History {
+  const { failures, marks, deaths, isDead, bytes, key, priority, given, sent, transfer } = history
+  return { failures, marks, deaths, isDead, ttlMs, expiresMs, joinedMs, bytes, key, priority, given, sent, transfer }
 }
 
-export function isExpired(history: History | undefined, nowMs: number): boolean {
-  return history !== undefined && history.expiresMs <= nowMs
-}
-
+/** When the message's own TTL ends. */
 export function expiresMs(history: History | undefined): number {
   return history === undefined ? Number.POSITIVE_INFINITY : history.expiresMs
 }
@@ -237,6 +273,7 @@ export function historyOf(history: History): History {
   const { failures, marks, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = history
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return history
   if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return history
+  if (history.joinedMs !== 0 || history.transfer !== undefined) return history
   if (bytes > 0) return failures === 0 && marks === 0 ? withSize(undefined, bytes)! : history
   const number = failures * (MARKS_MAX + 1) + marks
   const shared = known[number] ?? { ...none, failures, marks }
@@ -248,14 +285,15 @@ export function historyOf(history: History): History {
 export function isSameHistory(a: History | undefined, b: History | undefined): boolean {
   if (a === b) return true
   if (a === undefined || b === undefined) return false
-  return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && isSameButForTimes(a, b)
+  return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && a.joinedMs === b.joinedMs && isSameButForTimes(a, b)
 }
 
-/** Whether the two say the same, apart from `ttlMs` and `expiresMs`. */
+/** Whether the two say the same, apart from `ttlMs`, `expiresMs` and `joinedMs`. */
 export function isSameButForTimes(a: History, b: History): boolean {
   if (a.failures !== b.failures || a.marks !== b.marks || a.isDead !== b.isDead) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority) return false
   if (a.given !== b.given || a.sent !== b.sent) return false
+  if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
   if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((death, i) => isSameDeath(death, b.deaths[i]!))
 }
@@ -264,6 +302,6 @@ export function isSameDeath(a: Death, b: Death): boolean {
   if (a === b) return true
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false
-  if (a.from !== b.from || a.to !== b.to) return false
+  if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin) return false
   return a.error?.index === b.error?.index && a.error?.position === b.error?.position
 }

@@ -4,7 +4,7 @@
  */
 import type { Overflow } from '../../wire/queue-settings.ts'
 import { mark } from './credit.ts'
-import { type History, newlyJoined, withTtl } from './history.ts'
+import { type History, newlyJoined, withJoinTime, withTtl } from './history.ts'
 import { type MessageRun, withHistory } from './order.ts'
 import { type Queue, type State, settingOf } from './state.ts'
 import type { Step } from './step.ts'
@@ -12,19 +12,32 @@ import type { Step } from './step.ts'
 /** The messages leave the queue after `ttlMs`, or after the queue's own time if that is shorter. */
 export function joinQueue(step: Step, queue: Queue, run: MessageRun, ttlMs = Number.POSITIVE_INFINITY): void {
   const { state } = step
-  const shortestMs = Math.min(ttlMs, ttlOf(state, queue))
+  const queueTtlMs = ttlOf(state, queue)
+  const shortestMs = Math.min(ttlMs, queueTtlMs)
   if (shortestMs === Number.POSITIVE_INFINITY) {
     queue.backlog.append(run)
   } else {
-    const history = withTtl(run.history, shortestMs, state.timeMs)
+    const history = timedHistory(state, run.history, ttlMs, queueTtlMs)
     queue.backlog.append(withHistory(run, history))
-    state.timers.setNoLater(queue.expiry, history.expiresMs)
+    state.timers.setNoLater(queue.expiry, queue.backlog.expiresMsOf(history))
     if (shortestMs === 0) {
       step.passed ??= new Set()
       step.passed.add(queue)
     }
   }
   joined(step, queue, run.count)
+}
+
+/** The TTL of the queue may change, so the message remembers when it joined, and not when this TTL ends. */
+function timedHistory(
+  { rules, timeMs }: State,
+  history: History | undefined,
+  ttlMs: number,
+  queueTtlMs: number,
+): History | undefined {
+  if (!rules.appliesTtlChanges) return withTtl(history, Math.min(ttlMs, queueTtlMs), timeMs)
+  const own = ttlMs === Number.POSITIVE_INFINITY ? history : withTtl(history, ttlMs, timeMs)
+  return queueTtlMs === Number.POSITIVE_INFINITY ? own : withJoinTime(own, timeMs)
 }
 
 /** So many messages have joined the queue. */

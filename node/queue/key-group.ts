@@ -28,6 +28,7 @@ export class KeyGroup {
   turnPlace = -1
   lookPlace = -1
   agePlace = -1
+  idlePlace = -1
   expiryPlace = -1
 
   constructor(key: string, turn: number) {

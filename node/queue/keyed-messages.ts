@@ -49,6 +49,11 @@ function expiresBefore(a: MessageRun, b: MessageRun): boolean {
   return (expiresMs(a.history) - expiresMs(b.history) || byOrder(a, b)) < 0
 }
 
+/** Whether the key has messages, and all of them wait. */
+function isIdle({ length, busy }: KeyGroup): boolean {
+  return length > 0 && busy === 0
+}
+
 export class KeyedMessages {
   /** In the order in which the keys were first used. */
   readonly #keys = new Map<string, KeyGroup>()
@@ -67,6 +72,8 @@ export class KeyedMessages {
   )
   /** The keys by the age of their first messages. Undefined until somebody asks for the oldest message. */
   #byAge: Heap<KeyGroup> | undefined
+  /** The same for keys that are not busy. Undefined until a move asks for them. */
+  #idleByAge: Heap<KeyGroup> | undefined
   /** Keys whose first messages expire. */
   readonly #expiringHeads = new Heap<KeyGroup>(
     {
@@ -99,19 +106,33 @@ export class KeyedMessages {
     return this.#turns.first
   }
 
+  /** Number of keys in use. */
+  get size(): number {
+    return this.#keys.size
+  }
+
   /** The key whose first message has waited for longest. */
   get oldest(): KeyGroup | undefined {
-    if (this.#byAge === undefined) {
-      const places = {
-        of: ({ agePlace }: KeyGroup) => agePlace,
-        set(group: KeyGroup, place: number) {
-          group.agePlace = place
-        },
-      }
-      this.#byAge = new Heap(places, (a, b) => byOrder(a.head, b.head) < 0)
-      for (const group of this.#keys.values()) if (group.length > 0) this.#byAge.put(group)
-    }
+    this.#byAge ??= this.#sortedByAge('agePlace', ({ length }) => length > 0)
     return this.#byAge.first
+  }
+
+  /** The same among the keys that are not busy. */
+  get oldestIdle(): KeyGroup | undefined {
+    this.#idleByAge ??= this.#sortedByAge('idlePlace', isIdle)
+    return this.#idleByAge.first
+  }
+
+  #sortedByAge(field: 'agePlace' | 'idlePlace', isIn: (group: KeyGroup) => boolean): Heap<KeyGroup> {
+    const places = {
+      of: (group: KeyGroup) => group[field],
+      set(group: KeyGroup, place: number) {
+        group[field] = place
+      },
+    }
+    const heap = new Heap(places, (a, b) => byOrder(a.head, b.head) < 0)
+    for (const group of this.#keys.values()) if (isIn(group)) heap.put(group)
+    return heap
   }
 
   /** Machine time at which messages expire next, or infinity if none does. */
@@ -227,13 +248,18 @@ export class KeyedMessages {
     this.#rule = rule
     for (const group of this.#keys.values()) {
       if (group.pace !== undefined && nowMs !== undefined) this.#look(group, nowMs)
-      else this.#changed(group)
+      else if (group.busy > 0 || group.length === 0 || nowMs === undefined) this.#changed(group)
     }
   }
 
-  /** Removes all messages. Keys that are busy stay so. */
-  clear(): void {
-    for (const group of this.#keys.values()) while (group.length > 0) this.drop(group, Number.POSITIVE_INFINITY)
+  /** Returns the keys that are busy or held to a rate, without any message. This object must not be used afterwards. */
+  cleared(): KeyedMessages {
+    const cleared = new KeyedMessages()
+    cleared.#rule = this.#rule
+    for (const { key, turn, pace, busy } of this.#keys.values()) {
+      if (busy > 0 || pace !== undefined) cleared.addKey(key, turn, pace).busy = busy
+    }
+    return cleared
   }
 
   /** Returns messages without taking them. The `most` that have waited for longest are among them. */
@@ -366,6 +392,8 @@ export class KeyedMessages {
     const { concurrency = 1 } = this.#rule
     if (group.length > 0) this.#byAge?.put(group)
     else this.#byAge?.remove(group)
+    if (isIdle(group)) this.#idleByAge?.put(group)
+    else this.#idleByAge?.remove(group)
     const isFree = group.length > 0 && group.busy < concurrency && group.pace?.isResting !== true
     if (isFree) this.#turns.put(group)
     else this.#turns.remove(group)

@@ -42,7 +42,8 @@ import { closeSession } from './sessions.ts'
 import { applySettle } from './settle.ts'
 import { inForce, type Listener, State, type Totals } from './state.ts'
 import { figuresOf, type QueueFigures, type QueueStats, type SessionSummary, statsOf, summaryOf } from './stats.ts'
-import { Step } from './step.ts'
+import { type EntryWork, Step } from './step.ts'
+import { applyTtl } from './ttl.ts'
 import type { StoredUser } from './users.ts'
 import { continueWork } from './work.ts'
 
@@ -59,6 +60,7 @@ function isTooHigh({ timeMs, wallMs, clockMs }: Required<EntryStamp>): boolean {
 export class Machine {
   readonly #group: number
   #state = new State()
+  #lastStep: Step | undefined
 
   constructor(group = 0) {
     this.#group = group
@@ -78,6 +80,7 @@ export class Machine {
     state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
     const step = new Step(state, index)
+    this.#lastStep = step
     continueWork(step)
     runDueTimers(step)
     continueWork(step)
@@ -90,6 +93,11 @@ export class Machine {
     endWaits(step)
     for (const [reason, count] of step.deaths ?? []) step.effects.push({ type: 'deadLettered', reason, count })
     return step.effects
+  }
+
+  /** The work of the last entry that decoded. Undefined before the first one. */
+  get lastWork(): EntryWork | undefined {
+    return this.#lastStep?.used
   }
 
   /** The rules that hold. */
@@ -109,6 +117,7 @@ export class Machine {
     if (version <= state.machineVersion) return
     state.machineVersion = version
     createDeadLetterQueue(state)
+    for (const queue of state.queues.values()) applyTtl(state, queue)
   }
 
   /** Machine time, milliseconds; never falls. */
@@ -216,6 +225,17 @@ export class Machine {
     return !('code' in way) && way.queues.length > 0
   }
 
+  /** The name of the consumer's queue. Undefined if the consumer has ended. */
+  queueOf(consumer: number): string | undefined {
+    return this.#state.consumers.get(consumer)?.queue.name
+  }
+
+  /** Whether the queue is bound to a pattern that matches the topic. */
+  isBound(name: string, topic: string): boolean {
+    const queue = this.#state.queues.get(name)
+    return queue !== undefined && queue.bindings.size > 0 && this.#state.bindings.match(topic).has(queue)
+  }
+
   /** How many dead letters the queue has, by origin and reason. Not those that a consumer holds, or that have a delay. */
   deadLetters(name: string): readonly DeadLetterCount[] {
     return this.#state.queues.get(name)?.backlog.deadLetters?.counts() ?? []
@@ -316,6 +336,7 @@ export class Machine {
   restore(restored: RestoredState): void {
     if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)
     this.#state = restored.take()
+    this.#lastStep = undefined
   }
 
   /**

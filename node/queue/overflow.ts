@@ -4,9 +4,10 @@
  * or leaves, the consumers get as many as they have credit for. Suspects do not count and stay, because they must be
  * handed out alone.
  */
+import { limits } from '../../wire/limits.ts'
 import type { PublishFrame } from '../../wire/publish-frame.ts'
 import type { Overflow } from '../../wire/queue-settings.ts'
-import { assign } from './credit.ts'
+import { assign, watchRemoval } from './credit.ts'
 import { expire, makeDeadLetters } from './dead-letters.ts'
 import { MOMENT_MS, roundedSize, withSize } from './history.ts'
 import { overflowOf } from './joining.ts'
@@ -75,8 +76,22 @@ function limitReached(state: State, queue: Queue, bytes: number, ahead = nothing
   return `${waiting}, whose maxBytes is ${maxBytes}, and this one has ${bytes}`
 }
 
+/** How many messages of this size the queue takes before it refuses one. The size is a rounded one, or 0 if it is unknown. */
+export function capacityOf(state: State, queue: Queue, bytes: number): number {
+  const { backlog, length } = queue
+  const capacity = limits.queueMessagesMax - length
+  if (!refuses(overflowOf(state, queue))) return capacity
+  const maxLength = settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
+  const maxBytes = settingOf(state, queue, 'maxBytes')
+  const freeBytes = maxBytes === undefined ? Number.POSITIVE_INFINITY : roundedSize(maxBytes) - backlog.waitingBytes
+  if (freeBytes < bytes) return 0
+  return Math.min(capacity, maxLength - backlog.waiting, bytes === 0 ? capacity : Math.floor(freeBytes / bytes))
+}
+
 /** Whether the queue needs the sizes of its messages. Runs for each publish. */
 export function countsBytes(state: State, queue: Queue): boolean {
+  if (state.rules.weighsForAllQueues)
+    return state.byteLimits > 0 || (state.overrides.size > 0 && state.overrides.limitsBytes)
   const maxBytes = state.overrides.size === 0 ? queue.settings.maxBytes : settingOf(state, queue, 'maxBytes')
   return maxBytes !== undefined
 }
@@ -144,6 +159,7 @@ export function dropFrom(step: Step, queue: Queue, most: number): number {
     step.state.totals.died += run.count
     makeDeadLetters(step, queue, run, 'length', undefined)
   }
+  if (dropped > 0) watchRemoval(step.state, queue)
   return dropped
 }
 

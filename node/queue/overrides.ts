@@ -28,6 +28,28 @@ export class Overrides {
   #last = 0
   /** What applies to a queue, as far as somebody has asked. This is a cache, and not part of the state. */
   #found = new WeakMap<Named, ChangeableSettings>()
+  /** The queues that `deadLetter` names, and whether there is a `maxBytes`. Undefined until somebody asks. */
+  #summary: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
+
+  /** Whether one of the overrides has `maxBytes`. */
+  get limitsBytes(): boolean {
+    return this.#summarized().limitsBytes
+  }
+
+  /** Whether an override sends the dead letters of other queues to this one. */
+  namesDeadLetterQueue(name: string): boolean {
+    return this.#summarized().deadLetterQueues.has(name)
+  }
+
+  #summarized() {
+    this.#summary ??= {
+      deadLetterQueues: new Set(
+        [...this].map(({ pattern, settings }) => settings.deadLetter !== pattern && settings.deadLetter),
+      ),
+      limitsBytes: [...this].some(({ settings }) => settings.maxBytes !== undefined),
+    }
+    return this.#summary
+  }
 
   get size(): number {
     return this.#byPattern.size
@@ -56,6 +78,7 @@ export class Overrides {
 
   delete(pattern: string): void {
     this.#found = new WeakMap()
+    this.#summary = undefined
     const former = this.#byPattern.get(pattern)
     if (former === undefined) return
     this.#byPattern.delete(pattern)

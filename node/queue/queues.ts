@@ -5,46 +5,56 @@
 import { limits } from '../../wire/limits.ts'
 import type { KeptSettings } from '../../wire/queue-settings.ts'
 import { endReservation } from './credit.ts'
+import { countUse } from './disuse.ts'
 import type { Binding } from './exchanges.ts'
 import { endRedrivesOf } from './redrive.ts'
 import { applyShares } from './shares.ts'
 import { Queue, type Session, type State } from './state.ts'
 import type { Step } from './step.ts'
 
-export function createQueue(step: Step, name: string, durable: boolean, owner: Session | undefined): void {
+export function createQueue(step: Step, name: string, durable: boolean, owner: Session | undefined): Queue {
   const queue = new Queue(step.mint(), name, durable, owner)
   step.state.queues.set(name, queue)
   owner?.exclusiveQueues.add(queue)
   applyShares(step.state, queue)
+  return queue
 }
 
 /** Replaces the settings that programs have declared. */
 export function changeSettings(state: State, queue: Queue, settings: KeptSettings): void {
-  countDeadLetterQueue(state, queue, -1)
+  countSettings(state, queue, -1)
   queue.settings = settings
-  countDeadLetterQueue(state, queue, 1)
+  countSettings(state, queue, 1)
 }
 
-/** A queue that others name as their `deadLetter` cannot be deleted, so it counts them. */
-export function countDeadLetterQueue(state: State, queue: Queue, change: 1 | -1): void {
-  const { deadLetter } = queue.settings
+/** Counts the settings that concern other queues: the queue that `deadLetter` names cannot be deleted, and `maxBytes` needs sizes. */
+export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
+  const { deadLetter, maxBytes } = queue.settings
+  if (maxBytes !== undefined) state.byteLimits += change
   const target = typeof deadLetter === 'string' ? state.queues.get(deadLetter) : undefined
   if (target !== undefined && target !== queue) target.deadLetterOf += change
 }
 
 /** Whether other queues name this one for their dead letters. */
 export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): boolean {
-  return (
-    deadLetterOf > 0 || [...overrides].some(({ pattern, settings }) => settings.deadLetter === name && pattern !== name)
-  )
+  return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
+}
+
+/** These settings no longer apply. If nobody else needs their queue for dead letters, its stopped `expiresMs` runs again. */
+export function releaseDeadLetterQueue(state: State, settings: KeptSettings | undefined): void {
+  const name = state.rules.restsWantedQueues ? settings?.deadLetter : undefined
+  const queue = typeof name === 'string' ? state.queues.get(name) : undefined
+  if (queue !== undefined && queue.disuse.slot < 0 && !isWanted(state, queue)) countUse(state, queue)
 }
 
 /** Its name and bindings are free at once, its messages are gone; its consumers end by and by, and get nothing any more. */
 export function deleteQueue(state: State, queue: Queue): void {
-  countDeadLetterQueue(state, queue, -1)
+  countSettings(state, queue, -1)
   endRedrivesOf(state, queue)
   queue.deleted = true
   state.queues.delete(queue.name)
+  releaseDeadLetterQueue(state, queue.settings)
+  state.walked += queue.bindings.size + state.exchanges.countTo(queue) + queue.backlog.keyRows
   for (const pattern of queue.bindings) state.bindings.remove(pattern, queue)
   if (queue.bindings.size + state.exchanges.countTo(queue) > 0) state.routes.clear()
   queue.bindings.clear()
@@ -67,6 +77,7 @@ export function deleteQueue(state: State, queue: Queue): void {
 export function purgeQueue(state: State, queue: Queue): { readonly ready: number; readonly delayed: number } {
   const { ready, suspects, delayed } = queue.backlog
   state.totals.dropped += ready + suspects + delayed
+  state.walked += queue.backlog.keyRows
   queue.backlog.clear()
   state.timers.stop(queue.release)
   state.timers.stop(queue.expiry)

@@ -23,6 +23,8 @@ const BLOCK_ROWS_MIN = 8
 const BLOCK_ROWS_MAX = 4096
 /** An empty queue keeps its block for the next frame if the block has at most this many rows. */
 const BLOCK_ROWS_KEPT = 64
+/** Numbers of a row in the column `times`. */
+const TIMES = 3
 
 interface Block {
   readonly indexes: Float64Array
@@ -32,7 +34,7 @@ interface Block {
   /** Undefined while each message of the block is an ordinary one. */
   rare: RareColumns | undefined
   /**
-   * Two numbers for each row: `ttlMs` and `expiresMs`. Runs whose histories differ in nothing else share one history, and
+   * Three numbers for each row: `ttlMs`, `expiresMs` and `joinedMs`. Runs whose histories differ in nothing else share one history, and
    * have their own times here. This saves one object for each run. If the column is undefined, or `expiresMs` is 0,
    * the history has the times.
    */
@@ -152,19 +154,21 @@ function setRare(block: Block, row: number, run: MessageRun): void {
   const rare = block.rare!
   const former = row === 0 ? undefined : rare.historyAt(row - 1)
   rare.set(row, run, 0)
-  if (block.times !== undefined) block.times[2 * row + 1] = 0
-  if (history === undefined || former === undefined || history.expiresMs === former.expiresMs) return
+  if (block.times !== undefined) block.times[TIMES * row + 1] = 0
+  if (history === undefined || former === undefined) return
+  if (history.expiresMs === former.expiresMs && history.joinedMs === former.joinedMs) return
   if (!isSameButForTimes(history, former)) return
-  block.times ??= new Float64Array(2 * block.indexes.length)
-  block.times[2 * row] = history.ttlMs
-  block.times[2 * row + 1] = history.expiresMs
+  block.times ??= new Float64Array(TIMES * block.indexes.length)
+  block.times[TIMES * row] = history.ttlMs
+  block.times[TIMES * row + 1] = history.expiresMs
+  block.times[TIMES * row + 2] = history.joinedMs
   rare.setHistory(row, former)
 }
 
 function historyAt({ rare, times }: Block, row: number): History | undefined {
   const history = rare?.historyAt(row)
-  if (times === undefined || times[2 * row + 1] === 0) return history
-  return withTimes(history!, times[2 * row]!, times[2 * row + 1]!)
+  if (times === undefined || times[TIMES * row + 1] === 0) return history
+  return withTimes(history!, times[TIMES * row]!, times[TIMES * row + 1]!, times[TIMES * row + 2]!)
 }
 
 /** Whether the messages have the same past as the run in `row`, and come directly behind it in the queue. */

@@ -2,12 +2,15 @@
  * Messages that go from one queue to others: redrives bring dead letters back to work, and moves bring all messages of a
  * queue to another one. This may last for hours, so each has a timer and takes a few messages each time. It takes what was
  * there when it began. So a message that dies again is not moved again.
+ *
+ * A target that refuses publishes when it is full stops them too. The messages that it had no room for stay where they are.
  */
 import { REDRIVES_MAX } from './constants.ts'
-import { endReservation } from './credit.ts'
-import { revived } from './history.ts'
+import { endReservation, hasExpired, watchRemoval } from './credit.ts'
+import { BY_HAND, type History, isSuspect, returnedDead, revived, withTransfer } from './history.ts'
 import { joinQueue } from './joining.ts'
 import { byOrder, isBefore, type MessageRun } from './order.ts'
+import { capacityOf } from './overflow.ts'
 import { reordered } from './priorities.ts'
 import type { Queue, Redrive, State } from './state.ts'
 import type { Step } from './step.ts'
@@ -17,24 +20,34 @@ const MOVES_PER_SECOND = 10
 
 /** Moves the next messages. Returns how many steps it took. */
 export function continueRedrive(step: Step, redrive: Redrive, most: number): number {
-  const { timers, timeMs } = step.state
+  const { state } = step
+  const { timers, timeMs } = state
   const { isMove, max, perSecond, queue } = redrive
   // Messages that have expired leave before. Their timer is due, too.
   if (isMove && queue.backlog.expiresMs <= timeMs) return 1
   const pace = perSecond === 0 ? most : Math.min(most, Math.max(1, Math.floor(perSecond / MOVES_PER_SECOND)))
-  const movedBefore = redrive.moved
-  const share = Math.min(pace, max - movedBefore)
+  const share = Math.min(pace, max - redrive.moved)
+  let moved = 0
   let steps = 0
   let isDone = false
-  while (redrive.moved - movedBefore < share && steps < most && !isDone) {
-    const moved = moveNext(step, redrive, share - (redrive.moved - movedBefore))
-    steps += Math.max(1, moved)
-    isDone = moved === 0 && !goOn(redrive)
+  let mustWait = false
+  while (moved < share && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
+    const target = redrive.to ?? state.queues.get(redrive.at)
+    const first = target === undefined || target === queue ? undefined : firstOf(state, redrive)
+    const count = first === undefined ? 0 : moveNext(step, redrive, target!, first, share - moved)
+    moved += count
+    steps += Math.max(1, count)
+    if (count > 0) continue
+    // Consumers of a full target get their messages at the end of this entry, and may make room.
+    mustWait = first !== undefined && moved > 0
+    if (first !== undefined && !mustWait) redrive.stoppedAt ||= target!.name
+    isDone = !mustWait && ((first !== undefined && redrive.to !== undefined) || !goOn(redrive))
   }
-  if (isDone || redrive.moved === max) endRedrive(step.state, redrive)
-  else if (perSecond > 0) {
-    timers.set(redrive.next, timeMs + Math.ceil(((redrive.moved - movedBefore) * 1000) / perSecond))
-  }
+  redrive.moved += moved
+  if (moved > 0) watchRemoval(state, queue)
+  if (isDone || redrive.moved === max) endRedrive(state, redrive)
+  else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
+  else if (mustWait) timers.set(redrive.next, timeMs + 1)
   return steps
 }
 
@@ -43,12 +56,14 @@ export function endRedrive(state: State, redrive: Redrive): void {
   state.timers.stop(redrive.next)
 }
 
-/** Ends the redrives from and to a queue that is deleted, and forgets them. */
+/** Ends the redrives from and to a queue that is deleted. Those from another queue are remembered there, for their callers. */
 export function endRedrivesOf(state: State, queue: Queue): void {
   for (const redrive of state.redrives.values()) {
     if (redrive.queue !== queue && redrive.to !== queue) continue
+    if (redrive.queue === queue || !state.rules.movesByQueueRules) state.redrives.delete(redrive.id)
+    else if (!redrive.isDone) Object.assign(redrive, { stoppedAt: queue.name, isTargetDeleted: true })
+    redrive.to = undefined
     endRedrive(state, redrive)
-    state.redrives.delete(redrive.id)
   }
 }
 
@@ -63,43 +78,53 @@ export function hasRoomForRedrive({ redrives }: State): boolean {
   return false
 }
 
-/**
- * Moves the next messages, those of a redrive from the present origin. Returns their number: 0 if there are no more, or
- * if the queue that they came from is gone.
- */
-function moveNext(step: Step, redrive: Redrive, most: number): number {
+/** Returns the message that goes next, that of a redrive from the present origin. Undefined if there are no more. */
+function firstOf({ rules }: State, redrive: Redrive): MessageRun | undefined {
+  const { queue, isMove, at, reason } = redrive
+  const { backlog } = queue
+  const first = isMove
+    ? older(rules.movesByQueueRules ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
+    : backlog.deadLetters?.firstOf(at, reason)
+  return first !== undefined && isBefore(first, redrive) ? first : undefined
+}
+
+function older(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {
+  return a === undefined || (b !== undefined && byOrder(b, a) < 0) ? b : a
+}
+
+/** Moves the message `first`, and those that follow it directly. Returns their number: 0 if the target is full. */
+function moveNext(step: Step, redrive: Redrive, target: Queue, first: MessageRun, most: number): number {
   const { state } = step
-  const { at, isMove, queue } = redrive
-  const target = redrive.to ?? state.queues.get(at)
-  if (target === undefined || target === queue) return 0
-  const run = isMove ? takeWaiting(state, redrive, most) : takeDeadLetters(redrive, most)
-  if (run === undefined) return 0
-  const { index, position, count, history } = run
-  redrive.moved += count
+  const { isMove, queue, at, reason } = redrive
+  const fitting = state.rules.movesByQueueRules
+    ? Math.min(most, capacityOf(state, target, first.history?.bytes ?? 0))
+    : most
+  if (fitting <= 0) return 0
+  const run = isMove ? takeWaiting(state, queue, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
+  const { index, position, count } = run
   state.totals[isMove ? 'moved' : 'redriven'] += count
   state.totals.joined += count
-  const told = revived(history)
-  const moved = told && reordered(queue, target, told)
-  joinQueue(step, target, { index, position, count, attempts: 0, ...step.join(count), history: moved })
+  const moved = movedHistory(state, redrive, target, run.history)
+  const history = moved && reordered(state, queue, target, moved)
+  joinQueue(step, target, { index, position, count, attempts: 0, ...step.join(count), history })
   return count
 }
 
-function takeDeadLetters(redrive: Redrive, most: number): MessageRun | undefined {
-  const { queue, at, reason } = redrive
-  const first = queue.backlog.deadLetters?.firstOf(at, reason)
-  if (first === undefined || !isBefore(first, redrive)) return undefined
-  return queue.backlog.takeDeadLetters(at, reason, most)
+function movedHistory(
+  { rules }: State,
+  { isMove, at }: Redrive,
+  target: Queue,
+  history: History | undefined,
+): History | undefined {
+  if (!rules.tracksTransfers) return revived(history)
+  const isBack = !isMove && target.name === at
+  return withTransfer((isBack ? returnedDead(history!) : undefined) ?? revived(history), BY_HAND)
 }
 
-/** Takes the messages that have waited for longest, whether they are suspects or not. */
-function takeWaiting(state: State, redrive: Redrive, most: number): MessageRun | undefined {
-  const { queue } = redrive
+function takeWaiting(state: State, queue: Queue, first: MessageRun, most: number): MessageRun {
   const { backlog } = queue
-  const { oldest, firstSuspect } = backlog
-  const isSuspect = firstSuspect !== undefined && (oldest === undefined || byOrder(firstSuspect, oldest) < 0)
-  const first = isSuspect ? firstSuspect : oldest
-  if (first === undefined || !isBefore(first, redrive)) return undefined
-  if (!isSuspect) return backlog.takeOldest(most)
+  if (!isSuspect(first.history))
+    return state.rules.movesByQueueRules ? backlog.takeMovable(most) : backlog.takeOldest(most)
   const suspect = backlog.takeSuspect()
   backlog.release(suspect.history, suspect.count)
   if (backlog.suspects === 0) endReservation(state, queue)

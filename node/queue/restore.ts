@@ -14,7 +14,7 @@ import { EntrySet } from './entry-set.ts'
 import { hasKey } from './keyed-messages.ts'
 import { isBehind, type MessageRun } from './order.ts'
 import { type Burst, Pace } from './pace.ts'
-import { countDeadLetterQueue } from './queues.ts'
+import { countSettings } from './queues.ts'
 import type { Run } from './runs.ts'
 import { restoreShares } from './shares.ts'
 import {
@@ -45,6 +45,7 @@ import {
 } from './stored-rows.ts'
 import { UserRestoration } from './stored-users.ts'
 import type { Timer } from './timers.ts'
+import { restoreTtl } from './ttl.ts'
 import { joinTurns } from './turns.ts'
 
 export class Restoration {
@@ -79,8 +80,9 @@ export class Restoration {
   check(): void {
     this.#users.finish()
     for (const queue of this.state.queues.values()) {
-      countDeadLetterQueue(this.state, queue, 1)
+      countSettings(this.state, queue, 1)
       restoreShares(this.state, queue)
+      restoreTtl(this.state, queue)
     }
     if (this.#copies === queuedCopies(this.state)) return
     throw new CheckpointFormatError(`${this.#copies} messages are queued, not ${queuedCopies(this.state)}`)
@@ -350,15 +352,16 @@ export class Restoration {
   }
 
   #redrive(from: ChunkReader): void {
-    const { queue, to, at, moved, isDone, next, ...fields } = storedRedrives.read(from, this.state)
+    const { queue, to, at, moved, isDone, stoppedAt, isTargetDeleted, next, ...fields } = storedRedrives.read(
+      from,
+      this.state,
+    )
     const redrive = new Redrive({
       ...fields,
       queue: known(this.#queues, queue),
       to: to === 0 ? undefined : known(this.#queues, to),
     })
-    redrive.at = at
-    redrive.moved = moved
-    redrive.isDone = isDone
+    Object.assign(redrive, { at, moved, isDone, stoppedAt, isTargetDeleted })
     this.#setTimer(redrive.next, next)
     addNew(this.state.redrives, redrive.id, redrive)
   }

@@ -67,6 +67,7 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
   let positions: number[] = []
   let attempts: number[] = []
   let deaths: (readonly Death[])[] = []
+  let transferred: true[] = []
   let first = 0
   const batch = (): Effect => {
     const rows = {
@@ -75,12 +76,14 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
       positions,
       attempts,
       ...(deaths.length > 0 && { deaths }),
+      ...(transferred.length > 0 && { transferred }),
       ...(fence && { fence }),
     }
     indexes = []
     positions = []
     attempts = []
     deaths = []
+    transferred = []
     return { type: 'deliver', to: inForce(session)!, consumer: id, ...rows }
   }
   for (let row = open.startRow; row < open.endRow; row++) {
@@ -92,6 +95,7 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
     if (message.history !== undefined && message.history.deaths.length > 0) {
       deaths[indexes.length] = message.history.deaths
     }
+    if (message.history?.transfer !== undefined) transferred[indexes.length] = true
     indexes.push(message.index)
     positions.push(message.position)
     attempts.push(message.attempts)

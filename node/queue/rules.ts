@@ -33,6 +33,26 @@ const firstVersions = {
   knowsLocalSessions: 5,
   /** A time to live, and `expiresMs` of a queue, may be longer than a year. */
   allowsLongTtl: 5,
+  /** A changed `ttlMs` also applies to the messages that are in the queue. No expired message is delivered or moved. */
+  appliesTtlChanges: 5,
+  /** A change by an operator touches only the queues that it matches, and a new queue follows all of its settings. */
+  appliesSettingsByMatch: 5,
+  /** Dead letters go in no circle, their copies are bounded, and so is their routing in one entry. */
+  boundsDeadLetters: 5,
+  /** A message remembers that it came from another queue, and a redrive retraces its way step by step. */
+  tracksTransfers: 5,
+  /** Moves and redrives stop at a full or deleted queue and say so. A move leaves the messages of busy keys. */
+  movesByQueueRules: 5,
+  /** While any queue has `maxBytes`, all queues note the sizes of their messages, which may come to that queue. */
+  weighsForAllQueues: 5,
+  /** A message keeps a priority that equals the default of its queue when it goes to another queue. */
+  keepsPriorities: 5,
+  /** No queue keeps a copy of a refused message with a `dedupId`, since its publisher tries again. */
+  refusesDedupIdsWholly: 5,
+  /** The `expiresMs` of a queue does not run while other queues need it for their dead letters. */
+  restsWantedQueues: 5,
+  /** When the commands of an entry have done enough work, the later ones are left to be sent again. */
+  boundsCommandWork: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -4,6 +4,7 @@
  */
 import { Pace } from './pace.ts'
 import { type Queue, type Shares, type State, settingOf } from './state.ts'
+import { settingText } from './stored-settings.ts'
 
 /** Call it when settings of the queue have changed, and `mark` the queue then: more may be handed out now. */
 export function applyShares(state: State, queue: Queue): void {
@@ -11,7 +12,10 @@ export function applyShares(state: State, queue: Queue): void {
   readShares(state, queue)
   const { shares, pace, backlog } = queue
   if (former === undefined && shares === undefined) return
-  backlog.setRule(shares?.perKey ?? {}, state.timeMs)
+  if (!state.rules.boundsCommandWork || settingText(former?.perKey) !== settingText(shares?.perKey)) {
+    state.walked += backlog.keyRows
+    backlog.setRule(shares?.perKey ?? {}, state.timeMs)
+  }
   if (shares?.rate === undefined) queue.pace = undefined
   else pace?.look(shares.rate, state.timeMs)
   if (shares?.singleActive !== true) queue.active = undefined

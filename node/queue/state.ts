@@ -286,6 +286,8 @@ export class Queue {
   readonly release: Timer<Due>
   /** Runs when messages expire, or before. */
   readonly expiry: Timer<Due>
+  /** The machine time since which it has had a TTL without a break. Infinity: it has none. Only `applyTtl` writes it. */
+  ttlSinceMs = Number.POSITIVE_INFINITY
   /** Runs while the queue holds more messages than it may, and lets the oldest ones go. */
   readonly overflow: Timer<Due>
   /** An operator has stopped it from handing out messages. */
@@ -335,8 +337,8 @@ export class Redrive {
   readonly queue: Queue
   /** True: all messages go, in their order. False: only dead letters. */
   readonly isMove: boolean
-  /** Undefined: each goes to the queue that it came from. */
-  readonly to: Queue | undefined
+  /** Undefined: each goes to the queue that it came from, or the target was deleted. */
+  to: Queue | undefined
   /** Only those that came from the queue of this name; empty: all. */
   readonly origin: string
   /** Only those that left their queue for this reason. */
@@ -353,10 +355,13 @@ export class Redrive {
   moved = 0
   /** A finished redrive is remembered for a while, so that its result can be read. */
   isDone = false
+  /** The name of a target that was full or has been deleted, so that messages were left. Empty: there is none. */
+  stoppedAt = ''
+  isTargetDeleted = false
   /** Runs when some more may be moved. */
   readonly next: Timer<Due>
 
-  constructor(fields: Omit<Redrive, 'at' | 'moved' | 'isDone' | 'next'>) {
+  constructor(fields: Omit<Redrive, 'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'next'>) {
     this.id = fields.id
     this.queue = fields.queue
     this.isMove = fields.isMove
@@ -498,6 +503,13 @@ export class State {
   readonly forgetting = timerFor({ type: 'dedup' }, 0)
   /** Outcomes that all sessions keep. */
   outcomes = 0
+  /** Number of queues for which a program has declared `maxBytes`. */
+  byteLimits = 0
+  /**
+   * Counts the queues and keys that commands and deletions walk through. It is not part of the state: only its rise within
+   * an entry counts (`Step.commandWork`).
+   */
+  walked = 0
   /** Cache: topic → queues. Cleared when a binding changes. */
   readonly routes = new TopicCache<Route>()
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */

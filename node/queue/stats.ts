@@ -59,6 +59,8 @@ export interface RedriveStats {
   readonly max?: number
   readonly moved: number
   readonly isDone: boolean
+  /** Messages were left because this queue was full, or was deleted. */
+  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
 }
 
 export interface SessionSummary {
@@ -126,6 +128,8 @@ function redriveStats({
   max,
   moved,
   isDone,
+  stoppedAt,
+  isTargetDeleted,
 }: Redrive): RedriveStats {
   return {
     redrive,
@@ -137,6 +141,7 @@ function redriveStats({
     ...(Number.isFinite(max) && { max }),
     moved,
     isDone,
+    ...(stoppedAt !== '' && { stoppedBy: { queue: stoppedAt, reason: isTargetDeleted ? 'deleted' : 'full' } }),
   }
 }
 

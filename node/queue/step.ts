@@ -3,13 +3,24 @@
  * functions that apply the entry hand this object on. It ends with the entry, and is not part of the state.
  */
 import type { DeathReason } from '../../wire/deliver-frame.ts'
-import { ASSIGNMENTS_PER_ENTRY_MAX, ROUTING_PER_ENTRY_MAX, WORK_PER_ENTRY_MAX } from './constants.ts'
+import {
+  ASSIGNMENTS_PER_ENTRY_MAX,
+  COMMAND_WORK_PER_ENTRY_MAX,
+  DEAD_LETTER_ROUTING_PER_ENTRY_MAX,
+  ROUTING_PER_ENTRY_MAX,
+  WORK_PER_ENTRY_MAX,
+} from './constants.ts'
 import type { Effect } from './effect.ts'
 import { mintId } from './entry.ts'
 import type { Death } from './history.ts'
 import { InvariantError } from './invariant-error.ts'
 import { joinedNumber, type MessageRun } from './order.ts'
 import type { Queue, State } from './state.ts'
+
+/** The work of one entry, beside that of reading its frames. constants.ts has a bound for each kind. */
+export type EntryWork = Readonly<
+  Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'assignments', number>
+>
 
 export class Step {
   readonly state: State
@@ -27,6 +38,9 @@ export class Step {
   work = WORK_PER_ENTRY_MAX
   /** Routes to queues that are left for publishes. May go below 0 by one run. */
   routing = ROUTING_PER_ENTRY_MAX
+  /** The same for dead letters that are published again. */
+  deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
+  readonly #walkedBefore: number
   /** Deliveries that are left for this entry. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
   /** Queues that got messages and may hold more than they are allowed to. Their oldest messages leave at the end of the entry. */
@@ -37,6 +51,23 @@ export class Step {
   constructor(state: State, index: number) {
     this.state = state
     this.index = index
+    this.#walkedBefore = state.walked
+  }
+
+  /** Queues and keys that commands may still walk through. May go below 0 by one command. */
+  get commandWork(): number {
+    return COMMAND_WORK_PER_ENTRY_MAX - (this.state.walked - this.#walkedBefore)
+  }
+
+  /** What the entry has used of each of its allowances. */
+  get used(): EntryWork {
+    return {
+      background: WORK_PER_ENTRY_MAX - this.work,
+      routing: ROUTING_PER_ENTRY_MAX - this.routing,
+      deadLetterRouting: DEAD_LETTER_ROUTING_PER_ENTRY_MAX - this.deadLetterRouting,
+      commands: COMMAND_WORK_PER_ENTRY_MAX - this.commandWork,
+      assignments: ASSIGNMENTS_PER_ENTRY_MAX - this.assignments,
+    }
   }
 
   /** Returns the id that the current frame makes. A frame can make one id of each kind. */

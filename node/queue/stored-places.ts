@@ -8,15 +8,16 @@
  * A history is 0 if it is the same as the last one in the piece, and otherwise:
  *
  *     1 + 4 × marks + flags | failures | ttlMs | expiresMs | bytes | number of deaths | deaths | priority and key | destination |
- *     priority that the place does not tell
+ *     priority that the place does not tell | joinedMs | hops, copies
  *
- * The last three are there if the flags say so: 2 for the first of them, 16 and 32 for the others. Flag 1 is for a dead
- * letter. Priority and key are 2 × place among the priorities + 1 if a key follows, key. A death is:
+ * The last five are there if the flags say so: 2, 16, 32, 64 and 128. Flag 1 is for a dead letter.
+ * Priority and key are 2 × place among the priorities + 1 if a key follows, key. A death is:
  *
- *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs | from | to
+ *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs | from | to |
+ *     origin
  *
- * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16 and 32.
- * Flag 64 is for the first death.
+ * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16, 32 and
+ * 128. Flag 64 is for the first death.
  *
  * Machine version 3 has neither order keys nor histories, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
@@ -36,9 +37,9 @@ import type { References } from './references.ts'
 export type Place = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'history'>
 
 /** Flags of a history, beside 1 for a dead letter and 2 for an order. */
-const [SENT, GIVEN] = [16, 32]
+const [SENT, GIVEN, JOINED, TRANSFER] = [16, 32, 64, 128]
 /** Flags of a death. */
-const [AGAIN, FROM, TO, FIRST] = [8, 16, 32, 64]
+const [AGAIN, FROM, TO, FIRST, ORIGIN] = [8, 16, 32, 64, 128]
 
 function flag(isSet: boolean, value: number): number {
   return isSet ? value : 0
@@ -100,6 +101,7 @@ export class PlaceWriter {
 
   #writeHistory(out: ChunkWriter, history: History): void {
     const { failures, marks, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = history
+    const { joinedMs, transfer } = history
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
     if (isSameHistory(this.#history, history)) {
       out.number(0)
@@ -109,7 +111,7 @@ export class PlaceWriter {
     const hasOrder = key !== undefined || priority !== defaults.priority
     const flags =
       flag(isDead, 1) + flag(hasOrder, 2) + flag(sent !== undefined, SENT) + flag(given !== undefined, GIVEN)
-    out.number(1 + 4 * marks + flags)
+    out.number(1 + 4 * marks + flags + flag(joinedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
     out.number(expiresMs)
@@ -120,14 +122,19 @@ export class PlaceWriter {
     if (key !== undefined) out.text(key)
     if (sent !== undefined) out.text(sent)
     if (given !== undefined) out.number(given)
+    if (joinedMs !== 0) out.number(joinedMs)
+    if (transfer !== undefined) {
+      out.number(transfer.hops)
+      out.number(transfer.copies)
+    }
   }
 }
 
 function writeDeath(out: ChunkWriter, death: Death): void {
-  const { queue, reason, attempts, wallMs, error, count, firstWallMs = wallMs, isFirst, from, to } = death
+  const { queue, reason, attempts, wallMs, error, count, firstWallMs = wallMs, isFirst, from, to, origin } = death
   out.text(queue)
   const flags = flag(count > 1, AGAIN) + flag(from !== undefined, FROM) + flag(to !== undefined, TO)
-  out.number(deathReasons.indexOf(reason) + flags + flag(isFirst === true, FIRST))
+  out.number(deathReasons.indexOf(reason) + flags + flag(isFirst === true, FIRST) + flag(origin !== undefined, ORIGIN))
   out.number(attempts)
   out.number(wallMs)
   out.number(error?.index ?? 0)
@@ -138,6 +145,7 @@ function writeDeath(out: ChunkWriter, death: Death): void {
   }
   if (from !== undefined) out.text(from)
   if (to !== undefined) out.text(to)
+  if (origin !== undefined) out.text(origin)
 }
 
 export class PlaceReader {
@@ -183,21 +191,23 @@ export class PlaceReader {
     const bytes = from.integer()
     const count = from.integer()
     const isDead = hasFlag(flags, 1)
-    if (marks > MARKS_MAX || flags >= 2 * GIVEN || count > DEATHS_KEPT_MAX || (isDead && count === 0)) {
+    if (marks > MARKS_MAX || flags >= 2 * TRANSFER || count > DEATHS_KEPT_MAX || (isDead && count === 0)) {
       throw new CheckpointFormatError('a message has a history that cannot be')
     }
     const deaths = Array.from({ length: count }, () => this.#readDeath(from))
     const order = hasFlag(flags, 2) ? readOrder(from) : { key: undefined, priority: defaults.priority }
     const sent = hasFlag(flags, SENT) ? from.text() : undefined
     const given = hasFlag(flags, GIVEN) ? from.integer() : undefined
-    return historyOf({ failures, marks, deaths, isDead, ttlMs, expiresMs, bytes, ...order, given, sent })
+    const times = { ttlMs, expiresMs, joinedMs: hasFlag(flags, JOINED) ? from.number() : 0 }
+    const transfer = hasFlag(flags, TRANSFER) ? { hops: from.integer(), copies: from.integer() } : undefined
+    return historyOf({ failures, marks, deaths, isDead, ...times, bytes, ...order, given, sent, transfer })
   }
 
   #readDeath(from: ChunkReader): Death {
     const queue = from.text()
     const mixed = from.integer()
     const reason = deathReasons[mixed % AGAIN]
-    if (reason === undefined || mixed >= 2 * FIRST) {
+    if (reason === undefined || mixed >= 2 * ORIGIN) {
       throw new CheckpointFormatError('a message died for no known reason')
     }
     const attempts = from.integer()
@@ -213,6 +223,7 @@ export class PlaceReader {
       ...(hasFlag(mixed, AGAIN) ? { count: from.integer(), firstWallMs: from.number() } : { count: 1 }),
       ...(hasFlag(mixed, FROM) && { from: from.text() }),
       ...(hasFlag(mixed, TO) && { to: from.text() }),
+      ...(hasFlag(mixed, ORIGIN) && { origin: from.text() }),
       ...(hasFlag(mixed, FIRST) && { isFirst: true }),
     }
   }

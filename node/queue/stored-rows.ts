@@ -203,6 +203,7 @@ export const storedQueues = stored<Queue>()(
       byDefault: Number.POSITIVE_INFINITY,
     },
     schedule: since(4, timer, Number.POSITIVE_INFINITY),
+    ttlSinceMs: since(5, real, Number.POSITIVE_INFINITY),
   },
   [
     'bindings',
@@ -260,6 +261,7 @@ export const storedRedrives = stored<Redrive>()(
   {
     origin: text,
     at: text,
+    stoppedAt: since(5, text, ''),
     id: integer,
     queue: reference,
     to: optionalReference,
@@ -272,6 +274,7 @@ export const storedRedrives = stored<Redrive>()(
     next: timer,
     isMove: flag,
     max: real,
+    isTargetDeleted: since(5, flag, false),
   },
   [],
 )

@@ -6,7 +6,7 @@ import type { PublishFrame } from '../../wire/publish-frame.ts'
 import { type Memory, memoryOf, rememberedOf } from './dead-letter-routing.ts'
 import { makeDeadLetters } from './dead-letters.ts'
 import { messagePosition } from './entry.ts'
-import { type History, ordered, withDestination } from './history.ts'
+import { type History, roundedSize, withDestination, withSize } from './history.ts'
 import { joined, joinQueue, overflowOf, postpone, ttlOf } from './joining.ts'
 import type { MessageRun } from './order.ts'
 import type { Rejection } from './outcomes.ts'
@@ -77,7 +77,7 @@ export function put(
     known[memory] ??= partsOf(published, first, count, memory)
     for (const part of known[memory]) {
       const position = usual.position + part.first - first
-      const run = { ...usual, position, count: part.count, history: historyIn(queue, published, part) }
+      const run = { ...usual, position, count: part.count, history: historyIn(state, queue, published, part) }
       putBySize(step, queue, published, part.first, run, attributes)
     }
   }
@@ -156,21 +156,28 @@ function countPublished({ totals }: State, queues: readonly Queue[], count: numb
 }
 
 /** Messages of the frame with the same key and the same priority, as most queues take them. */
-function publishedRun({ index, frame }: Step, published: PublishFrame, first: number, count: number): MessageRun {
-  const history = ordered(published.keyOf(first), published.priorityOf(first))
+function publishedRun(
+  { state, index, frame }: Step,
+  published: PublishFrame,
+  first: number,
+  count: number,
+): MessageRun {
+  const history = orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
   // Field by field: a spread object takes several times as long as all the rest of `put`.
   return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, history }
 }
 
 /** The history of messages that are published into this queue. They have the same key and the same priority. */
-function historyIn(queue: Queue, published: PublishFrame, { first, sent }: Part): History | undefined {
-  const history = orderedIn(queue, published.keyOf(first), published.priorityOf(first))
+function historyIn(state: State, queue: Queue, published: PublishFrame, { first, sent }: Part): History | undefined {
+  const history = orderedIn(state, queue.settings.maxPriority, published.keyOf(first), published.priorityOf(first))
   return sent === undefined ? history : withDestination(history, sent)
 }
 
 /**
  * A queue has refused the message because it is full, so its publisher hears a refusal. On a topic no queue gets the message
  * then. Behind an exchange the other queues get it all the same, as with RabbitMQ.
+ *
+ * A message with a `dedupId` goes nowhere. Its publisher tries again, and each try would leave another copy.
  */
 export function divide(
   step: Step,
@@ -180,6 +187,7 @@ export function divide(
   i: number,
   attributes: CommonAttributes | undefined,
 ): void {
+  if (step.state.rules.refusesDedupIdsWholly && published.hasDedupId(i)) return
   if (destinedExchange(published.topic(published.topicNumber(i))) === undefined) {
     return putAside(step, firstFull, published, i)
   }
@@ -194,7 +202,8 @@ function putAside(step: Step, queue: Queue, published: PublishFrame, i: number):
   const { state, index, frame } = step
   if (overflowOf(state, queue) !== 'reject-dead-letter') return
   const [part] = partsOf(published, i, 1, memoryOf(state, queue))
-  const history = historyIn(queue, published, part!)
+  const isWeighed = state.rules.weighsForAllQueues && countsBytes(state, queue)
+  const history = withSize(historyIn(state, queue, published, part!), isWeighed ? roundedSize(published.weight(i)) : 0)
   const place = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   makeDeadLetters(step, queue, { ...place, history }, 'length', undefined)
 }

@@ -3,7 +3,7 @@ import { DeliveryPump } from '../../node/gateway/delivery-pump.ts'
 import { Bodies } from '../../node/group/bodies.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { encodeEntry, messagePosition } from '../../node/queue/entry.ts'
-import { cutEntry } from '../../node/queue/index.ts'
+import { cutEntry, Machine } from '../../node/queue/index.ts'
 import type { FrameSocket } from '../../node/socket.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
 import { decodeDeliverFrame } from '../../wire/deliver-frame.ts'
@@ -98,7 +98,14 @@ function pumpOf(socket: SlowSocket, inMemory: readonly number[], bytes = 20, gon
 }
 
 function pumpOptions(bodies: Bodies, clientFrameBytesMax = CLIENT_FRAME_BYTES_MAX) {
-  return { group: 0, bodies, logger: silentLogger, bufferBytesMax: BUFFER_MAX, clientFrameBytesMax }
+  return {
+    group: 0,
+    bodies,
+    bindings: new Machine(),
+    logger: silentLogger,
+    bufferBytesMax: BUFFER_MAX,
+    clientFrameBytesMax,
+  }
 }
 
 describe('the delivery pump', () => {

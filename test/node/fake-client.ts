@@ -11,6 +11,7 @@ import { Bodies } from '../../node/group/bodies.ts'
 import { Router } from '../../node/group/router.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import type { Attachment } from '../../node/queue/index.ts'
+import { Machine } from '../../node/queue/index.ts'
 import type { FrameSocket } from '../../node/socket.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { CLIENT_FRAME_BYTES_MAX, decodeSessionFrame } from '../../wire/session-frames.ts'
@@ -97,6 +98,7 @@ export function sessionOn(
     traffic,
     logger: silentLogger,
     machineVersion: () => MACHINE_VERSION,
+    bindings: new Machine(),
     clientFrameBytesMax: CLIENT_FRAME_BYTES_MAX,
   })
 }

@@ -207,8 +207,19 @@ function compareNewFigures(machine: Machine, model: Model, queue: ModelQueue): v
 function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
   const redrives = model.redrives
     .filter((each) => each.queue === queue)
-    .map(({ id: redrive, to, origin, reason, perSecond, isMove, max, moved, isDone }) => {
-      return { redrive, to: to?.name, origin, reason, perSecond, isMove: isMove || undefined, max, moved, isDone }
+    .map(({ id: redrive, to, origin, reason, perSecond, isMove, max, moved, isDone, stoppedBy }) => {
+      return {
+        redrive,
+        to: to?.name,
+        origin,
+        reason,
+        perSecond,
+        isMove: isMove || undefined,
+        max,
+        moved,
+        isDone,
+        stoppedBy,
+      }
     })
   return redrives.length === 0 ? undefined : redrives
 }

@@ -12,6 +12,7 @@ import {
   isTarget,
   override,
   purge,
+  use,
   type Verdict,
 } from './model-queues.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './model-state.ts'
@@ -132,7 +133,7 @@ function judgeOnQueue(
       return undefined
     }
     case 'countQueue':
-      queue.usedMs = model.timeMs
+      use(model, queue)
       return { result: countsOf(model, queue) }
     case 'purgeQueue':
       return { result: purge(model, queue) }

@@ -4,9 +4,16 @@ import type { DeathReason } from '../../wire/deliver-frame.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../wire/queue-settings.ts'
 import { needsHeaders, queuesReached } from './model-exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './model-names.ts'
-import { DEAD_LETTERS, type ModelDeath, type ModelMessage, type ModelQueue, type ModelState } from './model-state.ts'
+import {
+  DEAD_LETTERS,
+  type ModelDeath,
+  type ModelMessage,
+  type ModelQueue,
+  type ModelState,
+  type ModelTrail,
+} from './model-state.ts'
 
-type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent'>
+type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent' | 'trail'>
 
 /** Where a dead letter goes. `to`: the destination to which it was published again. */
 export interface Grave {
@@ -51,17 +58,26 @@ export function graveOf(model: ModelState, message: Dying, reason: DeathReason):
     return 'drop' in setting ? { queues: [] } : published(model, message, reason, setting, common)
   if (setting === false && reason !== 'failed') return { queues: [] }
   const isNamed = typeof setting === 'string' && setting !== queue.name
+  if (isNamed && trailAfter(model, message, reason)?.queues.includes(setting)) return { queues: common }
   return { queues: isNamed ? keepers.filter(({ name }) => name === setting) : common }
+}
+
+/** The trail of a message that dies now, before its copies are counted. */
+export function trailAfter(model: ModelState, { queue, trail }: Dying, reason: DeathReason): ModelTrail | undefined {
+  if (model.machineVersion < 5) return undefined
+  if (reason === 'rejected') return { queues: [], copies: 1 }
+  return { queues: [...(trail?.queues ?? []), queue.name], copies: trail?.copies ?? 1 }
 }
 
 /** It takes its last key along, unless the route has one. Without any it becomes a usual dead letter. */
 function published(
   model: ModelState,
-  { queue, deaths, sent }: Dying,
+  message: Dying,
   reason: DeathReason,
   route: Exclude<DeadLetterRoute, { readonly drop: true }>,
   common: readonly ModelQueue[],
 ): Grave {
+  const { queue, deaths, sent } = message
   const last = deaths.find(({ to }) => to !== undefined)?.to ?? sent
   const lastKeys = last && (destinedExchange(last)?.keys ?? [destinedQueue(last) ?? last])
   const keys = 'topic' in route ? [route.topic] : route.key === undefined ? lastKeys : [route.key]
@@ -72,6 +88,12 @@ function published(
   const reached = queuesReached(model, { exchange, keys, headers })
   const isUnknown = headers === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
   if (isUnknown) return { queues: common, to }
+  const trail = trailAfter(model, message, reason)
+  if (trail !== undefined) {
+    const queues = reached.filter(({ name }) => !trail.queues.includes(name))
+    const isTooMany = trail.copies > 1 && queues.length > 1 && trail.copies * queues.length > 256
+    return { queues: isTooMany ? common : queues, to }
+  }
   // Nobody had a say in the round that ends with this death.
   const path = [
     { queue: queue.name, reason },
@@ -99,7 +121,11 @@ export function withDeath(deaths: readonly ModelDeath[], death: ModelDeath): Mod
   return [counted, ...deaths.filter((each) => each !== former)]
 }
 
-/** The priority that a message takes along. Queues do not tell the usual priority from none. */
-export function lastingPriority({ queue, priority }: Pick<ModelMessage, 'queue' | 'priority'>): number | undefined {
+/** The priority that a message takes along. Before version 5, queues do not tell the usual priority from none. */
+export function lastingPriority(
+  model: ModelState,
+  { queue, priority }: Pick<ModelMessage, 'queue' | 'priority'>,
+): number | undefined {
+  if (model.machineVersion >= 5) return priority
   return priority === (queue.settings.maxPriority === undefined ? 4 : 0) ? undefined : priority
 }

@@ -59,11 +59,12 @@ function acceptOfQueue(
 ): string[] {
   const problems: string[] = []
   const ready = model.waitingIn(queue, 'ready')
+  const isStopped = queue.pausedUntilMs !== undefined || model.hasExpired(queue)
   const takers = model.consumers
     .filter((each) => each.queue === queue && each.session.to !== undefined)
     .map((consumer): Taker => {
       const held = model.openOf(consumer)
-      const isClosed = queue.pausedUntilMs !== undefined || hasBeenServed(consumer) || held.some(isSuspect)
+      const isClosed = isStopped || hasBeenServed(consumer) || held.some(isSuspect)
       const own = consumer.prefetch - held.length
       const credit = isClosed ? 0 : isFull(consumer) ? Math.min(own, countOf(deliveries, consumer)) : own
       return { consumer, credit, held: held.length, got: [] }
@@ -123,6 +124,8 @@ function take(
       problems.push(`message ${index}/${position} with ${deaths.length} deaths was not due`)
       continue
     }
+    if ((effect.transferred?.[i] ?? false) !== (message.trail !== undefined))
+      problems.push('a transfer is not told right')
     const attempt = message.attempts + 1
     if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
     const deadlineMs = model.timeMs + consumer.visibilityTimeoutMs
@@ -262,7 +265,8 @@ export function judgeReceives(model: ModelState): Received[] {
     const { id, session, queue, lastDelivery, waitUntilMs, served } = consumer
     if (waitUntilMs === undefined || served) continue
     // It may still get a message that is due at this moment, which joins with the next entry.
-    const mayGetMore = model.messages.some((each) => each.queue === queue && isDue(each, model.timeMs))
+    const mayGetMore =
+      model.hasExpired(queue) || model.messages.some((each) => each.queue === queue && isDue(each, model.timeMs))
     if (lastDelivery === 0 && waitUntilMs > model.timeMs) continue
     if (lastDelivery === 0 && mayGetMore) {
       if (model.machineVersion >= 4) consumer.waitUntilMs = model.timeMs + 1

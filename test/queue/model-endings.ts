@@ -1,7 +1,8 @@
 /** How deliveries end in the naive model: messages come back, become dead letters, or are gone. */
 import type { DeathReason } from '../../wire/deliver-frame.ts'
 import { type SettleItem, SettleOutcome } from '../../wire/settle-frame.ts'
-import { graveOf, lastingPriority, withDeath } from './model-dead-letters.ts'
+import { isFull } from './model-capacity.ts'
+import { graveOf, lastingPriority, trailAfter, withDeath } from './model-dead-letters.ts'
 import { backoffMs } from './model-settings.ts'
 import {
   type ComingState,
@@ -15,7 +16,7 @@ import {
   type OpenMessage,
   type ScheduledState,
 } from './model-state.ts'
-import { isSuspect, joinTurns, undoTurn } from './model-turns.ts'
+import { busy, isSuspect, joinTurns, undoTurn } from './model-turns.ts'
 
 /** Why a message comes back. */
 export type Return =
@@ -88,8 +89,10 @@ export function comeBack(model: ModelState, message: ModelMessage, why: Return, 
 }
 
 function wait(model: ModelState, message: ModelMessage, ms: number): void {
-  if (message.expiresMs <= model.timeMs) die(model, message, 'expired')
-  else message.state = ms === 0 ? { is: 'ready' } : { is: 'delayed', untilMs: model.timeMs + ms }
+  // The delay of one that would expire meanwhile ends then.
+  const expiresMs = model.expiryOf(message)
+  if (expiresMs <= model.timeMs) die(model, message, 'expired')
+  else message.state = ms === 0 ? { is: 'ready' } : { is: 'delayed', untilMs: Math.min(model.timeMs + ms, expiresMs) }
 }
 
 /** The message has been in its queue for too long. One that somebody holds is judged when it comes back. */
@@ -126,10 +129,13 @@ export function bury(model: ModelState, message: DeadMessage, reason: DeathReaso
     count: 1,
     ...(error !== undefined && { error }),
     ...(to !== undefined && { to }),
+    ...(model.machineVersion >= 5 && message.isDead && { origin: originOf(message) }),
   }
   const deaths = withDeath(message.deaths, death)
+  const before = trailAfter(model, message, reason)
+  const trail = before && { ...before, copies: before.copies * queues.length }
   for (const target of queues) {
-    move(model, message, target, { deaths, isDead: to === undefined || target.name === DEAD_LETTERS })
+    move(model, message, target, { deaths, trail, isDead: to === undefined || target.name === DEAD_LETTERS })
   }
 }
 
@@ -138,30 +144,33 @@ function move(
   model: ModelState,
   message: DeadMessage,
   queue: ModelQueue,
-  history: Pick<ModelMessage, 'deaths' | 'isDead'>,
+  history: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail'>,
 ): void {
-  join(model, { ...message, ...history, priority: lastingPriority(message) }, queue)
+  join(model, { ...message, ...history, priority: lastingPriority(model, message) }, queue)
   model.totals.joined++
 }
 
 type DeadMessage = Joining & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMessage, 'attempts'>>
 
 /** What the message is, wherever it goes. */
-type Joining = Pick<ModelMessage, 'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead'>
+type Joining = Pick<
+  ModelMessage,
+  'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail'
+>
 
 /** The message joins the end of the queue. It stays for its own time to live, or for that of the queue if it is shorter. */
 export function join(
   model: ModelState,
-  { index, position, key, priority, sent, bytes, deaths, isDead }: Joining,
+  { index, position, key, priority, sent, bytes, deaths, isDead, trail }: Joining,
   queue: ModelQueue,
   ttlMs = Number.POSITIVE_INFINITY,
 ): void {
   const ofQueue = model.settingOf(queue, 'ttlMs') ?? Number.POSITIVE_INFINITY
   const shortestMs = Math.min(ttlMs, ofQueue)
   // With 0 it leaves before anything else happens, unless a consumer has it at once.
-  const expiresMs = model.timeMs + (shortestMs === 0 ? 0.5 : shortestMs)
+  const expiresMs = model.timeMs + ((model.machineVersion >= 5 ? ttlMs : shortestMs) || 0.5)
   if (shortestMs === 0) queue.isPassed = true
-  const fresh = { attempts: 0, failures: 0, marks: 0, state: { is: 'ready' } as const }
+  const fresh = { attempts: 0, failures: 0, marks: 0, trail, joinedMs: model.timeMs, state: { is: 'ready' } as const }
   const message = { index, position, key, priority, sent, bytes, deaths, isDead, queue, expiresMs, ...fresh }
   joinTurns(model, message)
   queue.mayBeFull = true
@@ -175,7 +184,7 @@ export function joinLater(
   queue: ModelQueue,
   state: ComingState | ScheduledState,
 ): void {
-  const fresh = { attempts: 0, failures: 0, marks: 0, expiresMs: Number.POSITIVE_INFINITY, state }
+  const fresh = { attempts: 0, failures: 0, marks: 0, joinedMs: 0, expiresMs: Number.POSITIVE_INFINITY, state }
   model.messages.push({ ...message, queue, ...fresh })
 }
 
@@ -195,29 +204,63 @@ export function deadLettersIn(model: ModelState, queue: ModelQueue): ModelMessag
  * moves some ten times a second, or one at a time if that is too often.
  */
 export function continueRedrive(model: ModelState, redrive: ModelRedrive): void {
-  const { queue, perSecond, isMove, max = Number.POSITIVE_INFINITY } = redrive
+  const { perSecond, isMove, max = Number.POSITIVE_INFINITY } = redrive
   const pace = perSecond === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.floor(perSecond / 10))
   const most = Math.min(pace, max - redrive.moved)
-  const targetOfLetter = ({ deaths }: ModelMessage) => redrive.to ?? model.queueNamed(deaths[0]!.queue)
-  const waiting = isMove ? model.waitingIn(queue, 'ready') : deadLettersIn(model, queue)
-  const left = waiting.filter((each) => {
-    const target = targetOfLetter(each)
-    if (!redrive.letters.includes(each) || (!isMove && originOf(each) < redrive.reached)) return false
-    return target !== undefined && target !== queue
-  })
-  if (!isMove) left.sort((a, b) => (originOf(a) < originOf(b) ? -1 : originOf(a) > originOf(b) ? 1 : 0))
-  const next = left.slice(0, most)
-  for (const letter of next) {
-    remove(model, letter)
-    model.totals[isMove ? 'moved' : 'redriven']++
-    move(model, letter, targetOfLetter(letter)!, { deaths: letter.deaths, isDead: false })
+  let moved = 0
+  let mustWait = false
+  while (moved < most && !mustWait && !redrive.isDone) {
+    const letter = nextToMove(model, redrive)
+    const target = letter && targetOf(model, redrive, letter)
+    if (letter === undefined || target === undefined) {
+      redrive.isDone = true
+      break
+    }
+    if (!isMove) redrive.reached = originOf(letter)
+    if (model.machineVersion < 5 || !isFull(model, target, letter.bytes)) {
+      moveBack(model, redrive, letter, target)
+      moved++
+    } else if (moved > 0) mustWait = true
+    else {
+      redrive.stoppedBy ??= { queue: target.name, reason: 'full' }
+      redrive.isDone = redrive.to !== undefined
+      // The name that follows directly.
+      redrive.reached += ' '
+    }
   }
-  redrive.moved += next.length
-  if (!isMove && next.length > 0) redrive.reached = originOf(next.at(-1)!)
-  redrive.isDone = next.length < most || redrive.moved === max
-  redrive.nextMs = model.timeMs + Math.ceil((next.length * 1000) / (perSecond ?? 1))
+  redrive.moved += moved
+  redrive.isDone ||= redrive.moved === max
+  redrive.nextMs = model.timeMs + (perSecond === undefined ? 1 : Math.ceil((moved * 1000) / perSecond))
 }
 
-function originOf({ deaths }: ModelMessage): string {
+function targetOf(model: ModelState, redrive: ModelRedrive, letter: ModelMessage): ModelQueue | undefined {
+  const target = redrive.to ?? model.queueNamed(originOf(letter))
+  return target === redrive.queue ? undefined : target
+}
+
+function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | undefined {
+  const { queue, isMove, letters, reached } = redrive
+  if (isMove) {
+    const mayGo = (each: ModelMessage) => model.machineVersion < 5 || isSuspect(each) || busy(model, each) === 0
+    return model.waitingIn(queue, 'ready').find((each) => letters.includes(each) && mayGo(each))
+  }
+  const left = deadLettersIn(model, queue).filter((each) => {
+    return letters.includes(each) && originOf(each) >= reached && targetOf(model, redrive, each) !== undefined
+  })
+  return left.sort((a, b) => (originOf(a) < originOf(b) ? -1 : originOf(a) > originOf(b) ? 1 : 0))[0]
+}
+
+/** A message that returns to a queue in which it was a dead letter is one again. */
+function moveBack(model: ModelState, { isMove }: ModelRedrive, letter: ModelMessage, target: ModelQueue): void {
+  remove(model, letter)
+  model.totals[isMove ? 'moved' : 'redriven']++
+  const isBack = !isMove && target.name === originOf(letter)
+  const former = isBack ? letter.deaths.find(({ queue }) => queue === letter.deaths[0]!.origin) : undefined
+  const deaths = former === undefined ? letter.deaths : [former, ...letter.deaths.filter((each) => each !== former)]
+  const trail = model.machineVersion >= 5 ? { queues: [], copies: 1 } : undefined
+  move(model, letter, target, { deaths, trail, isDead: former !== undefined })
+}
+
+function originOf({ deaths }: Pick<ModelMessage, 'deaths'>): string {
   return deaths[0]!.queue
 }

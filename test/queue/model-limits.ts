@@ -1,40 +1,8 @@
-/**
- * Limits for the length of queues in the naive model. A full queue refuses what is published, or the messages that have
- * waited for longest leave it at the end of an entry. Only messages that wait count.
- */
-import type { Overflow } from '../../wire/queue-settings.ts'
+/** What leaves a queue of the naive model at the end of an entry: the oldest of too many messages, and those that may not wait. */
+import { countedIn, limitsOf, overflowOf, sumOf } from './model-capacity.ts'
 import { die } from './model-endings.ts'
-import { type ModelMessage, type ModelQueue, type ModelState, matches } from './model-state.ts'
-import { expiryOrder, isSuspect } from './model-turns.ts'
-
-/** The size as the machine keeps it, rounded up to 7 significant bits. */
-export function roundedBytes(bytes: number): number {
-  const unit = 2 ** Math.max(0, Math.ceil(Math.log2(bytes / 128)))
-  return Math.ceil(bytes / unit) * unit
-}
-
-/** What happens when the queue is full. */
-export function overflowOf(model: ModelState, queue: ModelQueue): Overflow | undefined {
-  const overflow = model.settingOf(queue, 'overflow')
-  if (overflow !== undefined) return overflow
-  // An operator set a limit while the program said what happens above it. The program has taken that back since.
-  const isLimited = model.overrides.some(({ pattern, settings: { maxLength, maxBytes } }) => {
-    return (maxLength ?? maxBytes) !== undefined && matches(pattern.split('.'), queue.name.split('.'))
-  })
-  return isLimited ? 'reject' : undefined
-}
-
-export function refuses(overflow: Overflow | undefined): boolean {
-  return overflow === 'reject' || overflow === 'reject-dead-letter'
-}
-
-/** Whether the queue refuses another message of this size. `ahead`: the sizes of those that join before. */
-export function isFull(model: ModelState, queue: ModelQueue, bytes: number, ahead: readonly number[] = []): boolean {
-  if (!refuses(overflowOf(model, queue))) return false
-  const sizes = [...countedIn(model, queue).map((each) => each.bytes), ...ahead.map(roundedBytes)]
-  const { maxLength, maxBytes } = limitsOf(model, queue)
-  return sizes.length >= maxLength || sumOf(sizes) + roundedBytes(bytes) > maxBytes
-}
+import type { ModelState } from './model-state.ts'
+import { expiryOrder } from './model-turns.ts'
 
 /**
  * Takes the oldest messages out of queues that have too many. Messages that come back push out nothing, until another one
@@ -56,8 +24,9 @@ export function dropOldest(model: ModelState): boolean {
   const passed = queues.filter(({ isPassed }) => isPassed)
   for (const queue of passed) {
     queue.isPassed = false
-    const late = model.waitingIn(queue, 'ready').filter(({ expiresMs }) => expiresMs === model.timeMs + 0.5)
-    for (const message of late.sort((a, b) => expiryOrder(a) - expiryOrder(b))) die(model, message, 'expired')
+    const late = model.waitingIn(queue, 'ready').filter((each) => model.expiryOf(each) <= model.timeMs + 0.5)
+    late.sort((a, b) => model.expiryOf(a) - model.expiryOf(b) || expiryOrder(model, a) - expiryOrder(model, b))
+    for (const message of late) die(model, message, 'expired')
   }
   return changed.length > 0 || passed.length > 0
 }
@@ -65,20 +34,4 @@ export function dropOldest(model: ModelState): boolean {
 /** Whether messages have joined that may have to leave at once. */
 export function hasArrivals(model: ModelState): boolean {
   return model.queues.some((each) => each.isPassed || (each.mayBeFull && overflowOf(model, each) !== undefined))
-}
-
-function countedIn(model: ModelState, queue: ModelQueue): ModelMessage[] {
-  return model.waitingIn(queue, 'ready').filter((each) => !isSuspect(each))
-}
-
-function limitsOf(model: ModelState, queue: ModelQueue): { readonly maxLength: number; readonly maxBytes: number } {
-  const maxBytes = model.settingOf(queue, 'maxBytes')
-  return {
-    maxLength: model.settingOf(queue, 'maxLength') ?? Number.POSITIVE_INFINITY,
-    maxBytes: maxBytes === undefined ? Number.POSITIVE_INFINITY : roundedBytes(maxBytes),
-  }
-}
-
-function sumOf(sizes: readonly number[]): number {
-  return sizes.reduce((sum, bytes) => sum + bytes, 0)
 }

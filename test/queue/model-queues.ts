@@ -16,6 +16,7 @@ import {
   type ModelQueue,
   type ModelSession,
   type ModelState,
+  matches,
 } from './model-state.ts'
 import { forgetUnlimited } from './model-turns.ts'
 
@@ -23,6 +24,16 @@ export type Verdict = Omit<OutcomeNotice, 'sequence'>
 
 export function foreign(name: string): Verdict {
   return { code: 'Precondition', message: `the queue '${name}' is exclusive to another session` }
+}
+
+export function use(model: ModelState, queue: ModelQueue): void {
+  queue.usedMs = model.timeMs
+  queue.isSpared = false
+}
+
+/** The time of queues begins anew that had stayed only because others needed them. */
+function endSparing(model: ModelState): void {
+  for (const queue of model.queues) if (queue.isSpared && !isTarget(model, queue)) use(model, queue)
 }
 
 /** Its messages come back, each for the reason that `why` gives for its delivery. */
@@ -34,7 +45,7 @@ export function endConsumer(
   const { queue } = consumer
   const open = model.openOf(consumer)
   model.consumers = model.consumers.filter((each) => each !== consumer)
-  queue.usedMs = model.timeMs
+  use(model, queue)
   // Messages that would come back now and die are gone with their queue.
   if (consumer.waitUntilMs !== undefined || !deleteIfLeft(model, queue))
     for (const message of open) comeBack(model, message, why(message.state.delivery))
@@ -50,7 +61,14 @@ export function deleteIfLeft(model: ModelState, queue: ModelQueue): boolean {
 
 export function deleteQueue(model: ModelState, queue: ModelQueue): void {
   model.queues = model.queues.filter((each) => each !== queue)
-  model.redrives = model.redrives.filter((each) => each.queue !== queue && each.to !== queue)
+  endSparing(model)
+  model.redrives = model.redrives.filter(
+    (each) => each.queue !== queue && (each.to !== queue || model.machineVersion >= 5),
+  )
+  for (const redrive of model.redrives.filter(({ to }) => to === queue)) {
+    if (!redrive.isDone) redrive.stoppedBy = { queue: queue.name, reason: 'deleted' }
+    Object.assign(redrive, { to: undefined, isDone: true })
+  }
   model.totals.dropped += model.messages.filter((each) => each.queue === queue).length
   model.messages = model.messages.filter((each) => each.queue !== queue)
   for (const consumer of model.consumers.filter((each) => each.queue === queue)) {
@@ -89,7 +107,7 @@ export function declare(
   }
   if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
   if (existing.durable === durable && existing.owner === owner) {
-    existing.usedMs = model.timeMs
+    use(model, existing)
     return undefined
   }
   return { code: 'Precondition', message: `the queue '${name}' exists with other settings` }
@@ -110,6 +128,7 @@ export function create(model: ModelState, name: string, durable = true, owner?: 
     ...unused,
   }
   model.queues.push(queue)
+  model.noteChange(queue)
   return queue
 }
 
@@ -143,14 +162,16 @@ export function configure(
       ? { durable: durable ?? true, exclusive: exclusive ?? false, ...settings }
       : { ...is, ...Object.fromEntries(fixed) }
     if (!isDeepStrictEqual(is, wanted)) return { code: 'Precondition', message: ANY_TEXT }
-    existing.usedMs = model.timeMs
+    use(model, existing)
     if (isKept) return undefined
   }
   const queue = existing ?? create(model, name, durable, exclusive ? session : undefined)
   queue.settings = settings
-  queue.usedMs = model.timeMs
+  use(model, queue)
   queue.mayBeFull = true
   forgetUnlimited(model, queue)
+  model.noteChange(queue)
+  endSparing(model)
   return undefined
 }
 
@@ -179,10 +200,13 @@ export function override(model: ModelState, pattern: string, changes: SettingCha
     return { code: 'Precondition', message: ANY_TEXT }
   }
   for (const queue of model.queues) {
-    queue.usedMs = model.timeMs
+    if (model.machineVersion >= 5 && !matches(pattern.split('.'), queue.name.split('.'))) continue
+    use(model, queue)
     queue.mayBeFull = true
     forgetUnlimited(model, queue)
+    model.noteChange(queue)
   }
+  endSparing(model)
   return undefined
 }
 
@@ -220,7 +244,7 @@ function hasCircle(model: ModelState, first: string): boolean {
 export function isTarget(model: ModelState, { name }: ModelQueue): boolean {
   if (name === DEAD_LETTERS && model.machineVersion >= 4) return true
   const all = [...model.queues.filter((each) => each.name !== name), ...model.overrides]
-  return all.some(({ settings }) => settings.deadLetter === name)
+  return all.some((each) => each.settings.deadLetter === name && !('pattern' in each && each.pattern === name))
 }
 
 /** All sessions of the random logs have the same name, but they may belong to different users. */

@@ -14,7 +14,7 @@ export interface ModelMessage {
   readonly index: number
   readonly position: number
   readonly key?: string | undefined
-  readonly priority?: number | undefined
+  priority?: number | undefined
   /** Where it was published to, if its queue had to know that when it came. */
   readonly sent?: string | undefined
   /** 0: the message was published to a queue that had no `maxBytes`, so its size is not known. */
@@ -29,14 +29,22 @@ export interface ModelMessage {
   readonly deaths: readonly ModelDeath[]
   /** It is a dead letter in this queue. One that was sent back to work is none. */
   readonly isDead: boolean
-  /** When it has been in the queue for too long. Infinity: it may stay. */
+  /** When its own TTL ends, and before version 5 that of its queue. Infinity: it may stay. */
   readonly expiresMs: number
+  readonly joinedMs: number
+  /** The queues in which it died since it was last published, rejected or moved, and the copies that this made. */
+  readonly trail?: ModelTrail | undefined
   state:
     | { readonly is: 'ready' }
     | { readonly is: 'delayed'; readonly untilMs: number }
     | ComingState
     | ScheduledState
     | OpenState
+}
+
+export interface ModelTrail {
+  readonly queues: readonly string[]
+  readonly copies: number
 }
 
 /** It was published with a delay. It joins the queue at its end when the delay is over. */
@@ -76,6 +84,7 @@ export interface ModelDeath {
   readonly isFirst?: boolean
   readonly from?: string
   readonly to?: string
+  readonly origin?: string
   readonly error?: ErrorPlace
 }
 
@@ -96,6 +105,11 @@ export interface ModelQueue {
   deadLettered: number
   /** When somebody has used it last. A queue with a consumer is in use. */
   usedMs: number
+  /** Its `expiresMs` has passed while other queues needed it. The time begins anew when none does. */
+  isSpared?: boolean
+  /** Since when it has had a TTL without a break, and when its settings last changed. From version 5 on. */
+  ttlSinceMs?: number | undefined
+  changedMs?: number
   /** Messages have joined, or settings have changed, since somebody looked whether it holds too many. */
   mayBeFull: boolean
   /** Messages have joined that may not wait. */
@@ -167,7 +181,8 @@ export interface ModelRedrive {
   readonly max: number | undefined
   readonly queue: ModelQueue
   /** Undefined: each dead letter goes back to the queue that it came from. */
-  readonly to: ModelQueue | undefined
+  to: ModelQueue | undefined
+  stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
   readonly origin: string | undefined
   readonly reason: DeathReason | undefined
   readonly perSecond: number | undefined
@@ -281,6 +296,28 @@ export class ModelState {
   waitingIn(queue: ModelQueue, is: 'ready' | 'delayed'): ModelMessage[] {
     const states = is === 'ready' ? ['ready'] : ['delayed', 'coming', 'scheduled']
     return this.messages.filter(({ queue: of, state }) => of === queue && states.includes(state.is))
+  }
+
+  /** When a message that has joined its queue expires by the queue's TTL, which applies as it is now. */
+  queueExpiryOf({ queue, joinedMs }: ModelMessage): number {
+    if (queue.ttlSinceMs === undefined) return Number.POSITIVE_INFINITY
+    return Math.max(joinedMs, queue.ttlSinceMs) + (this.settingOf(queue, 'ttlMs') || 0.5)
+  }
+
+  expiryOf(message: ModelMessage): number {
+    return Math.min(message.expiresMs, this.queueExpiryOf(message))
+  }
+
+  /** Whether messages of the queue have expired and not left yet. Nothing is delivered meanwhile. */
+  hasExpired(queue: ModelQueue): boolean {
+    return this.machineVersion >= 5 && this.waitingIn(queue, 'ready').some((each) => this.expiryOf(each) <= this.timeMs)
+  }
+
+  /** The settings of the queue may have changed. */
+  noteChange(queue: ModelQueue): void {
+    if (this.machineVersion < 5) return
+    queue.changedMs = this.timeMs
+    queue.ttlSinceMs = this.settingOf(queue, 'ttlMs') === undefined ? undefined : (queue.ttlSinceMs ?? this.timeMs)
   }
 
   /** The id of whatever the current frame makes. */

@@ -28,9 +28,10 @@ function hasKey({ isDead, key }: ModelMessage): boolean {
 
 /**
  * Messages that expire at the same time leave in this order, and those with the same number by age: first those without a
- * key, by priority. No rule demands it.
+ * key, by priority. No rule demands it. Before all these come the messages that expire by the TTL of their queue.
  */
-export function expiryOrder(message: ModelMessage): number {
+export function expiryOrder(model: ModelState, message: ModelMessage): number {
+  if (model.queueExpiryOf(message) <= message.expiresMs) return -1000
   return hasKey(message) ? 1 : -priorityOf(message)
 }
 
@@ -57,7 +58,7 @@ export function undoTurn(message: ModelMessage): void {
 }
 
 /** How many messages of this key are delivered, wait for another try, or must be handed out alone. */
-function busy(model: ModelState, message: ModelMessage): number {
+export function busy(model: ModelState, message: ModelMessage): number {
   if (!hasKey(message)) return 0
   const ofKey = model.messages.filter((each) => {
     return each.queue === message.queue && hasKey(each) && each.key === message.key

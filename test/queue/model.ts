@@ -14,14 +14,15 @@ import type { OutcomeNotice } from '../../wire/session-frames.ts'
 import { type SettleItem, SettleOutcome } from '../../wire/settle-frame.ts'
 import type { DeliveryAck } from '../../wire/transaction-acks.ts'
 import { attributesOf, errorsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
+import { isFull, overflowOf, refuses, roundedBytes } from './model-capacity.ts'
 import { judge } from './model-commands.ts'
-import { rememberedBy } from './model-dead-letters.ts'
+import { lastingPriority, rememberedBy } from './model-dead-letters.ts'
 import { acceptDeliveries, judgeReceives } from './model-deliveries.ts'
 import { arrive, bury, comeBack, continueRedrive, expire, join, joinLater, settle } from './model-endings.ts'
 import { queuesReached, refusalOfExchange } from './model-exchanges.ts'
-import { dropOldest, hasArrivals, isFull, overflowOf, refuses, roundedBytes } from './model-limits.ts'
+import { dropOldest, hasArrivals } from './model-limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './model-names.ts'
-import { create, deleteQueue, endConsumer, isTarget, type Verdict } from './model-queues.ts'
+import { create, deleteQueue, endConsumer, isTarget, use, type Verdict } from './model-queues.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './model-sessions.ts'
 import {
   ANY_TEXT,
@@ -67,7 +68,10 @@ export class Model extends ModelState {
     if (this.machineVersion < 4 && version >= 4 && this.queueNamed(DEAD_LETTERS) === undefined) {
       create(this, DEAD_LETTERS).settings = { ttlMs: 14 * 24 * 60 * 60 * 1000 }
     }
+    const isRaisedTo5 = this.machineVersion < 5 && version >= 5
+    for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
     this.machineVersion = Math.max(this.machineVersion, version)
+    for (const queue of isRaisedTo5 ? this.queues : []) this.noteChange(queue)
   }
 
   /** `clockMs` is what the wall clock shows. */
@@ -176,16 +180,17 @@ export class Model extends ModelState {
       }
       const { id } = message.queue
       const release = () => {
-        message.state = { is: 'ready' }
+        if (this.expiryOf(message) <= this.timeMs) expire(this, message)
+        else message.state = { is: 'ready' }
       }
       if (state.is === 'delayed') all.push({ atMs: state.untilMs, rank: 3, id, happen: release })
       if (state.is === 'coming') {
         all.push({ atMs: state.untilMs, rank: 3, id, happen: () => arrive(this, message, state.ttlMs) })
-      } else if (state.is !== 'open' && state.is !== 'scheduled') {
-        const order = expiryOrder(message)
-        // One whose delay is not over leaves when its delay would end.
-        const rank = state.is === 'delayed' ? 3 : 4
-        all.push({ atMs: message.expiresMs, rank, id, order, happen: () => expire(this, message) })
+      } else if (state.is === 'ready') {
+        // A TTL that was lowered may have ended long ago.
+        const atMs = Math.max(this.expiryOf(message), message.queue.changedMs ?? 0)
+        const order = 10_000 * (this.expiryOf(message) - atMs) + expiryOrder(this, message)
+        if (Number.isFinite(atMs)) all.push({ atMs, rank: 4, id, order, happen: () => expire(this, message) })
       }
     }
     for (const redrive of this.redrives) {
@@ -201,7 +206,7 @@ export class Model extends ModelState {
       const { id, usedMs } = queue
       const expiresMs = queue.name === DEAD_LETTERS ? undefined : this.settingOf(queue, 'expiresMs')
       const isUsed = this.consumers.some((each) => each.queue === queue)
-      if (expiresMs !== undefined && !isUsed) {
+      if (expiresMs !== undefined && !isUsed && !queue.isSpared) {
         all.push({ atMs: usedMs + expiresMs, rank: 7, id, happen: () => this.endDisuse(queue) })
       }
       if (Number.isFinite(queue.pausedUntilMs)) all.push({ atMs: queue.pausedUntilMs!, rank: 6, id: 0, happen })
@@ -213,8 +218,9 @@ export class Model extends ModelState {
   }
 
   private endDisuse(queue: ModelQueue): void {
-    if (isTarget(this, queue)) queue.usedMs = this.timeMs
-    else deleteQueue(this, queue)
+    if (!isTarget(this, queue)) deleteQueue(this, queue)
+    else if (this.machineVersion >= 5) queue.isSpared = true
+    else use(this, queue)
   }
 
   private expire(consumer: ModelConsumer): void {
@@ -409,6 +415,7 @@ export class Model extends ModelState {
 
   /** Some of the queues are full. Those behind an exchange are judged one by one. */
   private divide(topic: string, position: number, attributes: MessageAttributes, bytes: number): void {
+    if (this.machineVersion >= 5 && attributes.dedupId !== undefined) return
     const queues = this.queuesOf(topic)
     const full = queues.filter((queue) => isFull(this, queue, bytes))
     const isShared = destinedExchange(topic) !== undefined
@@ -418,7 +425,7 @@ export class Model extends ModelState {
     }
     for (const queue of isShared ? full : full.slice(0, 1)) {
       if (overflowOf(this, queue) !== 'reject-dead-letter') continue
-      bury(this, this.messageFor(queue, topic, position, attributes, 0), 'length')
+      bury(this, this.messageFor(queue, topic, position, attributes, bytes, this.machineVersion >= 5), 'length')
     }
   }
 
@@ -446,10 +453,13 @@ export class Model extends ModelState {
     position: number,
     { key, priority }: MessageAttributes,
     bytes: number,
+    mayBeWeighed = true,
   ) {
-    const isWeighed = this.settingOf(queue, 'maxBytes') !== undefined
+    const hasLimit = [...this.queues, ...this.overrides].some(({ settings }) => settings.maxBytes !== undefined)
+    const isWeighed =
+      mayBeWeighed && (this.machineVersion >= 5 ? hasLimit : this.settingOf(queue, 'maxBytes') !== undefined)
     const route = this.settingOf(queue, 'deadLetter')
-    const sent = rememberedBy(this, route, topic, bytes)
+    const sent = rememberedBy(this, route, topic, mayBeWeighed ? bytes : 0)
     const what = { key, priority, sent, bytes: isWeighed ? roundedBytes(bytes) : 0 }
     return { index: this.index, position, queue, ...what, deaths: [], isDead: false }
   }

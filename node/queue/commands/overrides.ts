@@ -2,20 +2,29 @@
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem } from '../../../wire/names.ts'
 import { isQueueSetting, queueSettings, type SettingChanges } from '../../../wire/queue-settings.ts'
+import { applySettings } from '../apply-settings.ts'
 import { type Fields, isFields } from '../command-reader.ts'
 import { mark } from '../credit.ts'
 import { countUse } from '../disuse.ts'
 import { overflowOf } from '../joining.ts'
+import { releaseDeadLetterQueue } from '../queues.ts'
 import { applyShares } from '../shares.ts'
-import type { Session, State } from '../state.ts'
+import type { Queue, Session, State } from '../state.ts'
 import type { Step } from '../step.ts'
+import { TopicTrie } from '../topics.ts'
 import { changedSettings, changeProblem, circleRefusal, settingsRefusal } from './settings.ts'
 import { invalid, limitExceeded, type Verdict } from './verdict.ts'
 
 export function overrideSettings(step: Step, _session: Session, fields: Fields): Verdict {
   const { state } = step
+  const former = typeof fields.queues === 'string' ? state.overrides.get(fields.queues) : undefined
   const verdict = changeOverrides(step, fields)
   if (verdict !== undefined) return verdict
+  if (state.rules.appliesSettingsByMatch) {
+    for (const queue of queuesMatching(state, fields.queues as string)) applySettings(step, queue)
+    releaseDeadLetterQueue(state, former?.settings)
+    return undefined
+  }
   for (const queue of state.queues.values()) {
     applyShares(state, queue)
     countUse(state, queue)
@@ -23,6 +32,15 @@ export function overrideSettings(step: Step, _session: Session, fields: Fields):
     if (overflowOf(state, queue) === 'drop-oldest') step.crowded.add(queue)
   }
   return undefined
+}
+
+function queuesMatching(state: State, pattern: string): Queue[] {
+  if (!/[*#]/.test(pattern)) return [state.queues.get(pattern)].filter((queue) => queue !== undefined)
+  const trie = new TopicTrie<true>()
+  trie.add(pattern, true)
+  const queues = [...state.queues.values()].filter(({ name }) => trie.match(name).size > 0)
+  state.walked += trie.visits
+  return queues
 }
 
 function changeOverrides({ state }: Step, { queues: pattern, settings }: Fields): Verdict {
@@ -50,6 +68,7 @@ function changeOverrides({ state }: Step, { queues: pattern, settings }: Fields)
   const refusal = settingsRefusal(state, changed, state.queues.get(pattern)?.settings.overflow)
   if (refusal !== undefined) return refusal
   const all = [...state.overrides]
+  state.walked += all.length
   state.overrides.set({ pattern, settings: changed })
   const circle = typeof changed.deadLetter === 'string' ? circleRefusal(state, changed.deadLetter) : undefined
   if (circle !== undefined) state.overrides.replaceAll(all)

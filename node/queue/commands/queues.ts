@@ -9,13 +9,22 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../../wire/queue-settings.ts'
+import { applySettings } from '../apply-settings.ts'
 import { type Fields, isFields, type Value } from '../command-reader.ts'
 import { endConsumer } from '../consumers.ts'
 import { mark } from '../credit.ts'
 import { countUse } from '../disuse.ts'
 import type { Rejection } from '../outcomes.ts'
 import { pauseQueue, resumeQueue } from '../pausing.ts'
-import { bind, changeSettings, createQueue, deleteQueue, purgeQueue, unbind } from '../queues.ts'
+import {
+  bind,
+  changeSettings,
+  createQueue,
+  deleteQueue,
+  purgeQueue,
+  releaseDeadLetterQueue,
+  unbind,
+} from '../queues.ts'
 import { applyShares } from '../shares.ts'
 import type { Queue, Session, State } from '../state.ts'
 import { countsOf } from '../stats.ts'
@@ -38,7 +47,8 @@ export function declareQueue(step: Step, session: Session, fields: Fields): Verd
     if (exclusive && session.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax) {
       return limitExceeded(`the session has ${limits.exclusiveQueuesPerSessionMax} exclusive queues already`)
     }
-    createQueue(step, name, durable, owner)
+    const queue = createQueue(step, name, durable, owner)
+    if (step.state.rules.appliesSettingsByMatch) applySettings(step, queue)
     return undefined
   }
   if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
@@ -82,7 +92,13 @@ export function configureQueue(step: Step, session: Session, { queue: name, sett
     }
   }
   const queue = state.queues.get(name)!
+  const before = queue.settings
   changeSettings(state, queue, changed)
+  releaseDeadLetterQueue(state, before)
+  if (state.rules.appliesSettingsByMatch) {
+    applySettings(step, queue)
+    return undefined
+  }
   if (changed.overflow !== undefined) step.crowded.add(queue)
   applyShares(state, queue)
   countUse(state, queue)

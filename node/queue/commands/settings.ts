@@ -64,6 +64,7 @@ export function circleRefusal(state: State, first: string): Rejection | undefine
   for (let queue = state.queues.get(first); queue !== undefined; queue = deadLetterQueue(state, queue, 'failed')) {
     if (seen.has(queue)) return unfit(`dead letters would go in a circle, from '${queue.name}' back to '${queue.name}'`)
     seen.add(queue)
+    state.walked++
   }
   return undefined
 }

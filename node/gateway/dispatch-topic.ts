@@ -1,0 +1,16 @@
+/**
+ * Clients give a message to the subscription whose pattern matches its topic. A message that came from another queue may
+ * have a topic that no binding of its new queue matches, and so no subscription. It then needs another topic for this choice.
+ */
+import type { OutgoingDelivery } from '../../wire/deliver-frame.ts'
+import type { Machine } from '../queue/index.ts'
+
+export type Bindings = Pick<Machine, 'queueOf' | 'isBound'>
+
+/** Returns the delivery with its `dispatchTopic`, if it needs one. */
+export function withDispatchTopic(bindings: Bindings, consumer: number, delivery: OutgoingDelivery): OutgoingDelivery {
+  const queue = bindings.queueOf(consumer)
+  if (queue === undefined || bindings.isBound(queue, delivery.topic)) return delivery
+  const former = delivery.deaths?.find((death) => death.queue === queue)?.topic
+  return { ...delivery, dispatchTopic: former !== undefined && bindings.isBound(queue, former) ? former : queue }
+}
