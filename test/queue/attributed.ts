@@ -1,4 +1,5 @@
 /** Publish frames whose messages have attributes, for a client of a `World`. */
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { MessageAttributes } from '../../wire/message-attributes.ts'
 import { PublishFrameBuilder } from '../../wire/publish-frame.ts'
 import { entryOf } from './frames.ts'
@@ -12,7 +13,7 @@ const message = Uint8Array.of(0, 1)
 /** A world whose machine follows the newest rules. */
 export function newestWorld(): World {
   const world = new World()
-  world.machine.raise(4)
+  world.machine.raise(MACHINE_VERSION)
   return world
 }
 
