@@ -1,5 +1,5 @@
 /** The client's socket for Node, on the ws package. */
-import type { Socket as NetSocket } from 'node:net'
+import { Socket as NetSocket } from 'node:net'
 import { type ClientOptions, type RawData, WebSocket } from 'ws'
 import { CLIENT_FRAME_BYTES_MAX } from '../wire/session-frames.ts'
 import { httpProblem, networkProblem } from './refusal-text.ts'
@@ -27,11 +27,12 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
   let writer: FrameWriter | undefined
   let reason = ''
   socket.on('upgrade', (response) => {
+    // Bun has a `ws` of its own, which hides its TCP socket. Older versions emit no `upgrade` at all.
+    if (!(response.socket instanceof NetSocket)) return
     net = response.socket
     net.setNoDelay(true)
   })
   socket.on('open', () => {
-    // Other runtimes than Node may emit no `upgrade`, and so hide their TCP socket.
     if (net !== undefined) {
       writer = new FrameWriter(socket, net, false)
       readSmallFrames(socket, net, false)
