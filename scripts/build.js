@@ -25,6 +25,7 @@ import path from 'node:path'
 import process from 'node:process'
 import { bundleCommand } from './bundle-command.js'
 import { bundleDashboard } from './bundle-dashboard.js'
+import { addNotices } from './bundle-notices.js'
 
 const root = path.resolve(import.meta.dirname, '..')
 const dist = path.join(root, 'dist')
@@ -44,6 +45,7 @@ const inputs = [
   'scripts/build.js',
   'scripts/bundle-command.js',
   'scripts/bundle-dashboard.js',
+  'scripts/bundle-notices.js',
   'package.json',
   'package-lock.json',
   'tsconfig.json',
@@ -152,5 +154,6 @@ async function bundleForBrowsers(outfile) {
   const code = outputFiles[0].text
   if (/\bnew Function\b|\beval\(/.test(code)) throw new Error('the browser bundle compiles code from strings')
   writeFileSync(outfile, code)
+  addNotices(outfile, metafile)
   console.log(`dist/client/browser.js  ${(statSync(outfile).size / 1024).toFixed(1)} KiB, self-contained`)
 }

@@ -7,12 +7,16 @@
  */
 import path from 'node:path'
 import { build } from 'esbuild'
+import { addNotices } from './bundle-notices.js'
 
 const root = path.resolve(import.meta.dirname, '..')
-/** These have native parts, which Node must find in their own folders. */
-const external = ['level', 'msgpackr', 'bufferutil']
-/** The only package that all commands load. Others belong behind an `import()`, since a command should start at once. */
-const LOADED_ALWAYS = 'commander'
+/**
+ * `level` and `msgpackr` have native parts, which Node must find in their own folders. `ws` reads bytes from the network
+ * before any login, so its fixes must reach users by `npm update`.
+ */
+const external = ['level', 'msgpackr', 'ws']
+/** The only packages that all commands load. Others belong behind an `import()`, since a command should start at once. */
+const LOADED_ALWAYS = ['commander', 'msgpackr']
 
 /** Writes the bundle into a folder of the package. Returns the path of its program. */
 export async function bundleCommand(folder) {
@@ -39,7 +43,9 @@ export async function bundleCommand(folder) {
     logLevel: 'warning',
   })
   refuseSlowStart(metafile)
-  return path.join(folder, 'meshmq.js')
+  const program = path.join(folder, 'meshmq.js')
+  addNotices(program, metafile)
+  return program
 }
 
 /** The fault-injection suite stays beside the bundle, because it starts files of its own as processes. */
@@ -61,7 +67,10 @@ function refuseSlowStart({ outputs }) {
   }
   const inputs = [...loaded].flatMap((file) => Object.keys(outputs[file].inputs))
   const packages = new Set(inputs.flatMap((input) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(input)?.[1] ?? []))
-  packages.delete(LOADED_ALWAYS)
+  for (const { path: imported, kind } of [...loaded].flatMap((file) => outputs[file].imports)) {
+    if (kind === 'import-statement' && external.includes(imported)) packages.add(imported)
+  }
+  for (const name of LOADED_ALWAYS) packages.delete(name)
   if (packages.size > 0)
     throw new Error(`every command would load ${[...packages].join(', ')}: import it where it is used`)
 }

@@ -5,6 +5,7 @@
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { build } from 'esbuild'
+import { addNotices } from './bundle-notices.js'
 
 const root = path.resolve(import.meta.dirname, '..')
 
@@ -27,11 +28,10 @@ export async function bundleDashboard(folder) {
     logLevel: 'warning',
   })
   const names = Object.keys(metafile.outputs).map((file) => path.basename(file))
+  const script = names.find((name) => name.endsWith('.js'))
+  addNotices(path.join(folder, script), metafile)
   const page = readFileSync(path.join(root, 'dashboard/index.html'), 'utf8')
-    .replace(
-      'dashboard.js',
-      names.find((name) => name.endsWith('.js')),
-    )
+    .replace('dashboard.js', script)
     .replace(
       'style.css',
       names.find((name) => name.endsWith('.css')),
