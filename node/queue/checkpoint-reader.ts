@@ -16,6 +16,7 @@ export class CheckpointReader {
   #chunks = 0
   #rows = 0
   #section = 0
+  readonly #sections = new Set<number>()
   #isWhole = false
   /** True while a chunk is being read. Stays true after a chunk that could not be read. */
   #isBroken = false
@@ -30,6 +31,11 @@ export class CheckpointReader {
     const from = new ChunkReader(chunk, this.#chunks++)
     while (!from.isAtEnd) this.#readPiece(from)
     this.#isBroken = false
+  }
+
+  /** The sections that were read so far. */
+  get sections(): ReadonlySet<number> {
+    return this.#sections
   }
 
   /** Called after the last chunk. Throws CheckpointFormatError if chunks are missing. */
@@ -47,6 +53,7 @@ export class CheckpointReader {
       throw new CheckpointFormatError(`section ${section} is not expected here`)
     }
     this.#section = section
+    this.#sections.add(section)
     if (section === Section.end) {
       if (from.integer() !== this.#chunks || from.integer() !== this.#rows || rows !== 1) {
         throw new CheckpointFormatError('the checkpoint has more or fewer rows than it says')

@@ -1,6 +1,7 @@
 /**
  * Random logs on the machine and on the model side by side: whatever the machine does, the model must have said so.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
 import { type Effect, Machine } from '../../node/queue/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -8,65 +9,88 @@ import { type ChangeableSettings, type QueueSettingName, queueSettings } from '.
 import { expectEqual, expectFields } from '../support/equal.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
 import { Model } from './model.ts'
+import { followTies } from './model-deliveries.ts'
 import { deadLettersIn } from './model-endings.ts'
-import { ANY_TEXT, type ModelQueue, matches } from './model-state.ts'
+import { ANY_TEXT, type ModelMessage, type ModelQueue, matches } from './model-state.ts'
 import { mayRespond } from './model-users.ts'
-import { frameOf, type LogEntry, opening, openingOfVersion4 } from './random-log.ts'
+import { diceOf, frameOf, type LogEntry, type Operation } from './random-log.ts'
+import { opening, openingOfVersion4 } from './random-opening.ts'
 
 const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
   (name): name is keyof ChangeableSettings => !queueSettings[name].isFixed,
 )
 
-/** The end of every log: time stands still for an entry, then all sessions expire. */
-const QUIET: LogEntry[] = [0, 0, 500, 2000, 0].map((elapsedMs) => ({ elapsedMs, jumpMs: 0, operations: [] }))
+/** The end of every log: time stands still for an entry, then it passes without frames. */
+const QUIET: LogEntry[] = [0, 0, 500].map((elapsedMs) => ({ elapsedMs, jumpMs: 0, operations: [] }))
+
+/** From the entry `at` on, the rules of `version` hold. */
+export interface Upgrade {
+  readonly at: number
+  readonly version: number
+}
+
+/** A number stands for one upgrade, to the newest version at this entry. */
+type Upgrades = number | readonly Upgrade[]
+
+/** A frame of a log, and the version that it met. */
+export interface SentFrame {
+  readonly frame: TestFrame
+  readonly version: number
+  /** It was new, and no part of it was refused. */
+  readonly isAccepted: boolean
+}
 
 /** What became of a log. */
-interface Applied {
+export interface Applied {
   readonly entries: readonly Uint8Array[]
+  /** The machine version of each entry. */
+  readonly versions: readonly number[]
   readonly effects: readonly Effect[][]
+  readonly frames: readonly SentFrame[]
   readonly machine: Machine
 }
 
-/**
- * Applies the log to both, comparing them after every entry, and lets `after` look at both. From entry `raisedAt` on the
- * newest rules hold.
- */
-export function applyToBoth(
-  log: readonly LogEntry[],
-  after: (machine: Machine, model: Model, index: number) => void = () => {},
-  raisedAt = Number.POSITIVE_INFINITY,
-): Applied {
-  return write(log, raisedAt, (machine, model, index) => {
-    compareStates(machine, model)
+type Look = (machine: Machine, model: Model, index: number) => void
+
+/** Most entries have no frames, and only run timers. A difference in the states stays, and to compare them takes long. */
+const COMPARE_EVERY = 8
+
+/** Applies the log to both, compares their effects and states, and lets `after` look at both after every entry. */
+export function applyToBoth(log: readonly LogEntry[], after: Look = () => {}, upgrades: Upgrades = []): Applied {
+  return write(log, upgrades, (machine, model, index) => {
+    if (model.frame >= 0 || index % COMPARE_EVERY === 0) compareStates(machine, model)
     after(machine, model, index)
   })
 }
 
 /** The entries of the log, for tests of the machine alone. */
-export function entriesOf(log: readonly LogEntry[], raisedAt = Number.POSITIVE_INFINITY): readonly Uint8Array[] {
-  return write(log, raisedAt, () => {}).entries
+export function entriesOf(log: readonly LogEntry[], upgrades: Upgrades = []): readonly Uint8Array[] {
+  return write(log, upgrades, () => {}).entries
 }
 
 /** What an operation means depends on the model, and the model follows the machine. So this needs both. */
-function write(
-  log: readonly LogEntry[],
-  raisedAt: number,
-  after: (machine: Machine, model: Model, index: number) => void,
-): Applied {
+function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Applied {
   const machine = new Machine()
   const model = new Model()
   const entries: Uint8Array[] = []
+  const versions: number[] = []
   const effects: Effect[][] = []
+  const sent: SentFrame[] = []
   let clockAheadMs = WALL_AHEAD_MS
-  const applyEntry = (elapsedMs: number, nextFrames: readonly (() => TestFrame | undefined)[]) => {
-    if (entries.length + 1 >= raisedAt) {
-      machine.raise(MACHINE_VERSION)
-      model.raise(MACHINE_VERSION)
-    }
+  const applyEntry = (elapsedMs: number, nextFrames: Iterable<TestFrame>) => {
     const untilMs = model.timeMs + elapsedMs
     // As a leader does, which proposes an entry whenever something is due. So things happen in the order of their times.
     for (let dueMs = nextDueMs(); dueMs < untilMs; dueMs = nextDueMs()) applyAt(dueMs, [])
     applyAt(untilMs, nextFrames)
+  }
+  const upgrade = () => {
+    for (const { at, version } of typeof upgrades === 'number'
+      ? [{ at: upgrades, version: MACHINE_VERSION }]
+      : upgrades) {
+      if (at !== entries.length + 1) continue
+      machine.raise(version)
+      model.raise(version)
+    }
   }
   const nextDueMs = () => {
     if (model.machineVersion < 4) return Number.POSITIVE_INFINITY
@@ -75,29 +99,33 @@ function write(
     const timerMs = Math.max(model.timeMs, machine.nextTimerMs() ?? Number.POSITIVE_INFINITY)
     return Math.min(model.dueMs() ?? Number.POSITIVE_INFINITY, timerMs, Math.max(model.timeMs, scheduledMs))
   }
-  const applyAt = (timeMs: number, nextFrames: readonly (() => TestFrame | undefined)[]) => {
+  const applyAt = (timeMs: number, nextFrames: Iterable<TestFrame>) => {
     const clockMs = timeMs + clockAheadMs
     let frames: Uint8Array[] = []
-    const begin = () => model.begin(entries.length + 1, timeMs, clockMs)
+    const begin = () => {
+      upgrade()
+      model.begin(entries.length + 1, timeMs, clockMs)
+    }
     const end = () => {
       const entry = entryOf(timeMs, frames, clockMs)
       frames = []
       entries.push(entry)
+      versions.push(machine.version)
       effects.push(machine.apply(entries.length, 1, entry))
       compareEffects(model, effects.at(-1)!)
+      followDeaths(machine, model, effects.at(-1)!)
       after(machine, model, entries.length)
     }
     begin()
-    for (const nextFrame of nextFrames) {
-      const frame = nextFrame()
-      for (const part of frame === undefined ? [] : model.needsOwnEntry(frame) ? partsOf(frame) : [frame]) {
+    for (const frame of nextFrames) {
+      for (const part of model.needsOwnEntry(frame) ? partsOf(frame) : [frame]) {
         // The model must know how many messages wait, and the machine may hand some out at once. So this has an entry of its own.
         const isAlone = model.needsOwnEntry(part)
         if (isAlone) {
           end()
           begin()
         }
-        model.apply(part)
+        sent.push(send(model, part))
         frames.push(encodeFrame(part))
         if (isAlone) {
           end()
@@ -107,17 +135,42 @@ function write(
     }
     end()
   }
-  for (const frame of raisedAt <= 1 ? [...opening, ...openingOfVersion4(log)] : opening) applyEntry(1, [() => frame])
+  applyEntry(1, opening(model))
+  let isSetUp = false
   for (const { elapsedMs, jumpMs, operations } of [...log, ...QUIET]) {
+    if (!isSetUp && model.machineVersion >= 4 && operations.length > 0) {
+      applyEntry(1, openingOfVersion4(model, diceOf(log)))
+      isSetUp = true
+    }
     clockAheadMs += jumpMs
-    applyEntry(
-      elapsedMs,
-      operations.map((operation) => () => frameOf(model, operation)),
-    )
+    applyEntry(elapsedMs, framesOf(model, operations))
   }
+  compareStates(machine, model)
   // Small logs leave no work behind, and no timer runs again and again at the same time.
   expect(machine.nextTimerMs() ?? Number.POSITIVE_INFINITY).toBeGreaterThan(machine.timeMs)
-  return { entries, effects, machine }
+  return { entries, versions, effects, frames: sent, machine }
+}
+
+/** Each frame is drawn after the model has applied the one before. */
+function* framesOf(model: Model, operations: readonly Operation[]): Iterable<TestFrame> {
+  for (const operation of operations) {
+    const frame = frameOf(model, operation)
+    if (frame !== undefined) yield frame
+  }
+}
+
+function send(model: Model, frame: TestFrame): SentFrame {
+  const session = frame.kind === 'node' ? undefined : model.sessions.find(({ id }) => id === frame.session)
+  const isNew = !('sequence' in frame) || frame.sequence - 1 === session?.lastSequence
+  const before = model.expected.length
+  model.apply(frame)
+  return { frame, version: model.machineVersion, isAccepted: isNew && !model.expected.slice(before).some(isRefusal) }
+}
+
+function isRefusal(effect: Effect): boolean {
+  if (effect.type === 'outcome') return effect.outcome.code !== undefined
+  if (effect.type === 'settled') return effect.notice.stale.length > 0
+  return ['staleFrame', 'attachRefused', 'bootRefused'].includes(effect.type)
 }
 
 /** Makes the machine's choices the model's own. */
@@ -135,6 +188,24 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
     received.sort((a, b) => a.consumer - b.consumer),
     model.judgeReceives(),
   )
+}
+
+/** Takes over the order of the messages that died together, as far as they wait. */
+function followDeaths(machine: Machine, model: Model, effects: readonly Effect[]): void {
+  if (!effects.some(({ type }) => type === 'deadLettered')) return
+  for (const queue of model.queues) {
+    const died = model.waitingIn(queue, 'ready').filter(({ deaths }) => deaths[0]?.wallMs === model.wallMs)
+    if (died.length < 2) continue
+    const { indexes, positions, deaths } = machine.peek(queue.name, model.messages.length)!
+    const isAt = (i: number, each: ModelMessage) => {
+      return each.index === indexes[i] && each.position === positions[i] && isDeepStrictEqual(each.deaths, deaths[i])
+    }
+    followTies(
+      model,
+      queue,
+      indexes.flatMap((_, i) => died.filter((each) => isAt(i, each))),
+    )
+  }
 }
 
 function compareStates(machine: Machine, model: Model): void {

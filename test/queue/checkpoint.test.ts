@@ -1,93 +1,22 @@
 import { describe, expect, it } from 'vitest'
 import { WORK_PER_ENTRY_MAX } from '../../node/queue/constants.ts'
-import { CheckpointReader, type Effect, EntrySet, Machine } from '../../node/queue/index.ts'
+import { CheckpointReader, type Effect, EntrySet, type Machine } from '../../node/queue/index.ts'
 import { limits } from '../../wire/limits.ts'
-import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { expectEqual } from '../support/equal.ts'
-import { fc } from '../support/property.ts'
-import { applyToBoth, entriesOf } from './beside-model.ts'
+import { fc, runs } from '../support/property.ts'
+import { applyToBoth } from './beside-model.ts'
 import { bytesOf, hexOf, MirroredWorld, restoredFrom } from './checkpoints.ts'
 import type { TestFrame } from './frames.ts'
 import type { Model } from './model.ts'
-import { randomLog } from './random-log.ts'
+import { logAndUpgrades } from './random-restarts.ts'
 import { type Client, deliveriesOf, messagesOf, World } from './world.ts'
 
-const RUNS = 100
 const NEVER_MS = limits.delayMsMax
 const topics = (count: number) => new Array<string>(count).fill('a')
 
 function publish(client: Client, count: number): void {
   for (let left = count; left > 0; left -= 8000) client.publish(...topics(Math.min(left, 8000)))
 }
-
-/** A log, and the entry from which on the newest rules hold. */
-interface Log {
-  readonly entries: readonly Uint8Array[]
-  readonly raisedAt: number
-}
-
-function applyOne({ entries, raisedAt }: Log, machine: Machine, index: number): Effect[] {
-  if (index >= raisedAt) machine.raise(MACHINE_VERSION)
-  return machine.apply(index, 1, entries[index - 1]!)
-}
-
-/** Applies the entries behind `from` to both and expects no difference. */
-function expectTwins(log: Log, machine: Machine, twin: Machine, from: number): void {
-  for (let index = from + 1; index <= log.entries.length; index++) {
-    expectEqual(applyOne(log, twin, index), applyOne(log, machine, index))
-    // A difference in the states stays, and to hash them takes long.
-    if (index % 8 === 0) expectEqual(twin.stateHash(), machine.stateHash())
-    expectEqual(twin.nextTimerMs(), machine.nextTimerMs())
-    expectEqual(twin.totals, machine.totals)
-  }
-  expect(twin.stateHash()).toBe(machine.stateHash())
-  expect([...twin.bootsOf()]).toEqual([...machine.bootsOf()])
-  for (const topic of ['x.y', 'w', 'x.z.z']) expect(twin.listeners(topic)).toEqual(machine.listeners(topic))
-  expect(hexOf(bytesOf(twin.checkpoint()))).toBe(hexOf(bytesOf(machine.checkpoint())))
-}
-
-/** The entries from which on the newest rules hold in tests of versions 3 and 4. */
-const versions = [
-  [3, Number.POSITIVE_INFINITY],
-  [4, 1],
-] as const
-
-describe.each([
-  ['version 3', Number.POSITIVE_INFINITY, RUNS],
-  ['version 4', 1, RUNS / 2],
-  ['version 4 from the middle of the log on', 40, RUNS / 10],
-])('a machine restored from a checkpoint, by the rules of %s', (_, raisedAt, numRuns) => {
-  it('does from then on what the captured one does, wherever a random log is cut', () => {
-    fc.assert(
-      fc.property(randomLog, fc.nat(), (operations, at) => {
-        const log = { entries: entriesOf(operations, raisedAt), raisedAt }
-        const cut = at % log.entries.length
-        const machine = new Machine()
-        for (let index = 1; index <= cut; index++) applyOne(log, machine, index)
-        expectTwins(log, machine, restoredFrom(bytesOf(machine.checkpoint())), cut)
-      }),
-      { numRuns },
-    )
-  })
-
-  it('has the state of the capture, whatever was applied before the bytes were taken', () => {
-    fc.assert(
-      fc.property(randomLog, fc.nat(), (operations, at) => {
-        const log = { entries: entriesOf(operations, raisedAt), raisedAt }
-        const cut = at % log.entries.length
-        const [machine, still] = [new Machine(), new Machine()]
-        for (let index = 1; index <= cut; index++) for (const each of [machine, still]) applyOne(log, each, index)
-        const captured = machine.checkpoint()
-        expect(captured.index).toBe(cut)
-        for (let index = cut + 1; index <= log.entries.length; index++) applyOne(log, machine, index)
-        const chunks = bytesOf(captured)
-        expect(hexOf(chunks)).toBe(hexOf(bytesOf(still.checkpoint())))
-        expectTwins(log, still, restoredFrom(chunks), cut)
-      }),
-      { numRuns },
-    )
-  })
-})
 
 describe('a machine restored from a checkpoint', () => {
   it('has the state of the capture, whatever is applied between its chunks', () => {
@@ -302,7 +231,7 @@ describe('the bytes of a checkpoint', () => {
 })
 
 describe('the references of a checkpoint', () => {
-  it.each(versions)('of version %i are the entries of all messages and errors that are left', (_, raisedAt) => {
+  it('are the entries of all messages and errors that are left', () => {
     const look = (machine: Machine, model: Model) => {
       const needed = model.messages.flatMap(({ index, deaths }) => [index, ...deaths.map(({ error }) => error?.index)])
       const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
@@ -311,10 +240,10 @@ describe('the references of a checkpoint', () => {
       expectEqual([...captured.references()], expected)
       expectEqual(captured.references().size, expected.length)
     }
-    const property = fc.property(randomLog, (log) => {
-      applyToBoth(log, look, raisedAt)
+    const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
+      applyToBoth(log, look, upgrades)
     })
-    fc.assert(property, { numRuns: RUNS / 5 })
+    fc.assert(property, { numRuns: runs(60) })
   })
 
   it('are known to the restored state too, those of pending returns included', () => {
@@ -418,11 +347,11 @@ function expectResumed(machine: Machine, model: Model): void {
 }
 
 describe('resume', () => {
-  it.each(versions)('by version %i tells each session where it stands, and what it has open', (_, raisedAt) => {
-    const property = fc.property(randomLog, (log) => {
-      applyToBoth(log, expectResumed, raisedAt)
+  it('tells each session where it stands, and what it has open', () => {
+    const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
+      applyToBoth(log, expectResumed, upgrades)
     })
-    fc.assert(property, { numRuns: RUNS / 5 })
+    fc.assert(property, { numRuns: runs(60) })
   })
 
   it('leaves out what is about to return, and consumers of a deleted queue', () => {

@@ -3,37 +3,14 @@ import { readFields } from '../../node/queue/command-reader.ts'
 import { type Effect, encodeEntry, Machine } from '../../node/queue/index.ts'
 import { FrameKind, LOG_HEADER_BYTES, viewOf, writeLogHeader } from '../../wire/frame.ts'
 import { encode } from '../../wire/msgpack.ts'
-import { fc } from '../support/property.ts'
-import { encodeFrame, entryOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
-import { Model } from './model.ts'
-import { frameOf, type LogEntry, opening, randomLog } from './random-log.ts'
+import { expectEqual } from '../support/equal.ts'
+import { fc, runs } from '../support/property.ts'
+import { applyToBoth } from './beside-model.ts'
+import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
+import { applyOne, logAndUpgrades } from './random-restarts.ts'
 import { World } from './world.ts'
 
-const RUNS = 400
-
-/** Bytes of the entries of a random log, written against the model alone. */
-function entriesOf(log: readonly LogEntry[]): Uint8Array[] {
-  const model = new Model()
-  const entries: Uint8Array[] = []
-  let timeMs = 0
-  const add = (frames: readonly (() => TestFrame | undefined)[]) => {
-    model.begin(entries.length + 1, timeMs, timeMs + WALL_AHEAD_MS)
-    const encoded: Uint8Array[] = []
-    for (const next of frames) {
-      const frame = next()
-      if (frame === undefined) continue
-      model.apply(frame)
-      encoded.push(encodeFrame(frame))
-    }
-    entries.push(entryOf(timeMs, encoded))
-  }
-  for (const frame of opening) add([() => frame])
-  for (const { elapsedMs, operations } of log) {
-    timeMs += elapsedMs
-    add(operations.map((operation) => () => frameOf(model, operation)))
-  }
-  return entries
-}
+const RUNS = runs(400)
 
 /** Two machines in the same state, with a session that has something to lose. */
 function twins() {
@@ -96,20 +73,19 @@ describe('apply', () => {
   it('never throws on valid entries with damaged bytes, and replicas agree on them', () => {
     const damage = fc.array(fc.record({ entry: fc.nat(), at: fc.nat(), byte: fc.nat({ max: 255 }) }), { maxLength: 20 })
     fc.assert(
-      fc.property(randomLog, damage, (log, damages) => {
-        const entries = entriesOf(log)
+      fc.property(logAndUpgrades, damage, ({ log, upgrades }, damages) => {
+        const applied = applyToBoth(log, undefined, upgrades)
+        const { entries } = applied
         for (const { entry, at, byte } of damages) {
           const bytes = entries[entry % entries.length]!
           bytes[at % bytes.length] = byte
         }
         const machine = new Machine()
         const replica = new Machine()
-        for (const [i, entry] of entries.entries()) {
-          expect(replica.apply(i + 1, 1, entry)).toEqual(machine.apply(i + 1, 1, entry))
-        }
+        for (const i of entries.keys()) expectEqual(applyOne(applied, replica, i), applyOne(applied, machine, i))
         expect(replica.stateHash()).toBe(machine.stateHash())
       }),
-      { numRuns: RUNS / 4 },
+      { numRuns: runs(100) },
     )
   })
 
@@ -256,7 +232,7 @@ describe('the reader of commands', () => {
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         read(bytes)
       }),
-      { numRuns: 2000 },
+      { numRuns: runs(2000) },
     )
   })
 })

@@ -194,6 +194,8 @@ function redrive(
   const isMove = command.type === 'move'
   const { origin, reason } = isMove ? {} : command
   const max = isMove ? command.max : undefined
+  const problem = name && queueNameProblem(name)
+  if (problem) return invalid(problem)
   const to = name === undefined ? undefined : model.queueNamed(name)
   if (name !== undefined && to === undefined) return { code: 'NotFound', message: ANY_TEXT }
   if (to?.owner !== undefined && to.owner !== session) return foreign(to.name)

@@ -136,25 +136,24 @@ function take(
 }
 
 /**
- * Of dead letters that died at the same time, perhaps in several queues, the machine chooses which one is the older. It shows
- * when they are handed out, or when they are back at work.
+ * Of messages that died at the same time, perhaps in several queues, the machine chooses which one is the older. So those
+ * that stand side by side in the queue are put into the order of `seen`. Those that are not among these come last.
  */
-function followTies(model: ModelState, queue: ModelQueue, got: readonly ModelMessage[]): void {
-  const letters = model.messages.filter((each) => each.queue === queue && each.isDead)
-  const places = new Map(got.map((each, place) => [each, place]))
-  const placeOf = (each: ModelMessage) => places.get(each) ?? got.length
-  const diedMs = ({ deaths }: ModelMessage) => deaths[0]!.wallMs
-  const followed = letters.toSorted((a, b) => diedMs(a) - diedMs(b) || placeOf(a) - placeOf(b))
-  model.messages = model.messages.map((each) => (letters.includes(each) ? followed.shift()! : each))
-  const redriven = model.messages.filter((each) => each.queue === queue && !each.isDead && each.deaths.length > 0)
-  const inOrder = redriven.toSorted((a, b) => placeOf(a) - placeOf(b))
-  const nextOfTie = (each: ModelMessage) => {
-    return inOrder.splice(
-      inOrder.findIndex((other) => diedMs(other) === diedMs(each)),
-      1,
-    )[0]!
+export function followTies(model: ModelState, queue: ModelQueue, seen: readonly ModelMessage[]): void {
+  const ties: ModelMessage[][] = []
+  for (const message of model.messages.filter((each) => each.queue === queue)) {
+    const last = ties.at(-1)?.[0]?.deaths[0]
+    if (last !== undefined && last.wallMs === message.deaths[0]?.wallMs) ties.at(-1)!.push(message)
+    else ties.push([message])
   }
-  model.messages = model.messages.map((each) => (redriven.includes(each) ? nextOfTie(each) : each))
+  if (ties.every((tie) => tie.length === 1)) return
+  const placeOf = (each: ModelMessage) => (seen.includes(each) ? seen.indexOf(each) : seen.length)
+  // Those that do not wait were seen when they did, and stay where they are.
+  const followed = ties.flatMap((tie) => {
+    const waiting = tie.filter(({ state }) => state.is === 'ready').sort((a, b) => placeOf(a) - placeOf(b))
+    return tie.map((each) => (each.state.is === 'ready' ? waiting.shift()! : each))
+  })
+  model.messages = model.messages.map((each) => (each.queue === queue ? followed.shift()! : each))
 }
 
 /** Hands the messages out in the order that keys and priorities demand, and returns this order. Suspects come first. */

@@ -15,8 +15,10 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
       return ask(model, command)
     case 'detach': {
       const session = model.sessions.find((each) => each.id === command.session)
-      if (session?.to !== undefined && session.to.epoch === command.epoch) detach(model, session, 'socketClosed')
-      return
+      if (session?.to === undefined || session.to.epoch !== command.epoch) return
+      if (!(session.isLocal && command.isNodeDown)) return detach(model, session, 'socketClosed')
+      detach(model, session, 'nodeLost')
+      return endGrace(model, session)
     }
     case 'nodeStarted': {
       const { node, bootId } = command
@@ -103,6 +105,7 @@ function openSession(model: ModelState, command: Extract<NodeFrame, { type: 'ope
     user: userOf(model, command),
     leaseMs,
     detachGraceMs,
+    isLocal: model.machineVersion >= 5 && command.isLocal === true,
     connection,
     to: undefined,
     detachedAtMs: 0,

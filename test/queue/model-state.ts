@@ -152,6 +152,8 @@ export interface ModelSession {
   readonly user: string
   readonly leaseMs: number
   readonly detachGraceMs: number
+  /** Its client dies with the process of its node. */
+  readonly isLocal: boolean
   connection: number
   to: Attachment | undefined
   detachedAtMs: number

@@ -351,7 +351,7 @@ export class Model extends ModelState {
       const refusal = this.refusalOf(session, topic, attributes, bytesOf(frame, i), ahead)
       if (refusal !== undefined) return { ...refusal, message: ANY_TEXT }
       if (this.formerOf(topic, attributes) !== undefined) continue
-      if (attributes.dedupMs && this.queuesOf(topic).length > 0) ids.add(id)
+      if (attributes.dedupId && attributes.dedupMs && this.queuesOf(topic).length > 0) ids.add(id)
       for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic)) {
         ahead.set(queue, [...(ahead.get(queue) ?? []), bytesOf(frame, i)])
       }

@@ -1,38 +1,49 @@
 /** Exchanges in random logs: the commands about them, and the messages that are published to them. */
-import type { ControlCommand } from '../../wire/control-frame.ts'
+import type { ControlCommand, ExchangeBinding } from '../../wire/control-frame.ts'
 import { exchangeDestination } from '../../wire/destination.ts'
 import { exchangeKinds } from '../../wire/exchange.ts'
 import { headersText } from '../../wire/header-text.ts'
+import { type Draw, type Fields, queueOf, type Rows } from './random-draws.ts'
 
-const EXCHANGES = ['x', 'y', 'amq.topic', 'z.z', 'x', 'amq.headers', 'y']
-const KEYS = ['x.y', '', 'x.*', '#', 'x..y', 'x.z']
-const ARGUMENTS = [undefined, { a: 1 }, undefined, { 'x-match': 'any', a: 1, b: null }, { a: 1, b: 2 }, undefined]
-const HEADERS = [undefined, { a: 1 }, { b: 2, c: 3 }, { a: 1, b: 2 }, undefined]
-const QUEUES = ['a', 'b.c', 'd', 'a', 'gone']
+const EXCHANGES = ['x', 'x', 'x', 'y', 'y', 'z.z', 'amq.topic', 'amq.topic', 'amq.headers']
+const KEYS = ['x.y', 'x.y', '', 'x.*', '#', 'x..y', 'x.z']
+const ARGUMENTS = [{ a: 1 }, { 'x-match': 'any', a: 1, b: null }, { a: 1, b: 2 }].map(headersText)
+const HEADERS = [{ a: 1 }, { b: 2, c: 3 }, { a: 1, b: 2 }].map(headersText)
 
-function pick<T>(items: readonly T[], n: number): T {
-  return items[n % items.length]!
+export const exchangeRows: Rows<Extract<ControlCommand, { readonly exchange: string }>> = {
+  declareExchange: ({ dice }) => ({
+    exchange: dice.pick(EXCHANGES),
+    kind: dice.pick(exchangeKinds),
+    durable: dice.maybe(0.3, true, false),
+    autoDelete: dice.maybe(0.3, true, true, false),
+    internal: dice.maybe(0.2, true, false),
+    alternate: dice.maybe(0.3, ...EXCHANGES),
+  }),
+  deleteExchange: ({ dice }) => ({ exchange: dice.pick(EXCHANGES), ifUnused: dice.maybe(0.5, true, true, false) }),
+  bindExchange: drawBinding,
+  unbindExchange: (draw) => {
+    const way = draw.dice.maybe(0.7, ...draw.model.ways)
+    if (way === undefined) return drawBinding(draw)
+    const [queue, toExchange] = ['#', '*'].map((mark) => (way.to[0] === mark ? way.to.slice(1) : undefined))
+    return { exchange: way.from, queue, toExchange, key: way.key, arguments: way.values }
+  },
 }
 
-/** A command that follows from four numbers. */
-export function exchangeCommand(a: number, b: number, c: number, d: number): ControlCommand {
-  const exchange = pick(EXCHANGES, a)
-  if (b < 3) {
-    const settings = { ...(d % 3 === 0 && { autoDelete: true }), ...(d % 10 === 1 && { internal: true }) }
-    const alternate = d % 4 === 0 ? { alternate: pick(EXCHANGES, d) } : {}
-    return { type: 'declareExchange', exchange, kind: pick(exchangeKinds, c), ...settings, ...alternate }
+function drawBinding(draw: Draw): Fields<ExchangeBinding> {
+  const { dice } = draw
+  const toExchange = dice.maybe(0.3, ...EXCHANGES)
+  return {
+    exchange: dice.pick(EXCHANGES),
+    queue: toExchange === undefined ? queueOf(draw) : undefined,
+    toExchange,
+    key: dice.pick(KEYS),
+    arguments: dice.maybe(0.4, ...ARGUMENTS),
   }
-  if (b === 3) return { type: 'deleteExchange', exchange, ...(c % 2 === 0 && { ifUnused: true }) }
-  const values = pick(ARGUMENTS, c)
-  const to = d % 3 === 0 ? { toExchange: pick(EXCHANGES, d) } : { queue: pick(QUEUES, d) }
-  const binding = { exchange, key: pick(KEYS, c + d), ...to, ...(values && { arguments: headersText(values) }) }
-  return { type: b < 6 ? 'unbindExchange' : 'bindExchange', ...binding }
 }
 
-/** A destination that follows from three numbers. */
-export function randomDestination(a: number, b: number, c: number): string {
-  const headers = pick(HEADERS, c)
-  const keys = b % 7 === 0 ? [pick(KEYS, a), pick(KEYS, b)] : [pick(KEYS, a + b)]
-  if (a === 9) return exchangeDestination({ exchange: '', keys: [pick(QUEUES, b), pick(QUEUES, c)] })
-  return exchangeDestination({ exchange: pick(EXCHANGES, a + c), keys, headers: headers && headersText(headers) })
+export function drawExchangeDestination(draw: Draw): string {
+  const { dice } = draw
+  if (dice.chance(0.1)) return exchangeDestination({ exchange: '', keys: [queueOf(draw), queueOf(draw)] })
+  const keys = dice.chance(0.15) ? [dice.pick(KEYS), dice.pick(KEYS)] : [dice.pick(KEYS)]
+  return exchangeDestination({ exchange: dice.pick(EXCHANGES), keys, headers: dice.maybe(0.6, ...HEADERS) })
 }
