@@ -41,7 +41,10 @@ async function countIn(queue: Queue, options: CallOptions): Promise<LocatedDeadL
   try {
     return (await queue.deadLetterCounts(options)).map((count) => ({ ...count, deadLetterQueue: queue.name }))
   } catch (error) {
-    if (error instanceof MeshError && (error.code === 'NotFound' || error.code === 'Forbidden')) return []
+    if (!(error instanceof MeshError)) throw error
+    // A user who may not look into the default queue must not conclude that it has no dead letters.
+    const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEFAULT_DEAD_LETTER_QUEUE
+    if (error.code === 'NotFound' || isHidden) return []
     throw error
   }
 }
