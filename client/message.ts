@@ -7,6 +7,7 @@ import { defaults } from '../wire/limits.ts'
 import type { Headers } from '../wire/message.ts'
 import type { DeliveryAck } from '../wire/transaction-acks.ts'
 import { abortable, type CallOptions, signalOf } from './abort.ts'
+import { bindOnAccess } from './bound-methods.ts'
 import { Content } from './content.ts'
 import type { Deque } from './deque.ts'
 import { accepted, type Ending, type NackOptions, nackEnding, type RejectOptions, rejectEnding } from './endings.ts'
@@ -175,6 +176,10 @@ export class Delivery extends Content implements Message {
    * settle.
    */
   isExpired = false
+
+  static {
+    bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend'])
+  }
 
   constructor(row: IncomingDelivery, holder: DeliveryHolder) {
     super(row.message)
