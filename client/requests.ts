@@ -17,6 +17,7 @@ import {
   type RequestItem,
 } from '../wire/session-frames.ts'
 import { aborted, onAbort } from './abort.ts'
+import { rejectWithCaller } from './caller-stack.ts'
 import type { Clock } from './clock.ts'
 import { Deadlines } from './deadlines.ts'
 import { encodeVolatile } from './encode-checked.ts'
@@ -276,14 +277,14 @@ export class Requests {
     // If no other call is under way, the next events are unlikely to add calls. So this call is urgent.
     const deadlineMs = this.#host.wake(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
-    return new Promise<T>((resolve, reject) => {
+    return new Promise<T>((resolve) => {
       this.#waiting.set(number, {
         what,
         topic,
         deadlineMs,
         isSent: false,
         resolve: resolve as Waiting['resolve'],
-        reject,
+        reject: (error) => rejectWithCaller(resolve, error),
       })
     })
   }
