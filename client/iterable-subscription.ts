@@ -70,7 +70,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   }
 
   protected give(delivery: Delivery): void {
-    const task = this.tasks.begin(traceOf(delivery))
+    const task = this.tasks.begin(this.host.telemetry?.traceOf?.(delivery) ?? traceOf(delivery))
     this.#tasks.set(delivery, task)
     this.#loop?.gets(task)
     this.#waiting.shift()!.resolve({ done: false, value: delivery })
