@@ -9,6 +9,7 @@ import * as z from 'zod'
 import { MeshError } from '../wire/errors.ts'
 import { defaults, limits } from '../wire/limits.ts'
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../wire/machine-version.ts'
+import { adaptIfPino } from '../wire/pino-adapter.ts'
 import { type HostPort, isLoopbackHost, isOrigin, parseHostPort, withScheme } from './address.ts'
 import { MEMBERS_MAX } from './cluster-size.ts'
 import { type Logger, type LogLevel, logLevels, silentLogger } from './logging/logger.ts'
@@ -411,5 +412,5 @@ function refuseOpenDoors({ secret, tls, tokens }: z.infer<typeof schema>): void 
 
 function resolveLogger(choice: Logger | LogLevel | false): Logger {
   if (choice === false) return silentLogger
-  return typeof choice === 'string' ? standardLogger(choice, 'json') : choice
+  return typeof choice === 'string' ? standardLogger(choice, 'json') : adaptIfPino(choice)
 }
