@@ -154,4 +154,25 @@ describe('dlq', () => {
     expect(await statsOf('own')).toMatchObject({ ready: 1 })
     expect(await client.deadLetterCounts()).toMatchObject([{ deadLetterQueue: 'audit' }])
   })
+
+  // This is the last test, since the cluster needs a login from then on.
+  it('shows and redrives for a user without admin rights just the dead letters of its queues', async () => {
+    await rejectThree()
+    const [root, token] = ['r'.repeat(32), 't'.repeat(32)]
+    await client.admin
+      .setUser('root', { rights: { admin: true, manage: true, queues: ['#'] }, tokens: { main: root } })
+      .catch(() => {})
+    await client.close()
+    client = await connect({ servers: environment.MESHMQ_SERVERS!, token: root })
+    await client.admin.setUser('team', { rights: { queues: ['plain', 'mixed'] }, tokens: { main: token } })
+    const asTeam = (...args: string[]) => runCli(args, { environment: { ...environment, MESHMQ_TOKEN: token } })
+    expect(JSON.parse((await asTeam('dlq', 'ls', '--json')).stdout)).toMatchObject([
+      { queue: 'plain', deadLetterQueue: DEFAULT },
+      { queue: 'mixed', deadLetterQueue: 'audit' },
+    ])
+    expect((await asTeam('dlq', 'show', '--raw')).stdout).toBe('from plainfrom mixed')
+    expect((await asTeam('dlq', 'redrive', '--yes')).stdout).toBe('moved 1 messages\n')
+    expect((await asTeam('dlq', 'redrive', '--yes', '--origin', 'mixed')).stdout).toBe('moved 1 messages\n')
+    expect(await client.deadLetterCounts()).toMatchObject([{ queue: 'own' }])
+  })
 })
