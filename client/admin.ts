@@ -11,8 +11,9 @@ import {
 import type { BackupPart, BackupPlace, HistoryRow, Query, UserInfo } from '../wire/session-frames.ts'
 import { type CallOptions, signalOf } from './abort.ts'
 import { askNewer } from './ask-newer.ts'
-import { type Definitions, exportDefinitions, importDefinitions, readDefinitions } from './definitions.ts'
+import { type Definitions, exportDefinitions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
+import { importDefinitions } from './import-definitions.ts'
 import {
   type ConnectionPage,
   type ConnectionPageOptions,
@@ -168,7 +169,10 @@ export class Admin {
     return listUsers(this.#session, this.#settings, options)
   }
 
-  /** Makes the user, or changes what is named. The change takes effect at once, for open connections too. */
+  /**
+   * Makes the user, or changes what is named. The change takes effect at once, for open connections too. A user may give
+   * itself a new `password` without the right `admin`.
+   */
   setUser(user: string, changes: UserChanges, options?: CallOptions): Promise<void> {
     return setUser(this.#session, this.#settings, user, changes, options)
   }
@@ -189,16 +193,15 @@ export class Admin {
   }
 
   /**
-   * Sets up what the definitions say. Queues, settings and users that exist are changed to that, and all others stay. If it
-   * fails in the middle, call it again. Rejects with Validation, before anything is changed, if the definitions make no
-   * sense.
+   * Sets up what the definitions say, and leaves all that they do not name. If they make no sense, or the cluster would
+   * refuse a part of them, the call rejects before anything is changed. After an error with the outcome `unknown`, such
+   * as a lost connection, call it again.
    */
   async importDefinitions(definitions: Definitions, options?: CallOptions): Promise<void> {
     const signal = signalOf(options)
     const checked = readDefinitions(definitions)
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
-    const setQueues: Admin['setQueues'] = (...given) => this.setQueues(...given)
-    await importDefinitions(checked, setQueues, this.#session, this.#settings, signal)
+    await importDefinitions(checked, this.#session, this.#settings, signal)
   }
 
   /** The cluster as this client's node sees it. */

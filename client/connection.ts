@@ -40,7 +40,7 @@ const STABLE_MS = 2_000
  */
 const HEARTBEAT_MS_MIN = 10
 /** Faults after which another attempt cannot help. */
-const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion']
+const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'LimitExceeded']
 /** Faults about a frame that the client has sent. */
 const REFUSALS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 

@@ -1,23 +1,15 @@
 /** Definitions: what is set up in a cluster, to be kept in a file and set up elsewhere. */
-import type { ControlCommand } from '../wire/control-frame.ts'
 import { MeshError } from '../wire/errors.ts'
-import {
-  type ExchangeKind,
-  type ExchangeSettings,
-  type ExchangeSource,
-  exchangeKinds,
-  standingExchanges,
-} from '../wire/exchange.ts'
+import { type ExchangeKind, type ExchangeSettings, type ExchangeSource, exchangeKinds } from '../wire/exchange.ts'
 import { checkExchangeName, checkPattern, checkQueueName } from '../wire/name-checks.ts'
 import { type ChangeableSettings, isQueueSetting } from '../wire/queue-settings.ts'
-import { loginNameProblem, rightProblem, type UserRights } from '../wire/rights.ts'
+import type { QuotaChanges } from '../wire/quotas.ts'
+import { type DeniedPatterns, loginNameProblem, PASSWORD_HASH, TOKEN_DIGEST, type UserRights } from '../wire/rights.ts'
 import type { DefinedQueue, Definitions as Part } from '../wire/session-frames.ts'
-import type { CallOptions } from './abort.ts'
-import { refuseUnknown, type Settings } from './options.ts'
-import { Queue } from './queue.ts'
+import { refuseUnknown } from './options.ts'
 import { checkSetting } from './queue-settings.ts'
 import type { Session } from './session.ts'
-import { refuseLockout } from './users.ts'
+import { checkLimits } from './users.ts'
 
 export interface Definitions {
   readonly queues?: readonly {
@@ -39,20 +31,19 @@ export interface Definitions {
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   readonly users?: readonly {
     readonly user: string
-    /** A hash. */
+    /** A hash. An empty string takes the password away. */
     readonly password?: string
     /** Digests by the names of the tokens. */
     readonly tokens?: Readonly<Record<string, string>>
     readonly rights?: UserRights
+    readonly denied?: DeniedPatterns
+    readonly quotas?: QuotaChanges
   }[]
 }
 
-type User = NonNullable<Definitions['users']>[number]
-
 const EXCHANGE_FIELDS = ['exchange', 'kind', 'durable', 'autoDelete', 'internal', 'alternate', 'boundTo']
 
-/** Calls that are under way at a time. */
-const CALLS_MAX = 100
+const USER_FIELDS = ['user', 'password', 'tokens', 'rights', 'denied', 'quotas']
 
 export async function exportDefinitions({ requests }: Session, signal: AbortSignal | undefined): Promise<Definitions> {
   const queues: DefinedQueue[] = []
@@ -100,15 +91,35 @@ export function readDefinitions(value: unknown): Definitions {
     checkSettings(`settings of '${pattern}'`, set)
   }
   for (const each of listOf('users', users)) {
-    const { user, rights = {} } = fieldsOf('a user', each, ['user', 'password', 'tokens', 'rights'])
-    const problem =
-      loginNameProblem('user', String(user)) ??
-      Object.entries(rights as object)
-        .map(problemOf)
-        .find(Boolean)
-    if (problem !== undefined) throw new MeshError('Validation', `the user '${user}': ${problem}`)
+    const fields = fieldsOf('a user', each, USER_FIELDS)
+    try {
+      checkUser(fields)
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+      throw new MeshError(error.code, `the user '${fields.user}': ${error.message}`)
+    }
   }
   return value as Definitions
+}
+
+function checkUser(fields: Readonly<Record<string, unknown>>): void {
+  const { user, password, tokens = {}, rights = {}, denied = {}, quotas = {} } = fields
+  const has = (value: unknown, form: RegExp) => typeof value === 'string' && form.test(value)
+  const problems = [
+    typeof user === 'string' ? loginNameProblem('user', user) : 'the name must be a string',
+    password && !has(password, PASSWORD_HASH) ? 'the password is not a hash as an export has it' : undefined,
+    ...Object.entries(fieldsOf('tokens', tokens)).map(([name, digest]) => {
+      const isDigest = digest === null || has(digest, TOKEN_DIGEST)
+      return isDigest ? loginNameProblem('token', name) : `the token '${name}' is not a digest as an export has it`
+    }),
+  ]
+  const problem = problems.find((each) => each !== undefined)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+  checkLimits({
+    rights: fieldsOf('rights', rights),
+    denied: fieldsOf('denied', denied),
+    quotas: fieldsOf('quotas', quotas),
+  })
 }
 
 function checkSources(of: string, boundTo: unknown): void {
@@ -117,10 +128,6 @@ function checkSources(of: string, boundTo: unknown): void {
     checkExchangeName(exchange)
     if (typeof key !== 'string') throw new MeshError('Validation', `a binding of ${of} has no key`)
   }
-}
-
-function problemOf([right, value]: [string, unknown]): string | undefined {
-  return rightProblem(right, value)
 }
 
 function checkSettings(what: string, settings: unknown = {}): void {
@@ -141,59 +148,4 @@ function fieldsOf(what: string, value: unknown, known?: readonly string[]): Read
 function listOf(what: string, value: unknown = []): readonly unknown[] {
   if (!Array.isArray(value)) throw new MeshError('Validation', `${what} must be a list`)
   return value
-}
-
-export async function importDefinitions(
-  { queues = [], exchanges = [], settings = [], users = [] }: Definitions,
-  setQueues: (queues: string, settings: ChangeableSettings, options: CallOptions) => Promise<void>,
-  session: Session,
-  options: Settings,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const call = signal === undefined ? {} : { signal }
-  // The first user ends the access of clients without a login. So it must be an admin, and all users are set up together.
-  const isAdmin = ({ password, tokens = {}, rights }: User) =>
-    rights?.admin === true && (Boolean(password) || Object.keys(tokens).length > 0)
-  const adminsFirst = users.toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
-  if (adminsFirst[0] !== undefined) await refuseLockout(session, adminsFirst[0], signal)
-  const targetOf = (queue: string) => new Queue(queue, undefined, session, options)
-  await inGroups(queues, async ({ queue, durable, settings: { deadLetter: _, ...declared } = {}, bindings = [] }) => {
-    const target = targetOf(queue)
-    await target.declare({ ...(durable !== undefined && { durable }), ...declared }, call)
-    for (const pattern of bindings) await target.bind(pattern, call)
-  })
-  // Queues for dead letters must exist before others name them.
-  await inGroups(queues, async ({ queue, settings: { deadLetter } = {} }) => {
-    if (deadLetter !== undefined) await targetOf(queue).declare({ deadLetter }, call)
-  })
-  const command = (command: ControlCommand) =>
-    session.publisher.command(command, options.publishTimeoutMs, undefined, signal)
-  const isStanding = ({ exchange }: { readonly exchange: string }) => Object.hasOwn(standingExchanges, exchange)
-  await inGroups(
-    exchanges.filter((each) => !isStanding(each)),
-    async ({ boundTo, kind, ...settings }) => {
-      await command({ type: 'declareExchange', ...settings, kind: kind! })
-    },
-  )
-  // Exchanges must exist before others lead to them.
-  const sources = [
-    ...exchanges.flatMap(({ exchange: toExchange, boundTo = [] }) => boundTo.map((each) => ({ toExchange, ...each }))),
-    ...queues.flatMap(({ queue, boundTo = [] }) => boundTo.map((each) => ({ queue, ...each }))),
-  ]
-  await inGroups(sources, async (source) => {
-    await command({ type: 'bindExchange', ...source })
-  })
-  // Of two patterns that are alike otherwise, the later one wins.
-  for (const { queues: pattern, settings: set } of settings) await setQueues(pattern, set, call)
-  await Promise.all(
-    adminsFirst.map(({ user, password, tokens = {}, rights = {} }) => {
-      return command({ type: 'setUser', user, password: password || null, tokens, rights })
-    }),
-  )
-}
-
-async function inGroups<T>(all: readonly T[], work: (each: T) => Promise<void>): Promise<void> {
-  for (let from = 0; from < all.length; from += CALLS_MAX) {
-    await Promise.all(all.slice(from, from + CALLS_MAX).map(work))
-  }
 }

@@ -1,7 +1,16 @@
 /** The users of the cluster: who may log in, and what each may do. */
 import type { ControlCommand } from '../wire/control-frame.ts'
 import { MeshError } from '../wire/errors.ts'
-import { loginNameProblem, patternRights, plainRights, rightProblem, type UserRights } from '../wire/rights.ts'
+import { QUOTAS, type QuotaChanges, quotaProblem } from '../wire/quotas.ts'
+import {
+  type DeniedPatterns,
+  deniedProblem,
+  loginNameProblem,
+  patternRights,
+  plainRights,
+  rightProblem,
+  type UserRights,
+} from '../wire/rights.ts'
 import type { UserInfo } from '../wire/session-frames.ts'
 import { type CallOptions, signalOf } from './abort.ts'
 import { refuseUnknown, type Settings } from './options.ts'
@@ -9,6 +18,8 @@ import type { Session } from './session.ts'
 
 /** The machine version that brought users. */
 const USERS_VERSION = 4
+/** The one that brought quotas and denied patterns. */
+const QUOTAS_VERSION = 5
 const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)]
 
 /** What `setUser` changes. All else stays as it is. */
@@ -19,6 +30,41 @@ export interface UserChanges {
   readonly tokens?: Readonly<Record<string, string | null>>
   /** Each right that is named here is replaced. An empty list or `false` takes it away. */
   readonly rights?: UserRights
+  /** Exceptions from the rights: what these patterns match is refused. Each list that is named here is replaced. */
+  readonly denied?: DeniedPatterns
+  /** The most queues, dedup ids and connections that the user may have. Null removes a quota. Default: no limit. */
+  readonly quotas?: QuotaChanges
+}
+
+type Limits = Pick<UserChanges, 'rights' | 'denied' | 'quotas'>
+
+/** Throws MeshError Validation if a right, a denied pattern or a quota is not valid. */
+export function checkLimits({ rights, denied, quotas }: Limits): void {
+  refuseUnknown('rights', rights, RIGHTS)
+  refuseUnknown('denied', denied, Object.keys(patternRights))
+  refuseUnknown('quotas', quotas, QUOTAS)
+  const parts = [
+    [rights, rightProblem],
+    [denied, deniedProblem],
+    [quotas, quotaProblem],
+  ] as const
+  for (const [part, problemOf] of parts) {
+    for (const [name, value] of Object.entries(given(part ?? {}))) {
+      const problem = problemOf(name, value)
+      if (problem !== undefined) throw new MeshError('Validation', problem)
+    }
+  }
+}
+
+/** Waits until the cluster knows all that the changes name. Older rules would ignore quotas and denied patterns. */
+export async function untilLimitsApply(
+  session: Session,
+  settings: Settings,
+  { denied = {}, quotas = {} }: Limits,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  if (Object.keys({ ...given(denied), ...given(quotas) }).length === 0) return
+  await session.machineVersion.until(QUOTAS_VERSION, 'quotas and denied patterns', settings.publishTimeoutMs, signal)
 }
 
 export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
@@ -35,16 +81,13 @@ export async function setUser(
   options?: CallOptions,
 ): Promise<void> {
   checkName('user', user)
-  refuseUnknown('setUser', changes, ['password', 'tokens', 'rights'], 'second')
-  const { password, tokens, rights } = changes ?? {}
-  refuseUnknown('rights', rights, RIGHTS)
-  for (const [right, value] of Object.entries(rights ?? {})) {
-    const problem = value === undefined ? undefined : rightProblem(right, value)
-    if (problem !== undefined) throw new MeshError('Validation', problem)
-  }
+  refuseUnknown('setUser', changes, ['password', 'tokens', 'rights', 'denied', 'quotas'], 'second')
+  const { password, tokens, rights, denied, quotas } = changes ?? {}
+  checkLimits(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = signalOf(options)
   await untilSupported(session, settings, signal)
+  await untilLimitsApply(session, settings, changes ?? {}, signal)
   await refuseLockout(session, changes, signal)
   const hash = (what: 'hashPassword' | 'digestToken', secret: string | null) =>
     secret === null ? null : (session.requests.query(what, { secret }, { signal }) as Promise<string>)
@@ -56,6 +99,8 @@ export async function setUser(
     ...(password !== undefined && { password: await hash('hashPassword', password) }),
     ...(tokens !== undefined && { tokens: digests }),
     ...(rights !== undefined && { rights: given(rights) }),
+    ...(denied !== undefined && { denied: given(denied) }),
+    ...(quotas !== undefined && { quotas: given(quotas) }),
   })
 }
 
@@ -81,7 +126,11 @@ export async function refuseLockout(
   changes: UserChanges,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const { isOpen } = await usersOf(session, signal)
+  const { isOpen } = await usersOf(session, signal).catch((error: unknown) => {
+    // Whoever is refused has logged in. The cluster decides on the change itself, which may be the user's own password.
+    if (error instanceof MeshError && error.code === 'Forbidden') return { isOpen: false }
+    throw error
+  })
   const canLogIn = Boolean(changes?.password) || Object.values(changes?.tokens ?? {}).some(Boolean)
   if (!isOpen || (changes?.rights?.admin === true && canLogIn)) return
   const why = 'the first user of a cluster without tokens must be able to make others'
@@ -97,8 +146,8 @@ async function untilSupported(session: Session, settings: Settings, signal: Abor
   await session.machineVersion.until(USERS_VERSION, 'users', settings.publishTimeoutMs, signal)
 }
 
-function given(rights: UserRights): UserRights {
-  return Object.fromEntries(Object.entries(rights).filter(([, value]) => value !== undefined))
+function given<T extends object>(values: T): T {
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as T
 }
 
 function checkName(noun: 'user' | 'token', name: unknown): void {

@@ -1,7 +1,7 @@
 /**
  * Who a caller is, and what the caller may do. Every credential is checked here, whichever door it came through, and
  * the doors and the gateway ask here for every right. The replicated machine judges log frames by the same rules
- * (`includesRight`), so that all replicas decide alike.
+ * (`isAllowed`), so that all replicas decide alike.
  *
  * The users are part of the replicated state, and their rights are looked up at each question. So a change takes effect
  * at once, for open connections too. Holders of a token of the configuration may do everything. While
@@ -10,8 +10,10 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../raft/index.ts'
 import { MeshError } from '../wire/errors.ts'
-import { includesRight, missingRight, type Right, type UserRights } from '../wire/rights.ts'
+import { isAllowed, loginNameProblem, missingRight, type Permissions, type Right } from '../wire/rights.ts'
 import { systemClock } from './clock.ts'
+import { type AuditEntry, FailedLoginLog, tellAudit } from './logging/audit.ts'
+import type { Logger } from './logging/logger.ts'
 import { Logins } from './logins.ts'
 import { digest, digestToken, hashPassword, isPassword, nobodysPassword } from './passwords.ts'
 
@@ -36,13 +38,12 @@ export interface User {
 }
 
 /** A user as the cluster stores it. */
-export interface KnownUser {
+export interface KnownUser extends Permissions {
   readonly name: string
   /** A hash; empty if the user has no password. */
   readonly password: string
   /** Digests by the names of the tokens. */
   readonly tokens: ReadonlyMap<string, string>
-  readonly rights: UserRights
 }
 
 /** `Machine`: the users of the cluster. */
@@ -60,6 +61,8 @@ export interface AccessOptions {
   readonly secret?: string
   /** A token for clients within this process. */
   readonly ownToken?: string | undefined
+  /** Gets the audit log. Default: nobody does. */
+  readonly logger?: Logger
   readonly clock?: Pick<Clock, 'now' | 'setTimer'>
 }
 
@@ -74,6 +77,7 @@ export class Access {
   readonly #logins: Logins
   /** The password that each user has shown last, as a digest with its stored hash. So it is hashed once, not each time. */
   readonly #shown = new Map<string, Buffer>()
+  readonly #failureLog: FailedLoginLog | undefined
   #failed = 0
 
   /** `tokens`: those of the configuration, without white space around them. */
@@ -81,7 +85,9 @@ export class Access {
     this.#tokens = tokens.map(digest)
     this.#ownToken = options.ownToken === undefined ? undefined : digest(options.ownToken)
     this.#options = options
-    this.#logins = new Logins(options.clock ?? systemClock)
+    const { clock = systemClock, logger } = options
+    this.#logins = new Logins(clock)
+    this.#failureLog = logger && new FailedLoginLog(logger, () => clock.now())
   }
 
   /** Everybody may do everything: the node has no tokens, and the cluster no users. */
@@ -110,12 +116,12 @@ export class Access {
     const known = this.recognise(credentials)
     if (known !== undefined) return known
     const { user: name = '', password } = credentials
-    if (password === undefined) throw this.refusal(credentials)
+    if (password === undefined) throw this.refusal(credentials, address)
     // Unknown users take as long as others, so that the delay does not tell who exists.
     const stored = this.#users.user(name)?.password || nobodysPassword
     const isRight = await this.#logins.attempt(name, address, () => this.#isPassword(name, password, stored))
     // The user may have changed meanwhile.
-    if (!isRight || this.#users.user(name)?.password !== stored) throw this.refusal(credentials)
+    if (!isRight || this.#users.user(name)?.password !== stored) throw this.refusal(credentials, address)
     return { name, kind: 'user', proof: stored }
   }
 
@@ -138,12 +144,16 @@ export class Access {
     return known === undefined ? undefined : { name: known.name, kind: 'user', proof }
   }
 
-  /** Counts a failed login. Returns the error for the caller, which tells strangers nothing about users. */
-  refusal({ token, user, password }: Credentials): MeshError {
+  /** Counts and logs a failed login. Returns the error for the caller, which tells strangers nothing about users. */
+  refusal({ token, user, password }: Credentials, address?: string): MeshError {
     this.#failed++
     if (user !== undefined || password !== undefined) {
+      const isName = user !== undefined && loginNameProblem('user', user) === undefined
+      this.#failureLog?.add(isName ? user : 'unknown', address || undefined, 'password')
       return new MeshError('Unauthorized', 'the user or the password is not accepted')
     }
+    // Browsers first come without credentials, to learn whether they need any.
+    if (token !== undefined) this.#failureLog?.add('unknown', address || undefined, 'token')
     const problem =
       token === undefined ? 'the cluster needs a token, or a user and a password' : 'the token is not accepted'
     return new MeshError('Unauthorized', problem)
@@ -162,13 +172,19 @@ export class Access {
       case 'tokenHolder':
         return true
       case 'user':
-        return includesRight(this.#users.user(user.name)?.rights ?? {}, right, subject)
+        return isAllowed(this.#users.user(user.name), right, subject)
     }
   }
 
   /** Throws MeshError Forbidden, which names the right, if the user does not have it. */
   require(user: User, right: Right, subject?: string): void {
     if (!this.may(user, right, subject)) throw new MeshError('Forbidden', missingRight(user.name, right, subject))
+  }
+
+  /** Writes a line of the audit log about something that the user has asked this node for. */
+  audit(user: User, entry: Omit<AuditEntry, 'by'>): void {
+    const { logger } = this.#options
+    if (logger !== undefined) tellAudit(logger, { by: user.name || user.kind, ...entry })
   }
 
   /** Hashes a new password, for the log. */

@@ -67,6 +67,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       users: () => this.group.machine,
       secret: config.secret,
       ownToken: options.ownToken,
+      logger: config.logger,
       clock: options.clock,
     })
     this.mesh = options.mesh

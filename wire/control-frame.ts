@@ -16,7 +16,8 @@ import {
 } from './frame.ts'
 import { decode, encode } from './msgpack.ts'
 import type { FixedSettings, SettingChanges } from './queue-settings.ts'
-import type { UserRights } from './rights.ts'
+import type { QuotaChanges } from './quotas.ts'
+import type { DeniedPatterns, UserRights } from './rights.ts'
 
 /** A binding that leads from an exchange to a queue, or to another exchange. One of the two is named. */
 export interface ExchangeBinding {
@@ -74,7 +75,8 @@ export type ControlCommand =
   | { readonly type: 'countQueue'; readonly queue: string }
   /**
    * Makes the user, or changes what is named. `password` is a hash, and `tokens` are digests by their names; null takes
-   * either away. `rights` replaces those that it names. Since machine version 4.
+   * either away. `rights` replaces those that it names. Since machine version 4. `denied` and `quotas` do likewise, since
+   * machine version 5.
    */
   | {
       readonly type: 'setUser'
@@ -82,6 +84,8 @@ export type ControlCommand =
       readonly password?: string | null
       readonly tokens?: Readonly<Record<string, string | null>>
       readonly rights?: UserRights
+      readonly denied?: DeniedPatterns
+      readonly quotas?: QuotaChanges
     }
   /** Removes the user, whose connections end. Since machine version 4. */
   | { readonly type: 'removeUser'; readonly user: string }

@@ -38,6 +38,20 @@ export type UserRights = {
   readonly [R in PlainRight]?: boolean
 }
 
+/** Exceptions from the rights with patterns: what one of these matches is refused, whatever the right says. */
+export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] }
+
+/** All that decides what a user may do. */
+export interface Permissions {
+  readonly rights: UserRights
+  readonly denied?: DeniedPatterns
+}
+
+/** What the cluster stores of a password: `hashPassword` makes it. */
+export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
+/** What the cluster stores of a token: `digestToken` makes it. */
+export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
+
 /** The most characters of the name of a user or a token. */
 const NAME_CHARS_MAX = 63
 /** HTTP puts a colon between a user and the password. */
@@ -70,11 +84,23 @@ export function includesRight(rights: UserRights, right: Right, subject?: string
   return subject === undefined ? patterns.length > 0 : patterns.some((pattern) => covers(pattern, subject))
 }
 
+/** The same as `includesRight`, unless a denied pattern matches anything that the subject stands for. */
+export function isAllowed(user: Permissions | undefined, right: Right, subject?: string): boolean {
+  if (user === undefined || !includesRight(user.rights, right, subject)) return false
+  if (subject === undefined || !isPatternRight(right)) return true
+  return !user.denied?.[right]?.some((pattern) => overlaps(pattern, subject))
+}
+
 /** The text of the refusal. It names the right that is missing. */
 export function missingRight(user: string, right: Right, subject?: string): string {
   if (isPlainRight(right)) return `the user '${user}' lacks the right '${right}', ${plainRights[right]}`
   const what = subject === undefined ? `any ${patternRights[right]}` : `'${subject}'`
   return `the user '${user}' lacks the right '${right}' for ${what}`
+}
+
+/** The text of the refusal for a user who has the right to the name of an exclusive queue. */
+export function exclusiveMessagesText(queue: string): string {
+  return `only the owner of the exclusive queue '${queue}' and admins may read its messages`
 }
 
 /** Says why a right cannot have this value. Undefined if it can. */
@@ -93,6 +119,29 @@ export function rightProblem(right: string, value: unknown): string | undefined 
     if (problem !== undefined) return problem
   }
   return undefined
+}
+
+/** Says why these patterns cannot be denied. Undefined if they can. */
+export function deniedProblem(right: string, value: unknown): string | undefined {
+  if (isPatternRight(right)) return rightProblem(right, value)
+  return `only these rights have patterns to deny: ${Object.keys(patternRights).join(', ')}`
+}
+
+/** Whether there is a name that both patterns match. */
+export function overlaps(first: string, second: string): boolean {
+  const [a, b] = [first.split('.'), second.split('.')]
+  const width = b.length + 1
+  // Pairs of positions that the same words can lead to. The loop comes to those that it adds.
+  const reached = new Set([0])
+  for (const at of reached) {
+    const [x, y] = [a[Math.floor(at / width)], b[at % width]]
+    if (x === '#' || y === '#') {
+      // A `#` ends here, or takes the next word of the other pattern.
+      if (x !== undefined) reached.add(at + width)
+      if (y !== undefined) reached.add(at + 1)
+    } else if (x !== undefined && y !== undefined && (x === y || x === '*' || y === '*')) reached.add(at + width + 1)
+  }
+  return reached.has(a.length * width + b.length)
 }
 
 /**

@@ -10,7 +10,8 @@ import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from './exchang
 import { FrameKind, viewOf } from './frame.ts'
 import { decode, encode } from './msgpack.ts'
 import type { ChangeableSettings } from './queue-settings.ts'
-import type { UserRights } from './rights.ts'
+import type { QuotaUsage, UserQuotas } from './quotas.ts'
+import type { DeniedPatterns, UserRights } from './rights.ts'
 import { boundedText } from './texts.ts'
 
 /** The longest name or code of an error that travels, characters. */
@@ -156,6 +157,7 @@ export interface Query {
     | 'hashPassword'
     | 'digestToken'
     | 'definitions'
+    | 'dryRun'
   /** The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`, the exchange, the topic for `route`, and the destination for `isRouted`. `queuePage` may have it, too. */
   readonly name?: string
   /** Only for `route`: the exchange that gets the message. Then `name` is the routing key, and `headers` is a text from `headersText`. */
@@ -176,6 +178,11 @@ export interface Query {
   readonly message?: SoughtMessage
   /** Only for `backup`: the place that the last answer named. Absent in the first question. */
   readonly place?: BackupPlace
+  /**
+   * Only for `dryRun`: the next commands, each in MessagePack. `offset` is the number of commands before them. A query
+   * without commands ends the dry run, or begins one if it has no `offset`.
+   */
+  readonly commands?: readonly Uint8Array[]
   /** The password or token for `hashPassword` and `digestToken`. */
   readonly secret?: string
   /** True: a majority confirms the answer first (ReadIndex). Otherwise the node answers from what it has applied. */
@@ -189,6 +196,20 @@ export interface UserInfo {
   /** Names of the tokens. */
   readonly tokens: readonly string[]
   readonly rights: UserRights
+  /** Exceptions from the rights. Absent: none. */
+  readonly denied?: DeniedPatterns
+  /** Absent: none. */
+  readonly quotas?: UserQuotas
+  /** How much the user has now. Only users with quotas have this field. */
+  readonly usage?: QuotaUsage
+}
+
+/** The answer to `dryRun`. */
+export interface DryRunResult {
+  /** The name of the client's user; empty if it has none. */
+  readonly user: string
+  /** The first command that the cluster would refuse, by its position in the query. */
+  readonly refused?: { readonly position: number; readonly code: ErrorCode; readonly message: string }
 }
 
 /** Messages per second. */
@@ -292,6 +313,8 @@ export interface Definitions {
     /** Digests by the names of the tokens. */
     readonly tokens: Readonly<Record<string, string>>
     readonly rights: UserRights
+    readonly denied?: DeniedPatterns
+    readonly quotas?: UserQuotas
   }[]
   /** More queues come after the one of this name. */
   readonly after?: string

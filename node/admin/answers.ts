@@ -10,6 +10,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   NotFound: 404,
   Precondition: 409,
   PayloadTooLarge: 413,
+  LimitExceeded: 429,
   Overloaded: 503,
   QueueFull: 503,
   NoQuorum: 503,

@@ -58,10 +58,10 @@ function readAmqplain(response: Uint8Array): Login {
 export function credentialsOf(access: Access, { user, password }: Login, address: string | undefined): Credentials {
   if (access.isOpen) {
     if (user === GUEST && password === GUEST && address !== undefined && isLoopbackHost(address)) return {}
-    throw access.refusal({ user, password })
+    throw access.refusal({ user, password }, address)
   }
   const holder = access.recognise({ token: password })
   if (holder !== undefined && (holder.kind === 'tokenHolder' || holder.name === user)) return { token: password }
-  if (user === '' || password === '') throw access.refusal({ user, password })
+  if (user === '' || password === '') throw access.refusal({ user, password }, address)
   return { user, password }
 }

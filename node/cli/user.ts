@@ -1,17 +1,28 @@
 /** `meshmq user`: shows who may log in, and makes, changes and removes users. */
 import { randomBytes } from 'node:crypto'
-import type { Command } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, UserChanges, UserInfo, UserRights } from '../../client/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { type PatternRight, type PlainRight, patternRights, plainRights } from '../../wire/rights.ts'
+import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../wire/quotas.ts'
+import { type PatternRight, type PlainRight, patternRights, plainRights, rightProblem } from '../../wire/rights.ts'
 import { confirm } from './confirm.ts'
-import { example, printJson, printLine, printTable } from './output.ts'
+import { example, printJson, printLine, printNote, printTable } from './output.ts'
 import { readNewPassword } from './secret.ts'
 import { addSessionOptions, type SessionOptions, withClient } from './session.ts'
+import { allow, deny } from './user-rights.ts'
 
 const TOKEN_BYTES = 32
 
 type RightOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
+
+/** Commander takes no null from a parser. */
+type QuotaOptions = { readonly [Q in Quota as `max${Capitalize<Q>}`]?: number | 'none' }
+
+const quotaFlags = {
+  queues: ['--max-queues', 'maxQueues'],
+  dedupIds: ['--max-dedup-ids', 'maxDedupIds'],
+  connections: ['--max-connections', 'maxConnections'],
+} as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
 
 interface SecretOptions {
   readonly newPasswordFile?: string
@@ -35,8 +46,11 @@ export function addUserCommands(program: Command): void {
     'after',
     example("meshmq user add billing --new-token main --queues 'billing.#' --subscribe 'orders.#'"),
   )
-  addSessionOptions(addRightOptions(addSecretOptions(add))).action(addUser)
-  const passwd = user.command('passwd').description("change a user's password or tokens").argument('<name>', 'name')
+  addSessionOptions(addQuotaOptions(addRightOptions(addSecretOptions(add)))).action(addUser)
+  const passwd = user
+    .command('passwd')
+    .description("change a user's password or tokens, or your own password")
+    .argument('<name>', 'name')
   passwd
     .option('--drop-token <name>', 'take a token away; its connections end')
     .option('--no-password', 'take the password away')
@@ -49,6 +63,10 @@ export function addUserCommands(program: Command): void {
       changeRights(who, options, name === 'allow'),
     )
   }
+  const quota = user.command('quota').description('limit the queues, dedup ids and connections of a user')
+  quota.argument('<name>', 'name of the user')
+  quota.addHelpText('after', example('meshmq user quota billing --max-queues 100 --max-connections none'))
+  addSessionOptions(addQuotaOptions(quota)).action(changeQuotas)
   const remove = user.command('rm').aliases(['remove', 'delete']).description('remove a user, whose connections end')
   remove.argument('<name>', 'name of the user').option('-y, --yes', 'do not ask')
   remove.addHelpText('after', example('meshmq user rm billing'))
@@ -70,23 +88,67 @@ function addRightOptions(command: Command): Command {
   return command
 }
 
+function addQuotaOptions(command: Command): Command {
+  for (const quota of QUOTAS) {
+    command.option(`${quotaFlags[quota][0]} <n>`, `the most ${quotaNouns[quota]} of the user, or none`, parseQuota)
+  }
+  return command
+}
+
+function parseQuota(text: string): number | 'none' {
+  if (text === 'none') return text
+  if (/^\d{1,15}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError("It must be a whole number from 0 on, or 'none'.")
+}
+
+function quotasOf(options: QuotaOptions): QuotaChanges {
+  const all = QUOTAS.map((quota) => [quota, options[quotaFlags[quota][1]]] as const)
+  const given = all.filter(([, most]) => most !== undefined)
+  return Object.fromEntries(given.map(([quota, most]) => [quota, most === 'none' ? null : most]))
+}
+
+async function changeQuotas(name: string, options: QuotaOptions & SessionOptions): Promise<void> {
+  const quotas = quotasOf(options)
+  if (Object.keys(quotas).length === 0) {
+    throw new MeshError('Validation', `name a quota: ${QUOTAS.map((quota) => quotaFlags[quota][0]).join(', ')}`)
+  }
+  await withClient(options, async (client) => {
+    await userNamed(client, name)
+    await client.admin.setUser(name, { quotas })
+  })
+}
+
 async function listUsers(options: SessionOptions & { readonly json?: boolean }): Promise<void> {
   const users = await withClient(options, (client) => client.admin.users())
   if (options.json) return printJson(users)
   if (users.length === 0) return printLine('no users')
-  const rows = users.map(({ user, hasPassword, tokens, rights }) => {
-    return [user, hasPassword ? 'yes' : 'no', tokens.join(' ') || '-', describeRights(rights) || '-']
+  const hasQuotas = users.some(({ quotas }) => quotas !== undefined)
+  const rows = users.map((each) => {
+    const { user, hasPassword, tokens } = each
+    const row = [user, hasPassword ? 'yes' : 'no', tokens.join(' ') || '-', describeRights(each) || '-']
+    return hasQuotas ? [...row, describeQuotas(each) || '-'] : row
   })
-  await printTable(['USER', 'PASSWORD', 'TOKENS', 'RIGHTS'], rows)
+  await printTable(['USER', 'PASSWORD', 'TOKENS', 'RIGHTS', ...(hasQuotas ? ['QUOTAS'] : [])], rows)
 }
 
-function describeRights(rights: UserRights): string {
-  const given = Object.entries(rights).filter(([, value]) => value !== undefined && value !== false)
-  return given.map(([right, value]) => (Array.isArray(value) ? `${right}=${value.join(',')}` : right)).join(' ')
+function describeRights({ rights, denied = {} }: UserInfo): string {
+  const describe = (all: UserRights) => {
+    const given = Object.entries(all).filter(([, value]) => value !== undefined && value !== false)
+    return given.map(([right, value]) => (Array.isArray(value) ? `${right}=${value.join(',')}` : right))
+  }
+  return [...describe(rights), ...describe(denied).map((text) => `denied:${text}`)].join(' ')
 }
 
-async function addUser(name: string, options: SecretOptions & RightOptions & SessionOptions): Promise<void> {
-  const changes = { ...(await secretsOf(options)), rights: rightsOf(options) }
+function describeQuotas({ quotas = {}, usage }: UserInfo): string {
+  const set = QUOTAS.filter((quota) => quotas[quota] !== undefined)
+  return set.map((quota) => `${quota}=${usage?.[quota]}/${quotas[quota]}`).join(' ')
+}
+
+async function addUser(
+  name: string,
+  options: SecretOptions & RightOptions & QuotaOptions & SessionOptions,
+): Promise<void> {
+  const changes = { ...(await secretsOf(options)), rights: rightsOf(options), quotas: quotasOf(options) }
   await withClient(options, async (client) => {
     const isKnown = (await client.admin.users()).some(({ user }) => user === name)
     if (isKnown) throw new MeshError('Precondition', `there is a user '${name}' already`)
@@ -109,7 +171,10 @@ async function changeSecrets(
     tokens: { ...secrets.tokens, ...(dropToken !== undefined && { [dropToken]: null }) },
   }
   await withClient(options, async (client) => {
-    await userNamed(client, name)
+    await userNamed(client, name).catch((error: unknown) => {
+      // Only admins may list users. Others may change their own password, which the cluster checks.
+      if (!(error instanceof MeshError) || error.code !== 'Forbidden') throw error
+    })
     await client.admin.setUser(name, changes)
   })
   await printToken(changes)
@@ -121,14 +186,14 @@ async function changeRights(name: string, options: RightOptions & SessionOptions
     const all = [...Object.keys(patternRights), ...Object.keys(plainRights)].map((right) => `--${right}`)
     throw new MeshError('Validation', `name a right: ${all.join(', ')}`)
   }
+  for (const [right, value] of Object.entries(asked)) {
+    const problem = rightProblem(right, value)
+    if (problem !== undefined) throw new MeshError('Validation', problem)
+  }
   await withClient(options, async (client) => {
-    const { rights } = await userNamed(client, name)
-    const changed = Object.entries(asked).map(([right, value]) => {
-      if (!Array.isArray(value)) return [right, isMore]
-      const former = rights[right as PatternRight] ?? []
-      return [right, isMore ? [...new Set([...former, ...value])] : former.filter((each) => !value.includes(each))]
-    })
-    await client.admin.setUser(name, { rights: Object.fromEntries(changed) })
+    const { changes, notes } = (isMore ? allow : deny)(await userNamed(client, name), asked)
+    await client.admin.setUser(name, changes)
+    for (const note of notes) printNote(note)
   })
 }
 

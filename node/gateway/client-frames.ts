@@ -32,7 +32,7 @@ export function readQuery(frame: Uint8Array): Query {
   const fields = query as Readonly<Record<string, unknown>>
   const { id, what, name, max, origin, reason, message, place, consistent, search, sort, descending, offset, secret } =
     fields
-  const { exchange, headers } = fields
+  const { exchange, headers, commands } = fields
   if (!isCount(id)) throw new MeshError('Protocol', 'the query has no valid id')
   if (typeof what !== 'string' || what.length > WHAT_CHARS_MAX) {
     throw new MeshError('Protocol', "the query has no valid field 'what'")
@@ -58,6 +58,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof secret === 'string' && { secret }),
     ...(typeof exchange === 'string' && { exchange }),
     ...(typeof headers === 'string' && { headers }),
+    ...(Array.isArray(commands) && commands.every((each) => each instanceof Uint8Array) && { commands }),
     ...(message !== undefined && { message: readSought(message) }),
     ...(place !== undefined && { place: readPlace(place) }),
   }

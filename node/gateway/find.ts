@@ -26,12 +26,15 @@ interface SentFrame {
 /**
  * The publisher's frame may stand in the log more than once, since it is sent again after a lost link. Only one of them
  * counts, and the queues refer to that one. So the search ends where a queue has the message.
+ *
+ * `isVisible` chooses the copies of a user who may not see all. Such a user learns the topic only together with a copy.
  */
 export async function findMessage(
   machine: Machine,
   bodies: Bodies,
   sought: SoughtMessage,
   clock: Clock,
+  isVisible?: (copy: MessageCopy) => boolean,
 ): Promise<FoundMessage> {
   const { session, sequence, from = mintedAt(session), to = machine.appliedIndex } = sought
   const reader = new MessageReader()
@@ -43,10 +46,12 @@ export async function findMessage(
     isKnown = true
     const message = reader.read(entry, position, 1)
     if (message !== undefined) published = { topic: message.topic, wallMs: message.wallMs }
-    return await told(bodies, await ended(machine.find(entry.index, position), clock))
+    const copies = await ended(machine.find(entry.index, position), clock)
+    return await told(bodies, isVisible === undefined ? copies : copies.filter(isVisible))
   }
   const answer = (rest: Pick<FoundMessage, 'copies'> & Partial<FoundMessage>): FoundMessage => {
-    return { ...(published && { published }), ...rest }
+    const isShown = isVisible === undefined || rest.copies.length > 0
+    return { ...(published && isShown && { published }), ...rest }
   }
   if (isKnown === false) return answer({ copies: [], isKnown })
   const likely = sought.from === undefined ? await bisect(bodies, { session, sequence, from, to }) : undefined

@@ -157,7 +157,7 @@ export class Gateway implements ClientEffects {
       // Most logins take no time. Those that do must not change the order of the others.
       const user = access.recognise(credentials)
       if (user !== undefined) return letIn(user)
-      if (credentials.password === undefined) throw access.refusal(credentials)
+      if (credentials.password === undefined) throw access.refusal(credentials, socket.address)
       access
         .authenticate(credentials, socket.address)
         .then((user) => socket.open && letIn(user))
@@ -315,7 +315,7 @@ export class Gateway implements ClientEffects {
   }
 
   /** The level is that of warnings, since nodes log nothing below by default. */
-  #audit({ to, user, action, subject, code }: Extract<Effect, { type: 'audited' }>): void {
+  #audit({ to, user, action, subject, detail, code }: Extract<Effect, { type: 'audited' }>): void {
     const session = this.#sessions.get(to.session)
     const by = user || (session?.user.kind ?? 'tokenHolder')
     tellAudit(this.#options.config.logger, {
@@ -323,6 +323,7 @@ export class Gateway implements ClientEffects {
       from: session?.socket.address,
       action,
       subject,
+      ...(detail !== undefined && { detail }),
       result: code ?? 'done',
     })
   }

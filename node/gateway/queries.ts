@@ -18,13 +18,15 @@ import {
 import { Access, type User } from '../access.ts'
 import type { Bodies } from '../group/bodies.ts'
 import type { Group } from '../group/group.ts'
-import type { Destinations, ExchangeMessage, Machine, QueueStats } from '../queue/index.ts'
+import type { Destinations, ExchangeMessage, Machine, MessageCopy, QueueStats } from '../queue/index.ts'
 import type { ClientSession, QueryDesk } from './client-session.ts'
+import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
 import type { Listings } from './listings.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
-import { checkQuery, seesQueue, visibleStatus } from './query-rights.ts'
+import { QueryAudit } from './query-audit.ts'
+import { QueryRights } from './query-rights.ts'
 import { userQuery } from './user-queries.ts'
 
 /** The most bytes of an answer without messages. */
@@ -63,6 +65,8 @@ export class Queries implements QueryDesk {
   readonly #node: QueriesNode
   readonly #clock: Clock
   readonly #access: Access
+  readonly #audit: QueryAudit
+  readonly #dryRuns: DryRuns
   /** The end of the last reading of each session. The next one waits for it, since it may hold a message of full size. */
   readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
 
@@ -80,18 +84,22 @@ export class Queries implements QueryDesk {
     this.#node = node
     this.#clock = clock
     this.#access = access
+    this.#audit = new QueryAudit(access)
+    this.#dryRuns = new DryRuns(clock)
   }
 
   answer(session: ClientSession, query: Query): void {
     try {
-      checkQuery(session, query)
+      this.#rightsFor(session, query)
     } catch (error) {
+      if ((error as MeshError).code === 'Forbidden') this.#audit.forbidden(session, query)
       return refuse(session, query, error as MeshError)
     }
     if (!session.queryTurns.take()) {
       refuse(session, query, new MeshError('Overloaded', 'too many queries are waiting for answers'))
       return
     }
+    this.#audit.allowed(session, query)
     const ready = (read: () => unknown) => session.queryTurns.ready(() => this.#answerNow(session, query, read))
     const fail = (failure: unknown) =>
       ready(() => {
@@ -99,8 +107,7 @@ export class Queries implements QueryDesk {
       })
     const answer = () => {
       const reading =
-        this.#reading(query, session.user) ??
-        userQuery(query, this.#group.machine, this.#access, session.socket.address)
+        this.#reading(query, session) ?? userQuery(query, this.#group.machine, this.#access, session.socket.address)
       if (reading !== undefined) this.#inTurn(session, reading).then((value) => ready(() => value), fail)
       else ready(() => this.#valueOf(session, query))
     }
@@ -108,21 +115,32 @@ export class Queries implements QueryDesk {
     this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
   }
 
+  /** Throws if the user may not ask. A query is checked again when its turn comes, since queues and rights change. */
+  #rightsFor(session: ClientSession, query: Query): QueryRights {
+    const rights = new QueryRights(session, this.#group.machine)
+    rights.check(query)
+    return rights
+  }
+
   /**
    * Returns the function that answers a question about messages in the log, or about long lists. Undefined: the state has
    * the answer.
    */
-  #reading(query: Query, user: User): (() => Promise<unknown>) | undefined {
+  #reading(query: Query, session: ClientSession): (() => Promise<unknown>) | undefined {
+    const { user } = session
     const { what, name = '', max = 1, origin, reason, message, place } = query
     switch (what) {
       case 'peek':
         return async () => {
-          const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), { origin, reason })
+          const rights = this.#rightsFor(session, query)
+          const isVisible = rights.reads(name) ? undefined : (queue: string) => rights.seesOrigin(queue)
+          const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), { origin, reason, isVisible })
           if (peeked === undefined) throw noQueue(name)
           return await readPeeked(this.#bodies, peeked)
         }
       case 'inFlight':
         return async () => {
+          this.#rightsFor(session, query)
           const holdings = this.#group.machine.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
           if (holdings === undefined) throw noQueue(name)
           return await readHeld(this.#bodies, holdings)
@@ -133,7 +151,17 @@ export class Queries implements QueryDesk {
         return () => this.#listings.connections(query)
       case 'find':
         if (message === undefined) return undefined
-        return () => findMessage(this.#group.machine, this.#bodies, message, this.#clock)
+        return async () => {
+          const rights = this.#rightsFor(session, query)
+          const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => rights.seesCopy(copy)
+          return await findMessage(this.#group.machine, this.#bodies, message, this.#clock, isVisible)
+        }
+      case 'dryRun':
+        return async () => {
+          const result = await this.#dryRuns.answer(session, this.#group.machine, query)
+          if (result.refused !== undefined) this.#audit.importRefused(session, result.refused.code)
+          return result
+        }
       case 'definitions':
         return async () => this.#node.backups.definitions(user, name)
       case 'backup':
@@ -170,28 +198,30 @@ export class Queries implements QueryDesk {
     }
   }
 
-  #valueOf(session: ClientSession, { what, name = '', max = 1, exchange, headers }: Query): unknown {
+  #valueOf(session: ClientSession, query: Query): unknown {
+    const { what, name = '', max = 1, exchange, headers } = query
+    const rights = this.#rightsFor(session, query)
     const { machine } = this.#group
     switch (what) {
       case 'queue': {
         const stats = machine.queueStats(name)
         if (stats === undefined) throw noQueue(name)
-        return stats
+        return rights.stats(stats)
       }
       case 'isRouted':
         return machine.isRouted(name)
       case 'deadLetters':
         if (machine.queueStats(name) === undefined) throw noQueue(name)
-        return machine.deadLetters(name)
+        return rights.deadLetters(name)
       case 'queues':
-        return allQueues(machine, (queue) => seesQueue(session, queue))
+        return allQueues(machine, (queue) => rights.seesQueue(queue))
       case 'exchange': {
         const exchange = machine.exchange(name)
         if (exchange === undefined) throw noExchange(name)
         return exchange
       }
       case 'exchanges':
-        return allExchanges(machine, (exchange) => seesQueue(session, exchange))
+        return allExchanges(machine, rights)
       case 'overrides':
         return machine.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings }))
       case 'route':
@@ -204,7 +234,7 @@ export class Queries implements QueryDesk {
       case 'history':
         return this.#listings.history()
       case 'cluster':
-        return visibleStatus(session, this.#node.report.status())
+        return rights.status(this.#node.report.status())
       default:
         throw new MeshError('Protocol', `there is no query '${what as string}'`)
     }
@@ -238,15 +268,16 @@ function allQueues(machine: Machine, isVisible: (name: string) => boolean): Queu
   return all
 }
 
-function allExchanges(machine: Machine, isVisible: (name: string) => boolean): ExchangeRow[] {
+function allExchanges(machine: Machine, rights: QueryRights): ExchangeRow[] {
   const all: ExchangeRow[] = []
   let bytes = 0
   for (const row of machine.exchanges()) {
-    if (!isVisible(row.exchange)) continue
+    if (!rights.seesExchange(row.exchange)) continue
+    const bindings = row.bindings.filter(({ queue }) => queue === undefined || !rights.isHidden(queue))
     bytes += STATS_BYTES_MIN + row.exchange.length
-    for (const binding of row.bindings) bytes += ROUTE_BYTES_MIN + lengthOf(binding)
+    for (const binding of bindings) bytes += ROUTE_BYTES_MIN + lengthOf(binding)
     if (bytes > ANSWER_BYTES_MAX) throw tooLong()
-    all.push(row)
+    all.push({ ...row, bindings })
   }
   return all
 }

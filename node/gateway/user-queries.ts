@@ -4,7 +4,8 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Query, UserInfo } from '../../wire/session-frames.ts'
-import type { Access, UserDirectory } from '../access.ts'
+import type { Access } from '../access.ts'
+import type { Machine } from '../queue/index.ts'
 
 const SECRET_CHARS_MAX = 1_024
 /** Nothing slows down who guesses tokens, so they must be long. */
@@ -13,13 +14,13 @@ const TOKEN_CHARS_MIN = 16
 /** Returns the function that answers the question, or undefined if the question is about something else. */
 export function userQuery(
   { what, secret = '' }: Query,
-  users: Pick<UserDirectory, 'users'>,
+  machine: Machine,
   access: Access,
   address: string | undefined,
 ): (() => Promise<unknown>) | undefined {
   switch (what) {
     case 'users':
-      return async () => ({ users: users.users().map(infoOf), isOpen: access.isOpen })
+      return async () => ({ users: infosOf(machine), isOpen: access.isOpen })
     case 'hashPassword':
       return async () => access.hashPassword(checked('password', secret, 1), address)
     case 'digestToken':
@@ -29,8 +30,15 @@ export function userQuery(
   }
 }
 
-function infoOf({ name, password, tokens, rights }: ReturnType<UserDirectory['users']>[number]): UserInfo {
-  return { user: name, hasPassword: password !== '', tokens: [...tokens.keys()], rights }
+function infosOf(machine: Machine): UserInfo[] {
+  return machine.users().map(({ name, password, tokens, rights, denied, quotas }) => ({
+    user: name,
+    hasPassword: password !== '',
+    tokens: [...tokens.keys()],
+    rights,
+    ...(Object.keys(denied).length > 0 && { denied }),
+    ...(Object.keys(quotas).length > 0 && { quotas, usage: machine.usage(name) }),
+  }))
 }
 
 function checked(noun: string, secret: string, charsMin: number): string {

@@ -9,20 +9,12 @@
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { CapturedBacklog } from './backlog.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './checkpoint-format.ts'
-import {
-  DedupRows,
-  HeapRows,
-  KeyedRows,
-  OpenRows,
-  OutcomeRows,
-  ReadyRows,
-  type Rows,
-  TableRows,
-} from './checkpoint-rows.ts'
+import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './checkpoint-rows.ts'
 import type { Pace } from './pace.ts'
 import type { References } from './references.ts'
 import type { SortedMessages } from './sorted-messages.ts'
 import { BootState, type Consumer, type Queue, type Session, type State, totalNames, workSubjects } from './state.ts'
+import { DedupRows } from './stored-dedup.ts'
 import { captureExchanges } from './stored-exchanges.ts'
 import { PlaceWriter } from './stored-places.ts'
 import {
@@ -298,8 +290,7 @@ export class Capture {
   }
 
   #dedupRows(): Rows[] {
-    const { dedup, forgetting } = this.#state
-    return dedup.size === 0 ? [] : [new DedupRows(forgetting.atMs, dedup)]
+    return this.#state.dedup.size === 0 ? [] : [new DedupRows(this.#state)]
   }
 
   #rankRows(): Rows {

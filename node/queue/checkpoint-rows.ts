@@ -5,7 +5,6 @@
  */
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
 import { type ChunkWriter, Section } from './checkpoint-format.ts'
-import type { CapturedIds, DedupIds } from './dedup-ids.ts'
 import { InvariantError } from './invariant-error.ts'
 import type { CapturedKeyed } from './keyed-messages.ts'
 import type { OpenDeliveries } from './open-deliveries.ts'
@@ -30,7 +29,7 @@ export interface Rows {
  * The work for a row beside its bytes. The unit is the cheapest row. The figures were measured, since they bound the
  * time that a chunk takes.
  */
-const TABLE_WORK = 4
+export const TABLE_WORK = 4
 const OPEN_WORK = 4
 const HEAP_WORK = 12
 const READY_WORK = 1
@@ -243,36 +242,6 @@ export class KeyedRows extends MessageRows {
     out.number(run.count)
     out.number(run.attempts)
     out.count(HEAP_WORK)
-  }
-}
-
-/** The ids of messages that are remembered, in the order in which they are forgotten. */
-export class DedupRows implements Rows {
-  readonly section = Section.dedup
-  readonly #timerMs: number
-  readonly #ids: CapturedIds
-
-  /** `timerMs` is the time at which ids are forgotten next. */
-  constructor(timerMs: number, ids: DedupIds) {
-    this.#timerMs = timerMs
-    this.#ids = ids.capture()
-  }
-
-  get isDone(): boolean {
-    return this.#ids.left === 0
-  }
-
-  begin(out: ChunkWriter): void {
-    out.number(this.#timerMs)
-  }
-
-  write(out: ChunkWriter): void {
-    const { name, session, sequence, untilMs } = this.#ids.next()
-    out.encodedText(name)
-    out.number(session)
-    out.number(sequence)
-    out.number(untilMs)
-    out.count(TABLE_WORK)
   }
 }
 

@@ -18,7 +18,7 @@ import { NO_HEADERS } from '../../wire/header-text.ts'
 import type { PublishFrame } from '../../wire/publish-frame.ts'
 import type { DeadLetterRoute } from '../../wire/queue-settings.ts'
 import { DEAD_LETTER_COPIES_MAX, DEATHS_KEPT_MAX } from './constants.ts'
-import { routeExchange } from './exchange-routing.ts'
+import { arrivesWithoutRight, routeExchange } from './exchange-routing.ts'
 import { BY_HAND, type Death, destinationOf, type History, type Transfer } from './history.ts'
 import { type Queue, type State, settingOf } from './state.ts'
 
@@ -98,7 +98,8 @@ export function hasTooManyHops({ transfer }: History): boolean {
 
 /**
  * Returns the queues that get a dead letter, whose latest death has its destination, and what it took to find them. `queues`
- * is undefined if the way depends on headers that the message does not remember, or if it is too long or makes too many copies.
+ * is undefined if the way depends on headers that the message does not remember, if it is too long, makes too many copies,
+ * or leads to topics for which nobody had the right.
  */
 export function deadLetterRoute(
   state: State,
@@ -110,6 +111,7 @@ export function deadLetterRoute(
   const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS)
   const cost = 1 + (route.cost ?? 0)
   if ('code' in route) return { queues: [], cost }
+  if (route.reachesTopics && arrivesWithoutRight(state, { exchange, keys, headers })) return { queues: undefined, cost }
   if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
   const passed = queuesPassed(history) ?? queuesSinceRejection(deaths)
   const queues = route.queues.filter(({ name }) => !passed.has(name))

@@ -8,7 +8,11 @@
  * There may be a million ids, so they are rows of typed arrays, which the garbage collector need not look at. The rows are
  * divided into pages. A row never changes, but for its links. A page is dropped as a whole when all its ids are forgotten. So a
  * capture may share the pages.
+ *
+ * The ids of a deleted queue are released: they no longer count, but their rows stay. When half of all rows are such, a
+ * sweep goes through the groups in bounded steps. It drops released rows and copies the others to new pages.
  */
+import { type DedupAccount, DedupAccounts, isReleased, RELEASED } from './dedup-accounts.ts'
 import { type DedupName, nameText } from './dedup-name.ts'
 
 /** The first message with an id. */
@@ -17,8 +21,27 @@ export interface FirstMessage {
   readonly sequence: number
 }
 
+/** For whom an id counts. */
+export interface DedupOwner {
+  /** Empty: no user. */
+  readonly user: string
+  /** True: its queue was deleted, so it counts for nobody. */
+  readonly isReleased: boolean
+}
+
+/** How far a sweep has come. */
+export interface Sweep {
+  /** The time of the group that it has reached. */
+  readonly timeMs: number
+  /** How many rows at the front of this group it has yet to visit. */
+  readonly left: number
+}
+
+/** What a row stores of a name. */
+type RowName = Pick<DedupName, 'bytes' | 'length' | 'characters' | 'hash'>
+
 /** An id that is remembered. */
-export interface DedupEntry extends FirstMessage {
+export interface DedupEntry extends FirstMessage, DedupOwner {
   /** Where the message went, and its id (dedup-name.ts). */
   readonly name: Uint8Array
   /** The machine time until which the id counts, milliseconds. */
@@ -68,6 +91,7 @@ class Page {
   readonly number: number
   readonly numbers = new Float64Array(ROW_NUMBERS * PAGE_ROWS)
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
+  readonly accounts: DedupAccount[] = []
   /** One behind the other, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
   /** Number of rows that are written. */
@@ -97,7 +121,7 @@ class Page {
   }
 
   /** Writes the next row, and returns its place in the page. */
-  add({ bytes, length, characters, hash }: DedupName, { session, sequence }: FirstMessage, untilMs: number): number {
+  add({ bytes, length, characters, hash }: RowName, { session, sequence }: FirstMessage, untilMs: number): number {
     const at = this.rows++
     const start = this.nameStart(at)
     if (start + length > this.names.length) {
@@ -137,8 +161,11 @@ export class DedupIds {
   #lastTimeMs = 0
   #size = 0
   #characters = 0
+  readonly accounts = new DedupAccounts()
+  /** Undefined while none is under way. Others write it only when they restore a checkpoint. */
+  sweep: Sweep | undefined
 
-  /** Number of ids, including those whose time is over and that are not forgotten yet. */
+  /** Number of rows, including those of ids that are released, or whose time is over. */
   get size(): number {
     return this.#size
   }
@@ -148,9 +175,9 @@ export class DedupIds {
     return this.#characters
   }
 
-  /** The machine time at which the next ids can be forgotten; infinity if there are none. */
+  /** The machine time at which the next ids can be forgotten: 0 during a sweep, and infinity if there are none. */
   get dueMs(): number {
-    return this.#times[0] ?? Number.POSITIVE_INFINITY
+    return this.sweep === undefined ? (this.#times[0] ?? Number.POSITIVE_INFINITY) : 0
   }
 
   /** Returns the first message with this name, unless its time is over. */
@@ -171,9 +198,21 @@ export class DedupIds {
   }
 
   /** The time of an earlier message with the same name must be over. */
-  add(name: DedupName, first: FirstMessage, untilMs: number, nowMs: number): void {
+  add(name: DedupName, first: FirstMessage, untilMs: number, nowMs: number, user = '', isReleased = false): void {
+    this.#addRow(name, first, untilMs, nowMs, isReleased ? RELEASED : this.accounts.open(user, name.queue))
+  }
+
+  /** The ids of messages that were sent to this queue by name stop counting. */
+  release(queue: number): void {
+    this.accounts.release(queue)
+    this.#considerSweep()
+  }
+
+  #addRow(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account: DedupAccount): void {
     const page = this.#openPage(untilMs - nowMs)
     const row = page.number * PAGE_ROWS + page.add(name, first, untilMs)
+    page.accounts.push(account)
+    this.accounts.count(account, 1, name.characters)
     this.#append(row, Math.ceil(untilMs / GROUP_MS) * GROUP_MS)
     if (BUCKET_NUMBERS * this.#size >= this.#buckets.length) this.#grow()
     this.#link(row, page, name)
@@ -181,25 +220,69 @@ export class DedupIds {
     this.#characters += name.characters
   }
 
-  /** Forgets ids whose time is over, at most `most`. Returns their number. */
+  /** Forgets ids whose time is over, then goes on with a sweep. Returns the number of rows visited, at most `most`. */
   forget(nowMs: number, most: number): number {
     let forgotten = 0
-    while (forgotten < most && this.dueMs <= nowMs) {
+    while (forgotten < most && this.#times.length > 0 && this.#times[0]! <= nowMs) {
       const timeMs = this.#times[0]!
       const group = this.#groups.get(timeMs)!
       for (; group.size > 0 && forgotten < most; forgotten++) this.#forgetFirst(group)
       if (group.size > 0) break
-      this.#groups.delete(timeMs)
+      this.#dropGroup(timeMs)
       this.#times.shift()
-      if (group === this.#lastGroup) this.#lastGroup = undefined
     }
+    if (this.sweep !== undefined) forgotten += this.#continueSweep(this.sweep, nowMs, most - forgotten)
+    this.#considerSweep()
     return forgotten
+  }
+
+  #dropGroup(timeMs: number): void {
+    if (this.#groups.get(timeMs) === this.#lastGroup) this.#lastGroup = undefined
+    this.#groups.delete(timeMs)
+  }
+
+  /** A sweep visits all rows, so it begins only when it frees half of the rows or of their characters. */
+  #considerSweep(): void {
+    const { ids, characters } = this.accounts.released
+    if (ids === 0) this.sweep = undefined
+    else if (2 * ids >= this.#size || 2 * characters >= this.#characters) this.sweep ??= { timeMs: 0, left: 0 }
+  }
+
+  /** Returns the number of rows visited. */
+  #continueSweep({ timeMs, left }: Sweep, nowMs: number, most: number): number {
+    const times = this.#times
+    const start = firstFrom(times, timeMs)
+    let [end, visited] = [start, 0]
+    for (; end < times.length && visited < most; end++) {
+      const group = this.#groups.get(times[end]!)!
+      left = times[end] === timeMs ? Math.min(left, group.size) : group.size
+      timeMs = times[end]!
+      for (; left > 0 && visited < most; left--, visited++) this.#sweepFirst(group, nowMs)
+      if (group.size === 0) this.#dropGroup(timeMs)
+    }
+    this.sweep = end === times.length && visited < most ? undefined : { timeMs, left }
+    times.splice(start, end - start, ...times.slice(start, end).filter((each) => this.#groups.has(each)))
+    return visited
+  }
+
+  /** Drops the first row of the group. An id that still counts gets a new row at the end of the group. */
+  #sweepFirst(group: Group, nowMs: number): void {
+    const page = this.#pages[group.first >>> PAGE_BITS]!
+    const at = group.first & AT_MASK
+    const account = page.accounts[at]!
+    this.#forgetFirst(group)
+    if (isReleased(account) || !isValid(page, at, nowMs)) return
+    const bytes = page.names.subarray(page.nameStart(at), page.nameEnd(at))
+    const [hash, characters] = [page.links[ROW_LINKS * at]!, page.links[ROW_LINKS * at + CHARACTERS]!]
+    const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
+    const name = { bytes, length: bytes.length, characters, hash }
+    this.#addRow(name, firstMessage(page, at), untilMs, nowMs, this.accounts.open(account.user, account.queue))
   }
 
   /** The ids as of now, in the order in which they are forgotten, to be read later. */
   capture(): CapturedIds {
     const groups = this.#times.map((timeMs) => ({ ...this.#groups.get(timeMs)! }))
-    return new CapturedIds([...this.#pages], groups, this.#size)
+    return new CapturedIds([...this.#pages], groups, this.#size, this.accounts.releases)
   }
 
   /** Returns a page that has room for an id which counts for so long. */
@@ -241,7 +324,7 @@ export class DedupIds {
     return (this.#buckets[bucket + MARKS]! & markOf(hash)) === 0 ? 0 : this.#buckets[bucket]!
   }
 
-  #link(row: number, page: Page, { hash, bytes, length }: DedupName): void {
+  #link(row: number, page: Page, { hash, bytes, length }: RowName): void {
     let rows = 0
     for (let next = this.#rowsToSearch(hash); next !== 0 && rows < BUCKET_ROWS_MAX; next = this.#nextOf(next)) rows++
     if (rows === BUCKET_ROWS_MAX) this.#crowded.set(nameText(bytes, length), row)
@@ -301,6 +384,7 @@ export class DedupIds {
     group.size--
     this.#size--
     this.#characters -= page.links[at + CHARACTERS]!
+    this.accounts.count(page.accounts[row & AT_MASK]!, -1, -page.links[at + CHARACTERS]!)
     page.left--
     if (page.left > 0 || page.rows < PAGE_ROWS) return
     this.#pages[page.number] = undefined
@@ -312,11 +396,14 @@ export class DedupIds {
 export class CapturedIds {
   readonly #pages: readonly (Page | undefined)[]
   readonly #groups: readonly Group[]
+  /** Releases with a higher serial number came after the capture. */
+  readonly #releases: number
   #group = 0
   /** Number of ids that are left to be read. */
   left: number
 
-  constructor(pages: readonly (Page | undefined)[], groups: readonly Group[], size: number) {
+  constructor(pages: readonly (Page | undefined)[], groups: readonly Group[], size: number, releases: number) {
+    this.#releases = releases
     this.#pages = pages
     this.#groups = groups
     this.left = size
@@ -332,8 +419,22 @@ export class CapturedIds {
     this.left--
     const name = page.names.subarray(page.nameStart(at), page.nameEnd(at))
     const { session, sequence } = firstMessage(page, at)
-    return { name, session, sequence, untilMs: page.numbers[ROW_NUMBERS * at + UNTIL_MS]! }
+    const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
+    const { user, releasedAt } = page.accounts[at]!
+    const isReleased = releasedAt <= this.#releases
+    return { name, session, sequence, untilMs, user: isReleased ? '' : user, isReleased }
   }
+}
+
+/** The index of the first of the rising times that is not below `timeMs`. */
+function firstFrom(times: readonly number[], timeMs: number): number {
+  let [low, high] = [0, times.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (times[middle]! < timeMs) low = middle + 1
+    else high = middle
+  }
+  return low
 }
 
 /** The place of the hash's bucket. The low bits of the hash choose it. */

@@ -17,7 +17,9 @@ export class DedupName {
   characters = 0
   /** An integer of 32 bits, with a sign. V8 would allocate memory for larger ones. */
   hash = 0
-  /** The same three for the first part alone. */
+  /** The id of the queue that the message was sent to by name. 0: it was sent to a topic or an exchange. */
+  readonly queue: number
+  /** Length, characters and hash of the first part alone. */
   readonly #startLength: number
   readonly #startCharacters: number
   readonly #startHash: number
@@ -26,6 +28,7 @@ export class DedupName {
 
   /** `start` is the whole name, or what all names have that `read` is going to find. */
   constructor(start: string) {
+    this.queue = start.startsWith('#') ? Number.parseInt(start.slice(1), 10) : 0
     const encoded = encoder.encode(start)
     this.bytes = new Uint8Array(encoded.length + limits.nameBytesMax)
     this.bytes.set(encoded)

@@ -20,8 +20,13 @@ export function definitionsOf(state: State, after: string, most: number): Defini
   const rest = names.length > most ? { after: names[most - 1]! } : {}
   if (after !== '') return { queues, ...rest }
   const settings = [...state.overrides].map((each) => ({ queues: each.pattern, settings: each.settings }))
-  const users = [...state.users].map(({ name, password, tokens, rights }) => {
-    return { user: name, password, tokens: Object.fromEntries(tokens), rights }
-  })
+  const users = [...state.users].map(({ name, password, tokens, rights, denied, quotas }) => ({
+    user: name,
+    password,
+    tokens: Object.fromEntries(tokens),
+    rights,
+    ...(Object.keys(denied).length > 0 && { denied }),
+    ...(Object.keys(quotas).length > 0 && { quotas }),
+  }))
   return { queues, exchanges: definedExchanges(state), settings, users, ...rest }
 }

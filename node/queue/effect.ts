@@ -111,6 +111,8 @@ export type Effect =
       readonly user: string
       readonly action: string
       readonly subject: string
+      /** Which binding of the subject. */
+      readonly detail?: string
       readonly code?: string
     }
   /** Messages in this queue have failed so often that they may fail for ever. */

@@ -35,9 +35,31 @@ export function routeExchange(
   if (name === DEFAULT_EXCHANGE) return { queues: queuesNamed(state, keys), cost: keys.length }
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
-  const { queues, cost, usesHeaders } = spread(state, exchange, keys, headers)
+  const { queues, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers)
   if (usesHeaders && headers === undefined) return { ...headersNeeded, cost }
-  return { queues: [...queues].sort((a, b) => a.id - b.id), cost: cost + queues.size, usesHeaders }
+  const reachesTopics = exchanges.has(state.exchanges.get(TOPICS_EXCHANGE)!)
+  return { queues: [...queues].sort((a, b) => a.id - b.id), cost: cost + queues.size, usesHeaders, reachesTopics }
+}
+
+/**
+ * Whether a dead letter would arrive on a topic for which nobody had the right to publish. It has no publisher, so the
+ * bindings that lead it to `amq.topic` stand in: whoever made them had the right for the keys that they match. One key
+ * that matches must not take others along.
+ */
+export function arrivesWithoutRight(state: State, { exchange, keys, headers }: ExchangeDestination): boolean {
+  if (keys.length < 2 || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
+  const [from, topics] = [state.exchanges.get(exchange), state.exchanges.get(TOPICS_EXCHANGE)!]
+  if (from === undefined || from === topics) return false
+  const { exchanges } = spread(state, from, keys, headers ?? NO_HEADERS)
+  if (!exchanges.has(topics)) return false
+  const read = new Headers(headers ?? NO_HEADERS)
+  const leadsThere = (each: QueueExchange, some: readonly string[]) =>
+    [...each.match(some, read).bindings].some(({ to }) => to === topics)
+  // An alternate exchange, and a binding of an exchange that ignores keys, need the right for all topics.
+  if ([...exchanges].some(({ alternate }) => alternate === TOPICS_EXCHANGE)) return false
+  const last = [...exchanges].filter((each) => leadsThere(each, keys))
+  if (last.some(({ kind }) => kind === 'fanout' || kind === 'headers')) return false
+  return !keys.every((key) => last.some((each) => leadsThere(each, [key])))
 }
 
 /** A key that is the name of no queue leads nowhere. */

@@ -6,7 +6,9 @@ export { CheckpointReader, type RestoredState } from './checkpoint-reader.ts'
 export type { Boot, NodeCommand } from './command.ts'
 export { encodeNodeCommand } from './command.ts'
 export { cutEntry } from './cut-entry.ts'
+export { DEAD_LETTERS } from './dead-letters.ts'
 export type { Destinations, ExchangeMessage } from './destinations.ts'
+export type { DryRun } from './dry-run.ts'
 export type { Attachment, Effect } from './effect.ts'
 export {
   encodeEntry,

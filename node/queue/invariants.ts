@@ -451,8 +451,8 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 28,
-    sentence: 'each token leads to its user, and the patterns of all rights are counted',
-    *breaches({ users }) {
+    sentence: 'each token leads to its user, and the patterns, queues and connections of users are counted',
+    *breaches({ users, queues, sessions }) {
       let tokens = 0
       let patterns = 0
       for (const user of users) {
@@ -461,6 +461,11 @@ export const invariants: readonly Invariant[] = [
         patterns += user.patterns
       }
       if (tokens !== users.tokens.size || patterns !== users.patterns) yield `${tokens} tokens and ${patterns} patterns`
+      for (const { name } of users) {
+        const made = [...queues.values()].filter(({ creator }) => creator === name).length
+        const attached = [...sessions.values()].filter((each) => each.user === name && each.attached).length
+        if (made !== users.queues.of(name) || attached !== users.connections.of(name)) yield `the usage of '${name}'`
+      }
     },
   },
   {

@@ -7,11 +7,13 @@
  */
 import { FrameKind, LOG_FRAME_VERSION, logHeader } from '../../wire/frame.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import type { QuotaUsage } from '../../wire/quotas.ts'
 import type { Definitions, ExchangeRow, ExchangeState, QueueConsumer } from '../../wire/session-frames.ts'
 import { MachineCheckpoint } from './checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint-format.ts'
 import type { RestoredState } from './checkpoint-reader.ts'
 import { type Boot, encodeNodeCommand } from './command.ts'
+import { keepsDeadLetters } from './commands/rights.ts'
 import { consumersOf } from './consumer-rows.ts'
 import { applyControl } from './control.ts'
 import { assign } from './credit.ts'
@@ -19,6 +21,7 @@ import type { DeadLetterCount } from './dead-letter-lines.ts'
 import { createDeadLetterQueue } from './dead-letters.ts'
 import { definitionsOf } from './definitions.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './destinations.ts'
+import { DryRun } from './dry-run.ts'
 import { endWaits, runDueTimers } from './due-timers.ts'
 import type { Attachment, Effect } from './effect.ts'
 import { type EntryReader, type EntryStamp, encodeEntry, readEntry } from './entry.ts'
@@ -35,12 +38,14 @@ import { refuseFrame } from './outcomes.ts'
 import { settleArrivals } from './overflow.ts'
 import type { Override } from './overrides.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './peek.ts'
+import { mayHaveDeadLettersOf } from './permission.ts'
 import { applyPublish, applyRefusedPublish } from './publish.ts'
+import { usageOf } from './quotas.ts'
 import { owedEffects, resumeEffects } from './resume.ts'
 import { route } from './routing.ts'
 import { closeSession } from './sessions.ts'
 import { applySettle } from './settle.ts'
-import { inForce, type Listener, State, type Totals } from './state.ts'
+import { inForce, type Listener, State, settingOf, type Totals } from './state.ts'
 import { figuresOf, type QueueFigures, type QueueStats, type SessionSummary, statsOf, summaryOf } from './stats.ts'
 import { type EntryWork, Step } from './step.ts'
 import { applyTtl } from './ttl.ts'
@@ -312,6 +317,39 @@ export class Machine {
   /** Returns the user whose token has this digest. */
   userWithToken(digest: string): StoredUser | undefined {
     return this.#state.users.withToken(digest)
+  }
+
+  /** How much the user has of what quotas count. */
+  usage(user: string): QuotaUsage {
+    return usageOf(this.#state, user)
+  }
+
+  /** The session that the queue is exclusive to. */
+  ownerOf(queue: string): number | undefined {
+    return this.#state.queues.get(queue)?.owner?.id
+  }
+
+  /** Whether the queue is there to get the dead letters of others. */
+  keepsDeadLetters(queue: string): boolean {
+    return keepsDeadLetters(this.#state, queue)
+  }
+
+  /** The queues whose `deadLetter` names this one. */
+  deadLetterSources(name: string): string[] {
+    const state = this.#state
+    const sources = [...state.queues.values()].filter((queue) => settingOf(state, queue, 'deadLetter') === name)
+    return sources.map((queue) => queue.name)
+  }
+
+  /** Whether the user may have the dead letters that came from the queue `origin`, wherever they wait. */
+  mayHaveDeadLettersOf(user: string, origin: string): boolean {
+    return mayHaveDeadLettersOf(this.#state, user, origin)
+  }
+
+  /** Copies what is set up, a row for each call of `next`, to try commands of the session. Undefined: it has ended. */
+  dryRun(id: number): Generator<undefined, DryRun> | undefined {
+    const session = this.#state.sessions.get(id)
+    return session && DryRun.of(this.#state, session)
   }
 
   /** Equal on replicas that applied the same entries. Walks the whole state: for tests and checks, not for every entry. */

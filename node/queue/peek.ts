@@ -18,6 +18,8 @@ export interface DeadLetterFilter {
   /** The queue that they came from. */
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
+  /** Only dead letters that came from queues of which this is true. */
+  readonly isVisible?: ((origin: string) => boolean) | undefined
 }
 
 /** Messages whose delay is not over are left out. */
@@ -46,8 +48,9 @@ export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter 
   return rowsOf(runs.sort(byOrder), most)
 }
 
-function fits({ history }: MessageRun, { origin, reason }: DeadLetterFilter): boolean {
+function fits({ history }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
   const death = history?.isDead ? history.deaths[0] : undefined
+  if (isVisible !== undefined && (death === undefined || !isVisible(death.queue))) return false
   return (origin === undefined || death?.queue === origin) && (reason === undefined || death?.reason === reason)
 }
 

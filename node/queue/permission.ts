@@ -6,8 +6,10 @@ import { destinedExchange, destinedQueue } from '../../wire/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../wire/exchange.ts'
 import { limits } from '../../wire/limits.ts'
 import { patternProblem } from '../../wire/names.ts'
-import { includesRight, missingRight, type Right } from '../../wire/rights.ts'
+import { isAllowed, missingRight, type Right } from '../../wire/rights.ts'
+import type { RoutingRejection } from './exchange-routing.ts'
 import type { Rejection } from './outcomes.ts'
+import { route } from './routing.ts'
 import type { Session, State } from './state.ts'
 
 /** Queues that a subscription makes for itself. A client may use its own ones without a right to their names. */
@@ -16,7 +18,7 @@ const OWN_QUEUE = /^sub\.[^.]+$/
 /** Says which right the session lacks. The subject must be a valid name or pattern. */
 export function lack({ users }: State, session: Session, right: Right, subject?: string): Rejection | undefined {
   if (session.user === '') return undefined
-  if (includesRight(users.get(session.user)?.rights ?? {}, right, subject)) return undefined
+  if (isAllowed(users.get(session.user), right, subject)) return undefined
   return { code: 'Forbidden', message: missingRight(session.user, right, subject) }
 }
 
@@ -28,6 +30,17 @@ export function lackOfQueue(state: State, session: Session, name: string): Rejec
 /** Whether the queue is exclusive to the session. */
 export function isOwn(state: State, session: Session, name: string): boolean {
   return state.users.get(session.user) !== undefined && state.queues.get(name)?.owner === session
+}
+
+/**
+ * Whether the user may have the dead letters that came from the queue of this name, without the right to the queue that
+ * they wait in. Those of an exclusive queue are for its owner and for admins.
+ */
+export function mayHaveDeadLettersOf({ users, queues }: State, name: string, origin: string): boolean {
+  const user = users.get(name)
+  const owner = queues.get(origin)?.owner
+  const isPrivate = owner !== undefined && owner.user !== name && !isAllowed(user, 'admin')
+  return !isPrivate && isAllowed(user, 'queues', origin)
 }
 
 /** Whether the session may make this queue for itself without a right to its name. */
@@ -45,7 +58,7 @@ export function lackOfSource(state: State, session: Session, exchange: string, k
 export function publishJudge(
   state: State,
   session: Session,
-): ((destination: string) => Rejection | undefined) | undefined {
+): ((destination: string) => RoutingRejection | undefined) | undefined {
   if (session.user === '') return undefined
   const user = state.users.get(session.user)
   const lackOf = (topic: string): Rejection | undefined => {
@@ -53,13 +66,22 @@ export function publishJudge(
     if (topic.length > limits.nameBytesMax || user?.mayPublish(topic)) return undefined
     return { code: 'Forbidden', message: missingRight(session.user, 'publish', topic) }
   }
+  /** A message that exchanges pass on to `amq.topic` arrives on all of its keys as topics. */
+  const lackOnArrival = (destination: string, keys: readonly string[]): RoutingRejection | undefined => {
+    if (!state.rules.checksArrivalTopics) return undefined
+    const found = route(state, destination)
+    if ('code' in found || !found.reachesTopics) return undefined
+    const refusal = keys.map(lackOf).find((each) => each !== undefined)
+    return refusal && { ...refusal, cost: found.cost }
+  }
   return (destination) => {
     const queue = destinedQueue(destination)
     if (queue !== undefined) return lackOfQueue(state, session, queue)
     const way = destinedExchange(destination)
     if (way === undefined) return lackOf(destination)
     const { exchange, keys } = way
-    if (exchange !== TOPICS_EXCHANGE && exchange !== DEFAULT_EXCHANGE) return lackOf(exchange)
+    if (exchange !== TOPICS_EXCHANGE && exchange !== DEFAULT_EXCHANGE)
+      return lackOf(exchange) ?? lackOnArrival(destination, keys)
     const judged = keys.filter((key) => key.length <= limits.nameBytesMax)
     const lackOfKey = exchange === TOPICS_EXCHANGE ? lackOf : (name: string) => lackOfQueue(state, session, name)
     return judged.map(lackOfKey).find((refusal) => refusal !== undefined)
@@ -68,5 +90,5 @@ export function publishJudge(
 
 /** Whether requests on the topic may go to the session. */
 export function mayRespond({ users }: State, session: Session, topic: string): boolean {
-  return session.user === '' || includesRight(users.get(session.user)?.rights ?? {}, 'respond', topic)
+  return session.user === '' || isAllowed(users.get(session.user), 'respond', topic)
 }

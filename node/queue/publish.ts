@@ -167,7 +167,7 @@ function publishRun(
       }
     }
     const end = mayBeFull ? i + 1 : frame.orderedEnd(i, runEnd)
-    const unknown = hasId && queues.length > 0 ? dedupProblem(state, 1, name!.characters) : undefined
+    const unknown = hasId && queues.length > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
     const full = mayBeFull && (unfit ?? unknown) === undefined ? findFull(step, queues, frame.weight(i)) : undefined
     const refusal = unfit ?? unknown ?? full?.rejection
     const taken = refusal === undefined ? Math.min(end - i, roomIn(state, queues)) : 0
@@ -208,7 +208,7 @@ function publishUsual(
     if (hasId) {
       name.read(frame, i)
       if (state.dedup.find(name, state.timeMs) !== undefined) break
-      if (queues.length > 0 && dedupProblem(state, 1, name.characters) !== undefined) break
+      if (queues.length > 0 && dedupProblem(state, session, 1, name.characters) !== undefined) break
     }
     const end = frame.orderedEnd(i, runEnd)
     if (end - from > room) break

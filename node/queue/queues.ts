@@ -6,16 +6,19 @@ import { limits } from '../../wire/limits.ts'
 import type { KeptSettings } from '../../wire/queue-settings.ts'
 import { endReservation } from './credit.ts'
 import { countUse } from './disuse.ts'
+import { releaseDedupIds } from './dedup.ts'
 import type { Binding } from './exchanges.ts'
 import { endRedrivesOf } from './redrive.ts'
 import { applyShares } from './shares.ts'
 import { Queue, type Session, type State } from './state.ts'
 import type { Step } from './step.ts'
 
-export function createQueue(step: Step, name: string, durable: boolean, owner: Session | undefined): Queue {
+export function createQueue(step: Step, name: string, durable: boolean, owner: Session | undefined, user: string): Queue {
   const queue = new Queue(step.mint(), name, durable, owner)
   step.state.queues.set(name, queue)
   owner?.exclusiveQueues.add(queue)
+  if (step.state.rules.hasQuotas) queue.creator = user
+  step.state.users.queues.add(queue.creator, 1)
   applyShares(step.state, queue)
   return queue
 }
@@ -53,6 +56,8 @@ export function deleteQueue(state: State, queue: Queue): void {
   endRedrivesOf(state, queue)
   queue.deleted = true
   state.queues.delete(queue.name)
+  state.users.queues.add(queue.creator, -1)
+  releaseDedupIds(state, queue)
   releaseDeadLetterQueue(state, queue.settings)
   state.walked += queue.bindings.size + state.exchanges.countTo(queue) + queue.backlog.keyRows
   for (const pattern of queue.bindings) state.bindings.remove(pattern, queue)

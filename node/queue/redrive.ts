@@ -11,6 +11,7 @@ import { BY_HAND, type History, isSuspect, returnedDead, revived, withTransfer }
 import { joinQueue } from './joining.ts'
 import { byOrder, isBefore, type MessageRun } from './order.ts'
 import { capacityOf } from './overflow.ts'
+import { mayHaveDeadLettersOf } from './permission.ts'
 import { reordered } from './priorities.ts'
 import type { Queue, Redrive, State } from './state.ts'
 import type { Step } from './step.ts'
@@ -79,8 +80,10 @@ export function hasRoomForRedrive({ redrives }: State): boolean {
 }
 
 /** Returns the message that goes next, that of a redrive from the present origin. Undefined if there are no more. */
-function firstOf({ rules }: State, redrive: Redrive): MessageRun | undefined {
-  const { queue, isMove, at, reason } = redrive
+function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
+  const { rules } = state
+  const { queue, isMove, at, reason, user } = redrive
+  if (user !== '' && !mayHaveDeadLettersOf(state, user, at)) return undefined
   const { backlog } = queue
   const first = isMove
     ? older(rules.movesByQueueRules ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)

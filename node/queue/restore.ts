@@ -9,7 +9,6 @@ import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-versi
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './checkpoint-format.ts'
 import { ATTEMPTS_MAX } from './constants.ts'
-import { DedupName } from './dedup-name.ts'
 import { EntrySet } from './entry-set.ts'
 import { hasKey } from './keyed-messages.ts'
 import { isBehind, type MessageRun } from './order.ts'
@@ -33,6 +32,7 @@ import {
   type WorkType,
   workSubjects,
 } from './state.ts'
+import { restoreDedupIds } from './stored-dedup.ts'
 import { restoreBinding, restoreExchange } from './stored-exchanges.ts'
 import { type Place, PlaceReader } from './stored-places.ts'
 import {
@@ -52,7 +52,7 @@ export class Restoration {
   readonly state = new State()
   readonly references = new EntrySet()
   group = 0
-  readonly #users = new UserRestoration(this.state.users)
+  readonly #users = new UserRestoration(this.state)
   readonly #boots: BootState[] = []
   readonly #sessions = new Map<number, Session>()
   readonly #queues = new Map<number, Queue>()
@@ -71,7 +71,7 @@ export class Restoration {
     if (section === Section.returned || section === Section.delayed) return this.#heap(section, rows, from)
     if (section === Section.coming || section === Section.scheduled) return this.#coming(section, rows, from)
     if (section === Section.ready) return this.#ready(rows, from)
-    if (section === Section.dedup) return this.#dedup(rows, from)
+    if (section === Section.dedup) return restoreDedupIds(this.state, rows, from)
     if (section === Section.keyed) return this.#keyed(rows, from)
     for (let row = 0; row < rows; row++) this.#row(section, from)
   }
@@ -480,16 +480,6 @@ export class Restoration {
       if (run.count === 0 || !hasKey(run.history)) throw new CheckpointFormatError('a message has no key')
       queue.backlog.restoreKeyed(run)
       this.#copies += run.count
-    }
-  }
-
-  #dedup(rows: number, from: ChunkReader): void {
-    const { dedup, forgetting } = this.state
-    this.#setTimer(forgetting, from.number())
-    for (let row = 0; row < rows; row++) {
-      const name = new DedupName(from.text())
-      const first = { session: from.integer(), sequence: from.integer() }
-      dedup.add(name, first, from.number(), this.state.timeMs)
     }
   }
 

@@ -1,5 +1,4 @@
 /** Ends what sessions have and may no longer have, after the rights of their user have changed. */
-import { covers } from '../../wire/rights.ts'
 import { cancelConsumer } from './consumers.ts'
 import { forgetHeard } from './listening.ts'
 import type { Rejection } from './outcomes.ts'
@@ -33,8 +32,7 @@ export function endForbidden(step: Step, user: string): void {
 
 /** Returns the right that is missing for the first of them. */
 function dropForbiddenBindings(state: State, session: Session, queue: Queue): Rejection | undefined {
-  const patterns = state.users.get(session.user)?.rights.subscribe ?? []
-  const forbidden = [...queue.bindings].filter((bound) => !patterns.some((pattern) => covers(pattern, bound)))
+  const forbidden = [...queue.bindings].filter((bound) => lack(state, session, 'subscribe', bound) !== undefined)
   for (const pattern of forbidden) unbind(state, queue, pattern)
   let refusal = forbidden[0] === undefined ? undefined : lack(state, session, 'subscribe', forbidden[0])
   for (const binding of state.exchanges.leadingTo(queue)) {

@@ -21,6 +21,20 @@ const firstVersions = {
   /** Timers that are due together share the work of an entry. */
   sharesTimerWork: 4,
   hasUsers: 4,
+  /** A message that exchanges pass on to `amq.topic` needs the right to publish for each of its routing keys. */
+  checksArrivalTopics: 5,
+  /** An operator who redirects dead letters needs the right to the queues that they come from. */
+  protectsDeadLetterOrigins: 5,
+  /** A user may purge its queues, redrive their dead letters and change its own password. */
+  hasSelfService: 5,
+  /** A user may have patterns that are denied in spite of its rights. */
+  hasDeniedPatterns: 5,
+  /** Queues and dedup ids count for the user who made them, and users may have quotas. */
+  hasQuotas: 5,
+  /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
+  releasesDedupIds: 5,
+  /** The audit log also has removed bindings and exchanges, refused settings, and every missing right. */
+  auditsRemovals: 5,
   /** Consumers have options such as a priority and a channel, and a session may have more of them. */
   hasConsumerOptions: 4,
   /** A deletion may have conditions, and a session may take over the exclusive queue of a lost one. */

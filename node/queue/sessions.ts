@@ -13,6 +13,7 @@ import { grantCredit, stepDown } from './credit.ts'
 import type { Effect } from './effect.ts'
 import { forgetHeard, stopListening } from './listening.ts'
 import { deleteQueue } from './queues.ts'
+import { quotaRejection } from './quotas.ts'
 import { standingOf } from './resume.ts'
 import { normalizeRuns, type Run } from './runs.ts'
 import { BootState, inForce, Session, type State } from './state.ts'
@@ -52,6 +53,8 @@ export function openSession(
   if (state.sessions.size >= limits.sessionsMax) {
     return { code: 'LimitExceeded', message: `there are ${limits.sessionsMax} sessions already` }
   }
+  const excess = quotaRejection(state, asker.user, 'connections')
+  if (excess !== undefined) return excess
   const { name, leaseMs, detachGraceMs } = options
   const session = new Session(step.mint(), name, leaseMs, detachGraceMs, asker.connection, asker.user)
   session.isLocal = options.isLocal
@@ -104,6 +107,9 @@ export function attachSession(
     return undefined
   }
   if (asker.connection <= session.connection) return supersededBy(session)
+  // A session that moves to another node stays one connection.
+  const excess = session.attached === undefined ? quotaRejection(state, asker.user, 'connections') : undefined
+  if (excess !== undefined) return excess
   const boot = bootFor(step, asker.node, asker.bootId)
   if (!(boot instanceof BootState)) return boot
   // A new boot of its own node may have voided the attachment just now; the reason is the boot's then.
@@ -133,6 +139,7 @@ export function detachSession(step: Step, session: Session, reason: DetachReason
   const sinceMs = isVoid ? attached.boot.voidAtMs : state.timeMs
   attached.boot.sessions.delete(session)
   session.attached = undefined
+  state.users.connections.add(session.user, -1)
   for (const consumer of session.consumers.values()) {
     leaveTurns(consumer)
     stepDown(state, consumer)
@@ -247,6 +254,7 @@ function attachTo(step: Step, session: Session, boot: BootState): void {
   const { state } = step
   const to = { session: session.id, node: boot.node, bootId: boot.bootId, epoch: step.mint() }
   session.attached = { to, boot }
+  state.users.connections.add(session.user, 1)
   boot.lost = false
   boot.sessions.add(session)
   state.timers.stop(session.lease)

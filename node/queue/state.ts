@@ -254,6 +254,8 @@ export class Queue {
   readonly durable: boolean
   /** The session that it is exclusive to. */
   owner: Session | undefined
+  /** The user for whose quota it counts. Empty: none. */
+  creator = ''
   /** What programs have declared. Ask `settingOf` for what applies. Only `changeSettings` writes it. */
   settings: KeptSettings = {}
   /** How many queues name this one as their `deadLetter`. */
@@ -341,6 +343,8 @@ export class Redrive {
   to: Queue | undefined
   /** Only those that came from the queue of this name; empty: all. */
   readonly origin: string
+  /** Only those that came from queues which this user may read; empty: all. */
+  readonly user: string
   /** Only those that left their queue for this reason. */
   readonly reason: DeathReason | undefined
   /** 0: no limit. */
@@ -367,6 +371,7 @@ export class Redrive {
     this.isMove = fields.isMove
     this.to = fields.to
     this.origin = fields.origin
+    this.user = fields.user
     this.reason = fields.reason
     this.perSecond = fields.perSecond
     this.max = fields.max
@@ -386,6 +391,8 @@ export interface Route {
   readonly cost: number
   /** The headers of the message may have decided, so a message with the same key may go elsewhere. */
   readonly usesHeaders?: boolean
+  /** The message passes through `amq.topic` on its way from an exchange. */
+  readonly reachesTopics?: boolean
 }
 
 /** A session's volatile interest in a pattern. */

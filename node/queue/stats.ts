@@ -51,6 +51,8 @@ export interface RedriveStats {
   readonly to?: string
   /** Only dead letters that came from this queue. */
   readonly origin?: string
+  /** Only dead letters that came from the queues of this user. */
+  readonly user?: string
   readonly reason?: DeathReason
   readonly perSecond?: number
   /** All messages of the queue move, and not only dead letters. */
@@ -122,6 +124,7 @@ function redriveStats({
   id: redrive,
   to,
   origin,
+  user,
   reason,
   perSecond,
   isMove,
@@ -135,6 +138,7 @@ function redriveStats({
     redrive,
     ...(to !== undefined && { to: to.name }),
     ...(origin !== '' && { origin }),
+    ...(user !== '' && { user }),
     ...(reason !== undefined && { reason }),
     ...(perSecond > 0 && { perSecond }),
     ...(isMove && { isMove }),

@@ -178,6 +178,7 @@ export const storedQueues = stored<Queue>()(
   {
     name: text,
     settings: since(4, settings, {}),
+    creator: since(5, text, ''),
     id: integer,
     durable: flag,
     // Nobody needs the owner of a deleted queue, and the owner may be gone.
@@ -261,6 +262,7 @@ export const storedRedrives = stored<Redrive>()(
   {
     origin: text,
     at: text,
+    user: since(5, text, ''),
     stoppedAt: since(5, text, ''),
     id: integer,
     queue: reference,

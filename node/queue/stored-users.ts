@@ -1,32 +1,37 @@
 /** The users in a checkpoint, and the sessions that belong to them. Clusters without users have none of these sections. */
-import {
-  isPatternRight,
-  type PatternRight,
-  type PlainRight,
-  patternRights,
-  plainRights,
-  type UserRights,
-} from '../../wire/rights.ts'
+import { QUOTAS } from '../../wire/quotas.ts'
+import { type PatternRight, type PlainRight, patternRights, plainRights } from '../../wire/rights.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './checkpoint-format.ts'
 import { type Rows, TableRows } from './checkpoint-rows.ts'
 import type { Session, State } from './state.ts'
 import type { StoredUser, Users } from './users.ts'
 
-/** Checkpoints hold the places in these lists, so new rights go to the end. */
+/** Checkpoints hold the places in these lists. The place of a denied pattern is that of its right plus `DENIED`. */
 const PATTERN_RIGHTS = Object.keys(patternRights) as readonly PatternRight[]
 const PLAIN_RIGHTS = Object.keys(plainRights) as readonly PlainRight[]
+const DENIED = 64
+
+type Patterns = { [R in PatternRight]?: string[] }
 
 /** Returns the rows in the order of their sections. */
-export function captureUsers({ users }: State, sessions: readonly Session[]): Rows[] {
-  const all = new TableRows(Section.users, PLAIN_RIGHTS.length, users.size, 2)
+export function captureUsers({ users, rules }: State, sessions: readonly Session[]): Rows[] {
+  const quotas = rules.hasQuotas ? QUOTAS : []
+  const all = new TableRows(Section.users, PLAIN_RIGHTS.length + quotas.length, users.size, 2)
   const tokens = new TableRows(Section.userTokens, 1, 0, 2)
   const patterns = new TableRows(Section.userRights, 2, 0, 1)
   let number = 0
+  const putPattern = (pattern: string, place: number) => {
+    patterns.row()
+    patterns.text(pattern)
+    patterns.put(number)
+    patterns.put(place)
+  }
   for (const user of users) {
     all.row()
     all.text(user.name)
     all.text(user.password)
     for (const right of PLAIN_RIGHTS) all.put(Number(user.rights[right] === true))
+    for (const quota of quotas) all.put(user.quotas[quota] ?? Number.POSITIVE_INFINITY)
     for (const [name, digest] of user.tokens) {
       tokens.row()
       tokens.text(name)
@@ -34,12 +39,8 @@ export function captureUsers({ users }: State, sessions: readonly Session[]): Ro
       tokens.put(number)
     }
     for (const [place, right] of PATTERN_RIGHTS.entries()) {
-      for (const pattern of user.rights[right] ?? []) {
-        patterns.row()
-        patterns.text(pattern)
-        patterns.put(number)
-        patterns.put(place)
-      }
+      for (const pattern of user.rights[right] ?? []) putPattern(pattern, place)
+      for (const pattern of user.denied[right] ?? []) putPattern(pattern, place + DENIED)
     }
     number++
   }
@@ -55,13 +56,15 @@ export function captureUsers({ users }: State, sessions: readonly Session[]): Ro
 
 /** Reads the same sections. */
 export class UserRestoration {
+  readonly #state: State
   readonly #users: Users
   readonly #all: StoredUser[] = []
-  readonly #rights = new Map<StoredUser, { [R in PatternRight]?: string[] } & { [R in PlainRight]?: boolean }>()
+  readonly #rights = new Map<StoredUser, { readonly rights: Patterns; readonly denied: Patterns }>()
   readonly #owners = new Map<number, string>()
 
-  constructor(users: Users) {
-    this.#users = users
+  constructor(state: State) {
+    this.#state = state
+    this.#users = state.users
   }
 
   user(from: ChunkReader): void {
@@ -70,7 +73,10 @@ export class UserRestoration {
     const user = this.#users.add(name)
     user.password = from.text()
     this.#all.push(user)
-    this.#rights.set(user, Object.fromEntries(PLAIN_RIGHTS.map((right) => [right, from.flag()])))
+    const rights = Object.fromEntries(PLAIN_RIGHTS.map((right) => [right, from.flag()]))
+    this.#rights.set(user, { rights, denied: {} })
+    const quotas = this.#state.rules.hasQuotas ? QUOTAS.map((quota) => [quota, from.number()]) : []
+    user.quotas = Object.fromEntries(quotas.filter(([, most]) => most !== Number.POSITIVE_INFINITY))
   }
 
   token(from: ChunkReader): void {
@@ -81,9 +87,11 @@ export class UserRestoration {
 
   pattern(from: ChunkReader): void {
     const pattern = from.text()
-    const rights = this.#rights.get(this.#userAt(from))!
-    const right = PATTERN_RIGHTS[from.integer()] ?? ''
-    if (!isPatternRight(right)) throw new CheckpointFormatError('a user has a right that is unknown')
+    const both = this.#rights.get(this.#userAt(from))!
+    const place = from.integer()
+    const rights = place < DENIED ? both.rights : both.denied
+    const right = PATTERN_RIGHTS[place < DENIED ? place : place - DENIED]
+    if (right === undefined) throw new CheckpointFormatError('a user has a right that is unknown')
     const patterns = rights[right] ?? []
     patterns.push(pattern)
     rights[right] = patterns
@@ -101,7 +109,10 @@ export class UserRestoration {
 
   /** All rows are read. */
   finish(): void {
-    for (const [user, rights] of this.#rights) this.#users.setRights(user, rights as UserRights)
+    const { users, queues, sessions } = this.#state
+    for (const [user, { rights, denied }] of this.#rights) users.setRights(user, rights, denied)
+    for (const { creator } of queues.values()) users.queues.add(creator, 1)
+    for (const { user, attached } of sessions.values()) if (attached !== undefined) users.connections.add(user, 1)
   }
 
   #userAt(from: ChunkReader): StoredUser {

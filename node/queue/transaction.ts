@@ -160,7 +160,7 @@ function judge(
     refusal = problem && inTransaction(problem, i)
   }
   step.routing -= cost
-  return refusal ?? (own.size > 0 ? dedupProblem(state, own.size, characters) : undefined) ?? messages
+  return refusal ?? (own.size > 0 ? dedupProblem(state, session, own.size, characters) : undefined) ?? messages
 }
 
 function inTransaction({ code, message }: Rejection, i: number): Rejection {

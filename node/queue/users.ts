@@ -2,8 +2,10 @@
  * The users of the cluster. A user logs in with a password or a token, of which the state has only hashes. Each session
  * belongs to its user, or to nobody if its client logged in with a token of the configuration.
  */
+import type { UserQuotas } from '../../wire/quotas.ts'
 import {
-  includesRight,
+  type DeniedPatterns,
+  isAllowed,
   isPlainRight,
   patternRights,
   plainRights,
@@ -11,8 +13,19 @@ import {
   type UserRights,
 } from '../../wire/rights.ts'
 import { ROUTES_CACHED_MAX } from './constants.ts'
+import { Tally } from './tally.ts'
 
 const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)] as readonly Right[]
+
+/** Rights that are not given are absent, and the others are in one order, so that equal rights look alike. */
+function normalized(rights: UserRights): UserRights {
+  const given = RIGHTS.filter((right) => (isPlainRight(right) ? rights[right] === true : rights[right]?.length))
+  return Object.fromEntries(given.map((right) => [right, rights[right]]))
+}
+
+export function countPatterns(rights: UserRights): number {
+  return Object.values(rights).reduce<number>((sum, value) => sum + (Array.isArray(value) ? value.length : 0), 0)
+}
 
 export class StoredUser {
   readonly name: string
@@ -20,7 +33,9 @@ export class StoredUser {
   password = ''
   /** Digests by the names of the tokens. Only `Users` writes them. */
   readonly tokens = new Map<string, string>()
+  quotas: UserQuotas = {}
   #rights: UserRights = {}
+  #denied: DeniedPatterns = {}
   /** Whether the user may publish, by topic. This is a cache, and not part of the state. */
   readonly #publishes = new Map<string, boolean>()
 
@@ -32,19 +47,20 @@ export class StoredUser {
     return this.#rights
   }
 
-  /** Rights that are not given are absent, and the others are in one order, so that equal rights look alike. */
-  set rights(rights: UserRights) {
-    const given = RIGHTS.filter((right) => (isPlainRight(right) ? rights[right] === true : rights[right]?.length))
-    this.#rights = Object.fromEntries(given.map((right) => [right, rights[right]]))
+  get denied(): DeniedPatterns {
+    return this.#denied
+  }
+
+  /** Only `Users` calls it. */
+  setRights(rights: UserRights, denied: DeniedPatterns): void {
+    this.#rights = normalized(rights)
+    this.#denied = normalized(denied)
     this.#publishes.clear()
   }
 
-  /** Number of patterns in all rights. */
+  /** Number of patterns in all rights, denied ones included. */
   get patterns(): number {
-    return Object.values(this.#rights).reduce<number>(
-      (sum, value) => sum + (Array.isArray(value) ? value.length : 0),
-      0,
-    )
+    return countPatterns(this.#rights) + countPatterns(this.#denied)
   }
 
   /** Can change users, and can log in. */
@@ -55,7 +71,7 @@ export class StoredUser {
   mayPublish(topic: string): boolean {
     const known = this.#publishes.get(topic)
     if (known !== undefined) return known
-    const may = includesRight(this.#rights, 'publish', topic)
+    const may = isAllowed(this, 'publish', topic)
     if (this.#publishes.size >= ROUTES_CACHED_MAX) this.#publishes.clear()
     this.#publishes.set(topic, may)
     return may
@@ -66,6 +82,10 @@ export class Users {
   readonly #byName = new Map<string, StoredUser>()
   readonly #byToken = new Map<string, StoredUser>()
   #patterns = 0
+  /** Queues by the names of those who made them. They outlast their user, as sessions do. */
+  readonly queues = new Tally()
+  /** Attached sessions by the names of their users. */
+  readonly connections = new Tally()
 
   get size(): number {
     return this.#byName.size
@@ -101,14 +121,14 @@ export class Users {
   }
 
   delete(user: StoredUser): void {
-    this.setRights(user, {})
+    this.setRights(user, {}, {})
     for (const name of [...user.tokens.keys()]) this.setToken(user, name, undefined)
     this.#byName.delete(user.name)
   }
 
-  setRights(user: StoredUser, rights: UserRights): void {
+  setRights(user: StoredUser, rights: UserRights, denied: DeniedPatterns): void {
     this.#patterns -= user.patterns
-    user.rights = rights
+    user.setRights(rights, denied)
     this.#patterns += user.patterns
   }
 

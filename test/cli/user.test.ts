@@ -83,3 +83,39 @@ it('The log has a line for each change, with who made it and from where, and no 
   expect(audit).toContainEqual(expect.objectContaining({ ...by, action: 'removeUser', subject: 'billing' }))
   expect(JSON.stringify(lines)).not.toMatch(/from a|scrypt/)
 })
+
+it('meshmq user deny takes a queue from under a wider pattern, and says when it takes nothing', async () => {
+  const rights = ['--queues', '#', '--publish', 'a.b', '--manage']
+  const token = (await mesh('user', 'add', 'wide', '--new-token', 'main', ...rights)).stdout.trim()
+  const program = await connect(environment.MESHMQ_SERVERS!, { token, logger: false })
+  const denied = await mesh(
+    'user',
+    'deny',
+    'wide',
+    '--queues',
+    'pay.#',
+    '--publish',
+    'a.*',
+    '--respond',
+    'r',
+    '--observe',
+  )
+  expect(denied.code).toBe(0)
+  expect(denied.stderr).toMatch(/had no right 'respond' for 'r'[\s\S]*still has the right 'observe'/)
+  await expect(program.queue('pay.roll').declare()).rejects.toMatchObject({ code: 'Forbidden' })
+  await expect(program.publish('a.b', 1)).rejects.toMatchObject({ code: 'Forbidden' })
+  await program.queue('other').declare()
+  expect((await mesh('user', 'allow', 'wide', '--queues', 'pay.roll')).stderr).toContain("the denied pattern 'pay.#'")
+  await mesh('user', 'quota', 'wide', '--max-queues', '2', '--max-connections', 'none')
+  expect((await mesh('user', 'ls')).stdout).toMatch(/queues=# manage denied:queues=pay\.# +queues=1\/2\n/)
+  await mesh('user', 'allow', 'wide', '--queues', 'pay.#')
+  await program.queue('pay.roll').declare()
+  await program.close()
+})
+
+it('meshmq user passwd lets a user without rights change its own password', async () => {
+  const token = (await mesh('user', 'add', 'plain', '--new-token', 'main')).stdout.trim()
+  const own = { environment: { ...environment, MESHMQ_TOKEN: token, MESHMQ_NEW_PASSWORD: 'my own' } }
+  expect(await runCli(['user', 'passwd', 'plain'], own)).toMatchObject({ code: 0, stderr: '' })
+  await (await connect(environment.MESHMQ_SERVERS!, { user: 'plain', password: 'my own', logger: false })).close()
+})

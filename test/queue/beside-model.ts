@@ -11,6 +11,7 @@ import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './
 import { Model } from './model.ts'
 import { followTies } from './model-deliveries.ts'
 import { deadLettersIn } from './model-endings.ts'
+import { usageOf } from './model-quotas.ts'
 import { ANY_TEXT, type ModelMessage, type ModelQueue, matches } from './model-state.ts'
 import { mayRespond } from './model-users.ts'
 import { diceOf, frameOf, type LogEntry, type Operation } from './random-log.ts'
@@ -278,11 +279,12 @@ function compareNewFigures(machine: Machine, model: Model, queue: ModelQueue): v
 function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
   const redrives = model.redrives
     .filter((each) => each.queue === queue)
-    .map(({ id: redrive, to, origin, reason, perSecond, isMove, max, moved, isDone, stoppedBy }) => {
+    .map(({ id: redrive, to, origin, user, reason, perSecond, isMove, max, moved, isDone, stoppedBy }) => {
       return {
         redrive,
         to: to?.name,
         origin,
+        user,
         reason,
         perSecond,
         isMove: isMove || undefined,
@@ -296,10 +298,11 @@ function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
 }
 
 function compareUsers(machine: Machine, model: Model): void {
-  const users = machine.users().map(({ name, password, tokens, rights }) => {
-    return { name, password, tokens: Object.fromEntries(tokens), rights }
+  const users = machine.users().map(({ name, password, tokens, rights, denied, quotas }) => {
+    return { name, password, tokens: Object.fromEntries(tokens), rights, denied, quotas }
   })
   expectEqual(users, model.users)
+  for (const { name } of users) expectEqual(machine.usage(name), usageOf(model, name))
 }
 
 function compareSessions(machine: Machine, model: Model): void {

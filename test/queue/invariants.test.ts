@@ -184,7 +184,7 @@ const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
   28: [
     ({ state: { users } }) => users.add('ann').tokens.set('a', 'digest'),
     ({ state: { users } }) => {
-      users.add('ann').rights = { publish: ['a'] }
+      users.add('ann').setRights({ publish: ['a'] }, {})
     },
   ],
   29: [({ attached }) => Object.defineProperty(attached, 'user', { value: 'ann' })],

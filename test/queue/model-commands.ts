@@ -16,7 +16,7 @@ import {
   type Verdict,
 } from './model-queues.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './model-state.ts'
-import { mayCommand, removeUser, setUser } from './model-users.ts'
+import { mayCommand, mayRedriveAll, removeUser, setUser } from './model-users.ts'
 
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
 
@@ -207,7 +207,8 @@ function redrive(
     if (!isDead || latest === undefined) return false
     return (origin ?? latest.queue) === latest.queue && (reason ?? latest.reason) === latest.reason
   })
-  const choice = { queue, isMove, max, to, origin, reason, perSecond, letters }
+  const user = isMove || mayRedriveAll(model, session, command) ? undefined : session.user
+  const choice = { queue, user, isMove, max, to, origin, reason, perSecond, letters }
   model.redrives.push({ id: model.minted(), ...choice, reached: '', moved: 0, nextMs: model.timeMs, isDone: false })
   return { result: { redrive: model.minted() } }
 }

@@ -2,7 +2,7 @@
 
 import type { DeathReason } from '../../wire/deliver-frame.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../wire/queue-settings.ts'
-import { needsHeaders, queuesReached } from './model-exchanges.ts'
+import { needsHeaders, queuesReached, smugglesKey } from './model-exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './model-names.ts'
 import {
   DEAD_LETTERS,
@@ -87,7 +87,8 @@ function published(
   const headers = sent && destinedExchange(sent)?.headers
   const reached = queuesReached(model, { exchange, keys, headers })
   const isUnknown = headers === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
-  if (isUnknown) return { queues: common, to }
+  const isGuarded = model.machineVersion >= 5 && model.users.length > 0
+  if (isUnknown || (isGuarded && smugglesKey(model, { exchange, keys, headers }))) return { queues: common, to }
   const trail = trailAfter(model, message, reason)
   if (trail !== undefined) {
     const queues = reached.filter(({ name }) => !trail.queues.includes(name))

@@ -3,6 +3,7 @@ import type { DeathReason } from '../../wire/deliver-frame.ts'
 import { type SettleItem, SettleOutcome } from '../../wire/settle-frame.ts'
 import { isFull } from './model-capacity.ts'
 import { graveOf, lastingPriority, trailAfter, withDeath } from './model-dead-letters.ts'
+import { mayHaveLettersOf } from './model-rights.ts'
 import { backoffMs } from './model-settings.ts'
 import {
   type ComingState,
@@ -245,6 +246,7 @@ function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | un
     return model.waitingIn(queue, 'ready').find((each) => letters.includes(each) && mayGo(each))
   }
   const left = deadLettersIn(model, queue).filter((each) => {
+    if (redrive.user !== undefined && !mayHaveLettersOf(model, redrive.user, originOf(each))) return false
     return letters.includes(each) && originOf(each) >= reached && targetOf(model, redrive, each) !== undefined
   })
   return left.sort((a, b) => (originOf(a) < originOf(b) ? -1 : originOf(a) > originOf(b) ? 1 : 0))[0]

@@ -138,6 +138,22 @@ export function queuesReached(
   })
 }
 
+/** Whether other exchanges pass the message on to `amq.topic`. */
+export function reachesTopics(model: ModelState, { exchange, keys, headers }: ExchangeDestination): boolean {
+  return exchangesReached(model, exchange, keys, headers ?? NO_VALUES).includes('amq.topic')
+}
+
+/** Whether the message reaches `amq.topic` with a key that would not take the last step there by itself. */
+export function smugglesKey(model: ModelState, { exchange, keys, headers = NO_VALUES }: ExchangeDestination): boolean {
+  const reached = exchangesReached(model, exchange, keys, headers)
+  const passes = (key: string) =>
+    reached.some((name) => {
+      const isBound = waysTaken(model, name, [key], headers).some(({ to }) => to === '*amq.topic')
+      return isBound || exchangeNamed(model, name)!.alternate === 'amq.topic'
+    })
+  return exchange !== 'amq.topic' && reached.includes('amq.topic') && !keys.every(passes)
+}
+
 function exchangesReached(model: ModelState, from: string, keys: readonly string[], headers: string): string[] {
   const reached = [from].filter((name) => exchangeNamed(model, name) !== undefined)
   for (let i = 0; i < reached.length; i++) {

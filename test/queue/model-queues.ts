@@ -7,6 +7,7 @@ import { canGetDeadLetters } from './model-dead-letters.ts'
 import { comeBack, type Return } from './model-endings.ts'
 import { removeWays } from './model-exchanges.ts'
 import { queueNameProblem } from './model-names.ts'
+import { excessOf } from './model-quotas.ts'
 import { areSettings, FIXED_SETTINGS } from './model-settings.ts'
 import {
   ANY_TEXT,
@@ -102,8 +103,9 @@ export function declare(
   if (exclusive) takeOver(model, name, session, durable)
   const existing = model.queueNamed(name)
   if (existing === undefined) {
-    create(model, name, durable, owner)
-    return undefined
+    const excess = excessOf(model, session.user, 'queues')
+    if (excess === undefined) create(model, name, durable, owner, session.user)
+    return excess
   }
   if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
   if (existing.durable === durable && existing.owner === owner) {
@@ -113,13 +115,14 @@ export function declare(
   return { code: 'Precondition', message: `the queue '${name}' exists with other settings` }
 }
 
-export function create(model: ModelState, name: string, durable = true, owner?: ModelSession): ModelQueue {
+export function create(model: ModelState, name: string, durable = true, owner?: ModelSession, user = ''): ModelQueue {
   const unused = { turns: new Map<string, number>(), lastTurn: 0, handedOut: [] }
   const queue = {
     id: model.minted(),
     name,
     durable,
     owner,
+    creator: model.machineVersion < 5 ? '' : user,
     patterns: new Set<string>(),
     settings: {},
     deadLettered: 0,
@@ -165,7 +168,9 @@ export function configure(
     use(model, existing)
     if (isKept) return undefined
   }
-  const queue = existing ?? create(model, name, durable, exclusive ? session : undefined)
+  const excess = existing === undefined ? excessOf(model, session.user, 'queues') : undefined
+  if (excess !== undefined) return excess
+  const queue = existing ?? create(model, name, durable, exclusive ? session : undefined, session.user)
   queue.settings = settings
   use(model, queue)
   queue.mayBeFull = true

@@ -4,6 +4,7 @@ import type { HeldDeliveries } from '../../wire/session-frames.ts'
 import type { TestFrame } from './frames.ts'
 import { comeBack } from './model-endings.ts'
 import { deleteQueue, endConsumer } from './model-queues.ts'
+import { excessOf } from './model-quotas.ts'
 import type { ModelSession, ModelState } from './model-state.ts'
 
 type NodeFrame = Extract<TestFrame, { kind: 'node' }>['command']
@@ -40,11 +41,17 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
 
 function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession' | 'attach' }>): void {
   const { node, bootId, nonce, connection } = command
-  const refuse = (code: 'SessionLost' | 'Precondition', message: string) => {
+  const refuse = (code: 'SessionLost' | 'Precondition' | 'LimitExceeded', message: string) => {
     model.expected.push({ type: 'attachRefused', node, bootId, nonce, code, message })
   }
   const isSame = ({ connection: latest, to }: ModelSession) =>
     connection === latest && to?.node === node && to.bootId === bootId
+  const user = userOf(model, command)
+  const isAtQuota = excessOf(model, user, 'connections') !== undefined
+  const refuseExcess = () => {
+    const most = model.users.find(({ name }) => name === user)!.quotas.connections
+    refuse('LimitExceeded', `the user '${user}' would exceed its quota of ${most} for connections`)
+  }
   let session: ModelSession | undefined
   if (command.type === 'attach') {
     session = model.sessions.find((each) => each.id === command.session && each.user === userOf(model, command))
@@ -53,6 +60,7 @@ function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession
     if (connection <= session.connection) {
       return refuse('Precondition', `connection ${session.connection} of the session is the latest`)
     }
+    if (isAtQuota && session.to === undefined) return refuseExcess()
   }
   if (isFormer(model, node, bootId)) {
     const latest = model.boots.find((each) => each.node === node)!.bootId
@@ -65,6 +73,10 @@ function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession
     if (session === undefined) return refuse('SessionLost', 'the session expired or never existed')
     if (isSame(session)) return tellAttached(model, session, nonce, connection)
     return refuse('Precondition', `connection ${session.connection} of the session is the latest`)
+  }
+  if (isAtQuota && session === undefined) {
+    refuseExcess()
+    return startBoot(model, node, bootId)
   }
   const isOfFormerBoot = session?.to?.node === node && session.to.bootId !== bootId
   if (session !== undefined) detach(model, session, isOfFormerBoot ? 'nodeLost' : 'moved')

@@ -6,7 +6,8 @@ import type { Attachment, Effect } from '../../node/queue/index.ts'
 import type { DeathReason } from '../../wire/deliver-frame.ts'
 import type { ExchangeSettings } from '../../wire/exchange.ts'
 import type { ChangeableSettings, KeptSettings } from '../../wire/queue-settings.ts'
-import type { UserRights } from '../../wire/rights.ts'
+import type { UserQuotas } from '../../wire/quotas.ts'
+import type { DeniedPatterns, UserRights } from '../../wire/rights.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
 
 export interface ModelMessage {
@@ -99,6 +100,8 @@ export interface ModelQueue {
   readonly name: string
   readonly durable: boolean
   owner: ModelSession | undefined
+  /** The user who made it, from version 5 on. */
+  creator?: string
   readonly patterns: Set<string>
   /** What programs have declared. */
   settings: KeptSettings
@@ -174,6 +177,8 @@ export interface ModelUser {
   readonly tokens: Readonly<Record<string, string>>
   /** Those that are given. */
   readonly rights: UserRights
+  readonly denied: DeniedPatterns
+  readonly quotas: UserQuotas
 }
 
 export interface ModelRedrive {
@@ -186,6 +191,8 @@ export interface ModelRedrive {
   to: ModelQueue | undefined
   stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
   readonly origin: string | undefined
+  /** It takes only the dead letters of this user's queues. */
+  readonly user: string | undefined
   readonly reason: DeathReason | undefined
   readonly perSecond: number | undefined
   /** What was in the queue when it began. */
@@ -254,6 +261,10 @@ export class ModelState {
     readonly session: number
     readonly sequence: number
     readonly untilMs: number
+    /** For whose quota it counts. */
+    readonly user: string
+    /** The queue that it was sent to by name. */
+    readonly queue: ModelQueue | undefined
   }[] = []
   /** What became of all copies that were ever put into queues, and how often a message failed. */
   readonly totals = {

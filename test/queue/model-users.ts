@@ -1,9 +1,8 @@
 /** Users of the naive model: who is there, what each session may do, and what ends when that changes. */
 import type { ControlCommand, ExchangeBinding } from '../../wire/control-frame.ts'
 import type { DeadLetterRoute } from '../../wire/queue-settings.ts'
-import type { Right } from '../../wire/rights.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
-import { removeWays } from './model-exchanges.ts'
+import { reachesTopics, refusalOfExchange, removeWays } from './model-exchanges.ts'
 import {
   destinedExchange,
   destinedQueue,
@@ -13,14 +12,15 @@ import {
   patternProblem,
   queueNameProblem,
 } from './model-names.ts'
-import { endConsumer } from './model-queues.ts'
+import { endConsumer, isTarget } from './model-queues.ts'
+import { has, mayHaveLettersOf } from './model-rights.ts'
 import {
   ANY_TEXT,
+  DEAD_LETTERS,
   type ModelQueue,
   type ModelSession,
   type ModelState,
   type ModelUser,
-  matches,
 } from './model-state.ts'
 
 type Verdict = Omit<OutcomeNotice, 'sequence'>
@@ -34,23 +34,41 @@ function refused(code: NonNullable<Verdict['code']>): Verdict {
   return { code, message: ANY_TEXT }
 }
 
-/** By definition: all that the subject can match, one of the patterns must match. */
-function isCovered(patterns: readonly string[], subject: string): boolean {
-  const examples = examplesOf(subject.split('.'))
-  return patterns.some((pattern) => examples.every((example) => matches(pattern.split('.'), example)))
+/** Whether the session may redrive the dead letters of all queues. */
+export function mayRedriveAll(model: ModelState, session: ModelSession, command: CommandOf<'redrive'>): boolean {
+  const to = command.to ?? command.origin
+  const mayGo = to === undefined ? has(model, session, 'manage') : mayName(model, session, to)
+  return mayName(model, session, command.queue) && mayGo
 }
 
-/** Topics that a pattern matches, with as many words as the patterns of the random logs can tell apart. */
-function examplesOf([word, ...rest]: readonly string[]): string[][] {
-  if (word === undefined) return [[]]
-  const some = word === '#' ? [[], ['x'], ['q'], ['q', 'r']] : word === '*' ? [['x'], ['q']] : [[word]]
-  return some.flatMap((words) => examplesOf(rest).map((others) => [...words, ...others]))
+function mayRedriveOwn(model: ModelState, session: ModelSession, { queue, to, origin }: CommandOf<'redrive'>): boolean {
+  const source = model.queueNamed(queue)
+  const hasQueues = model.users.some(({ name, rights }) => name === session.user && rights.queues !== undefined)
+  const isOpen = mayName(model, session, queue) || (hasQueues && source !== undefined && isTarget(model, source))
+  const isItsOwn =
+    origin === undefined || queueNameProblem(origin) !== undefined || mayHaveLettersOf(model, session.user, origin)
+  return model.machineVersion >= 5 && isOpen && isItsOwn && mayName(model, session, to)
 }
 
-function has(model: ModelState, session: ModelSession, right: Right, subject = ''): boolean {
-  if (session.user === '') return true
-  const value = model.users.find(({ name }) => name === session.user)?.rights[right]
-  return typeof value === 'object' ? isCovered(value, subject) : value === true
+/** Whether an operator may choose where the dead letters of these queues go. */
+function mayRedirect(model: ModelState, session: ModelSession, { queues, settings }: CommandOf<'overrideSettings'>) {
+  const to = settings?.deadLetter ?? { drop: true }
+  if (model.machineVersion < 5 || patternProblem(queues) !== undefined) return true
+  if (typeof to === 'string' && queueNameProblem(to) !== undefined) return true
+  if (to === false ? !has(model, session, 'queues', DEAD_LETTERS) : typeof to === 'object' && 'drop' in to) return true
+  return mayHaveLettersOf(model, session.user, queues)
+}
+
+function isOwnPassword(model: ModelState, session: ModelSession, command: CommandOf<'setUser'>): boolean {
+  const { user, password, tokens, rights, denied, quotas } = command
+  const isAlone = Object.keys({ ...tokens, ...rights, ...denied, ...quotas }).length === 0
+  const isOwn = user === session.user && model.users.some(({ name }) => name === user)
+  return model.machineVersion >= 5 && isOwn && isAlone && typeof password === 'string'
+}
+
+/** What is no valid name needs no right, since the command refuses it. */
+function mayName(model: ModelState, session: ModelSession, name: string | undefined): boolean {
+  return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, name)
 }
 
 function owns(model: ModelState, session: ModelSession, name: string): boolean {
@@ -70,17 +88,19 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   if (session.user === '') return true
   const queue = destinedQueue(destination)
   if (queue !== undefined) return mayUse(model, session, queue)
-  const { exchange, keys } = destinedExchange(destination) ?? { exchange: TOPICS, keys: [destination] }
+  const way = destinedExchange(destination) ?? { exchange: TOPICS, keys: [destination] }
+  const { exchange, keys } = way
   if (exchange === '') return keys.every((key) => mayUse(model, session, key))
-  return (exchange === TOPICS ? keys : [exchange]).every((topic) => has(model, session, 'publish', topic))
+  const arrives = model.machineVersion >= 5 && refusalOfExchange(model, way) === undefined && reachesTopics(model, way)
+  return (exchange === TOPICS ? keys : [exchange, ...(arrives ? keys : [])]).every((topic) =>
+    has(model, session, 'publish', topic),
+  )
 }
 
 /** Whether the session has the rights for the command. What is no valid name needs none, since the command refuses it. */
 export function mayCommand(model: ModelState, session: ModelSession, command: ControlCommand): boolean {
   if (session.user === '') return true
-  const uses = (name: string | undefined) => {
-    return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, name)
-  }
+  const uses = (name: string | undefined) => mayName(model, session, name)
   /** Subscriptions make queues of this form for themselves. */
   const isFree = (name: string) => /^sub\.[^.]+$/.test(name) && model.queueNamed(name) === undefined
   switch (command.type) {
@@ -90,6 +110,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
     case 'closeSession':
       return true
     case 'setUser':
+      return has(model, session, 'admin') || isOwnPassword(model, session, command)
     case 'removeUser':
       return has(model, session, 'admin')
     case 'declareQueue':
@@ -97,16 +118,23 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
     case 'configureQueue':
       return uses(command.queue) && mayBury(model, session, command.settings.deadLetter)
     case 'overrideSettings':
-      return has(model, session, 'manage') && mayBury(model, session, command.settings?.deadLetter)
+      return (
+        has(model, session, 'manage') &&
+        mayBury(model, session, command.settings?.deadLetter) &&
+        mayRedirect(model, session, command)
+      )
     case 'deleteQueue':
     case 'purgeQueue':
     case 'pauseQueue':
     case 'resumeQueue':
+      if (command.type === 'purgeQueue' && model.machineVersion >= 5 && uses(command.queue)) return true
       return owns(model, session, command.queue) || isFree(command.queue) || has(model, session, 'manage')
-    case 'redrive': {
-      const to = command.to ?? command.origin
-      return uses(command.queue) && (to === undefined ? has(model, session, 'manage') : uses(to))
-    }
+    case 'redrive':
+      return mayRedriveAll(model, session, command) || mayRedriveOwn(model, session, command)
+    case 'endRedrive':
+      return (
+        uses(command.queue) || model.redrives.some(({ id, user }) => id === command.redrive && user === session.user)
+      )
     case 'move':
       return uses(command.queue) && uses(command.to)
     case 'bind':
@@ -171,8 +199,10 @@ function mayBury(model: ModelState, session: ModelSession, to: string | false | 
 export function setUser(
   model: ModelState,
   session: ModelSession,
-  { user: name, password, tokens = {}, rights = {} }: CommandOf<'setUser'>,
+  { user: name, password, tokens = {}, rights = {}, ...newer }: CommandOf<'setUser'>,
 ): Verdict | undefined {
+  const { denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
+  if (Object.values(quotas).some((most) => most !== null && most < 0)) return refused('Validation')
   const isHash = password === undefined || password === null || HASHES.includes(password)
   const areRights = Object.entries(rights).every(([right, value]) => isRight(right, value))
   if (!isLoginName(name) || !isHash || !areRights) return refused('Validation')
@@ -183,12 +213,14 @@ export function setUser(
     const isTwice = Object.values(tokens).filter((each) => each === digest).length > 1
     if (digest !== null && (isElsewhere || isTwice)) return refused('Precondition')
   }
-  const former = known ?? { name, password: '', tokens: {}, rights: {} }
+  const former = known ?? { name, password: '', tokens: {}, rights: {}, denied: {}, quotas: {} }
   const user: ModelUser = {
     name,
     password: password === undefined ? former.password : (password ?? ''),
     tokens: withoutGaps({ ...former.tokens, ...tokens }),
     rights: withoutGaps({ ...former.rights, ...rights }),
+    denied: withoutGaps({ ...former.denied, ...denied }),
+    quotas: Object.fromEntries(Object.entries({ ...former.quotas, ...quotas }).filter(([, most]) => most !== null)),
   }
   if (isLastAdmin(model, session, known) && !isAdmin(user)) return refused('Precondition')
   if (known === undefined) model.users.push(user)

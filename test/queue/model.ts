@@ -23,6 +23,7 @@ import { queuesReached, refusalOfExchange } from './model-exchanges.ts'
 import { dropOldest, hasArrivals } from './model-limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './model-names.ts'
 import { create, deleteQueue, endConsumer, isTarget, use, type Verdict } from './model-queues.ts'
+import { excessOf } from './model-quotas.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './model-sessions.ts'
 import {
   ANY_TEXT,
@@ -63,6 +64,8 @@ function hasNews(frame: TestFrame): boolean {
 }
 
 export class Model extends ModelState {
+  private isTransacting = false
+
   /** From now on the rules of this version hold. */
   raise(version: number): void {
     if (this.machineVersion < 4 && version >= 4 && this.queueNamed(DEAD_LETTERS) === undefined) {
@@ -276,7 +279,9 @@ export class Model extends ModelState {
     const isTransaction = acks !== undefined && first === session.lastSequence + 1
     if (isTransaction) {
       session.lastSequence += topics.length
+      this.isTransacting = true
       this.transact(session, to, frame, acks)
+      this.isTransacting = false
     }
     for (const i of isTransaction ? [] : topics.keys()) {
       const sequence = first + i
@@ -309,7 +314,10 @@ export class Model extends ModelState {
       const { dedupId, dedupMs = 0 } = attributes
       if (dedupId === undefined || this.queuesOf(topic).length === 0) return
       const id = this.nameOf(topic, dedupId)
-      this.published.push({ id, session: session.id, sequence, untilMs: this.timeMs + dedupMs })
+      // An id without a time counts for nobody.
+      const user = this.machineVersion < 5 || dedupMs === 0 ? '' : session.user
+      const queue = destinedQueue(topic) === undefined ? undefined : this.queuesOf(topic)[0]
+      this.published.push({ id, session: session.id, sequence, untilMs: this.timeMs + dedupMs, user, queue })
     }
   }
 
@@ -356,7 +364,7 @@ export class Model extends ModelState {
         ahead.set(queue, [...(ahead.get(queue) ?? []), bytesOf(frame, i)])
       }
     }
-    return undefined
+    return ids.size > 0 ? excessOf(this, session.user, 'dedupIds', ids.size) : undefined
   }
 
   /** A queue that was deleted and made again has not got the first message. */
@@ -397,6 +405,10 @@ export class Model extends ModelState {
     if (isTwice || deliverAtMs > this.clockMs + YEAR_MS) return { code: 'Validation', message: ANY_TEXT }
     const queues = this.queuesOf(topic)
     if (requireQueue && queues.length === 0) return { code: 'Unroutable', message: ANY_TEXT }
+    // The ids of a transaction count together, at its end.
+    const isNewId = attributes.dedupId !== undefined && queues.length > 0 && !this.isTransacting
+    const excess = isNewId ? excessOf(this, session.user, 'dedupIds') : undefined
+    if (excess !== undefined) return excess
     const mustWait = !this.isLater(attributes) && queues.some((each) => isFull(this, each, bytes, ahead?.get(each)))
     return mustWait ? { code: 'QueueFull', message: ANY_TEXT } : undefined
   }

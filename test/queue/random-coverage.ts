@@ -3,6 +3,7 @@ import { Section } from '../../node/queue/checkpoint-format.ts'
 import { Machine } from '../../node/queue/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { queueSettings } from '../../wire/queue-settings.ts'
+import { quotaNouns } from '../../wire/quotas.ts'
 import { patternRights, plainRights } from '../../wire/rights.ts'
 import { SettleOutcome } from '../../wire/settle-frame.ts'
 import type { Applied, SentFrame } from './beside-model.ts'
@@ -39,6 +40,8 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
   'a queue or a key has reached its rate': (queue, model) => nextRestEndMs(model, queue) !== undefined,
   'messages wait for others with their key': (queue, model) =>
     nextOf(model, queue) === undefined && model.waitingIn(queue, 'ready').some(({ key }) => key),
+  'a user redrives its own dead letters': (queue, model) =>
+    model.redrives.some((each) => each.queue === queue && each.user !== undefined),
   'a redrive goes on': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.moved > 0 && !each.isDone),
 }
@@ -61,6 +64,7 @@ export class Coverage {
     ...pairsOf([...sectionNames.keys()]),
     ...Object.keys(messageStates),
     ...Object.keys(queueStates),
+    ...texts('a refusal by the quota for', Object.values(quotaNouns)),
     ...EFFECTS.map((effect) => `effect ${effect}`),
     // No message of these logs fails as often as that.
     ...Object.keys(new Machine().totals).flatMap((name) => (name === 'failedOften' ? [] : [`total ${name}`])),
@@ -81,9 +85,10 @@ export class Coverage {
       if (sent.isAccepted && sent.version === MACHINE_VERSION) this.#see(rowsOf(sent))
     }
     for (const effect of effects.flat()) {
-      const { code, reason }: { code?: string; reason?: string } =
+      const { code, reason, message }: { code?: string; reason?: string; message?: string } =
         effect.type === 'outcome' ? effect.outcome : { code: undefined!, ...effect }
       this.#see([`effect ${effect.type}`, `effect ${effect.type} ${code ?? reason}`])
+      if (code === 'LimitExceeded') this.missing.delete(`a refusal by the quota for ${message?.split(' for ')[1]}`)
     }
     this.#see(Object.entries(machine.totals).flatMap(([name, total]) => (total > 0 ? [`total ${name}`] : [])))
   }

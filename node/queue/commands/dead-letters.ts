@@ -6,6 +6,7 @@ import { REDRIVES_MAX } from '../constants.ts'
 import { endRedrive, hasRoomForRedrive } from '../redrive.ts'
 import { type Queue, Redrive, type Session } from '../state.ts'
 import type { Step } from '../step.ts'
+import { redriveUser } from './rights.ts'
 import { invalid, isIn, limitExceeded, noSuchQueue, notYours, onQueue, type Verdict } from './verdict.ts'
 
 /** The highest number of messages a second that a redrive can be told. */
@@ -49,6 +50,7 @@ function begin(step: Step, queue: Queue, session: Session, fields: Fields, isMov
     isMove,
     to,
     origin: (origin as string | undefined) ?? '',
+    user: isMove ? '' : redriveUser(state, session, { ...fields, queue: queue.name }),
     reason,
     perSecond: perSecond ?? 0,
     max: (max as number | undefined) ?? Number.POSITIVE_INFINITY,

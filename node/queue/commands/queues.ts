@@ -25,6 +25,7 @@ import {
   releaseDeadLetterQueue,
   unbind,
 } from '../queues.ts'
+import { quotaRejection } from '../quotas.ts'
 import { applyShares } from '../shares.ts'
 import type { Queue, Session, State } from '../state.ts'
 import { countsOf } from '../stats.ts'
@@ -47,7 +48,9 @@ export function declareQueue(step: Step, session: Session, fields: Fields): Verd
     if (exclusive && session.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax) {
       return limitExceeded(`the session has ${limits.exclusiveQueuesPerSessionMax} exclusive queues already`)
     }
-    const queue = createQueue(step, name, durable, owner)
+    const excess = quotaRejection(step.state, session.user, 'queues')
+    if (excess !== undefined) return excess
+    const queue = createQueue(step, name, durable, owner, session.user)
     if (step.state.rules.appliesSettingsByMatch) applySettings(step, queue)
     return undefined
   }

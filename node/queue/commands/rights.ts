@@ -6,9 +6,12 @@ import type { ControlCommand } from '../../../wire/control-frame.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/exchange.ts'
 import { exchangeNameProblem, patternProblem, queueNameProblem } from '../../../wire/names.ts'
 import { queueSettingProblem } from '../../../wire/queue-settings.ts'
+import { exclusiveMessagesText } from '../../../wire/rights.ts'
 import { type Fields, isFields, type Value } from '../command-reader.ts'
+import { DEAD_LETTERS } from '../dead-letters.ts'
 import type { Rejection } from '../outcomes.ts'
-import { isOwn, isSubscription, lack, lackOfQueue, lackOfSource } from '../permission.ts'
+import { isOwn, isSubscription, lack, lackOfQueue, lackOfSource, mayHaveDeadLettersOf } from '../permission.ts'
+import { isWanted } from '../queues.ts'
 import type { Session, State } from '../state.ts'
 
 type Need = (state: State, session: Session, fields: Fields) => Rejection | undefined
@@ -34,23 +37,25 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     return isForItself ? undefined : useQueue(state, session, fields)
   },
   configureQueue: (state, session, fields) => useQueue(state, session, fields) ?? lackOfGrave(state, session, fields),
-  overrideSettings: (state, session, fields) => lack(state, session, 'manage') ?? lackOfGrave(state, session, fields),
+  overrideSettings: (state, session, fields) =>
+    lack(state, session, 'manage') ?? lackOfGrave(state, session, fields) ?? lackOfOrigins(state, session, fields),
   deleteQueue: manageQueue,
   countQueue: useQueue,
-  purgeQueue: manageQueue,
+  purgeQueue: (state, session, fields) => {
+    const refusal = manageQueue(state, session, fields)
+    return refusal !== undefined && state.rules.hasSelfService ? useQueue(state, session, fields) : refusal
+  },
   pauseQueue: manageQueue,
   resumeQueue: manageQueue,
   redrive: (state, session, fields) => {
-    const { to, origin } = fields
-    const refusal = useQueue(state, session, fields)
-    if (refusal !== undefined) return refusal
-    // Without a target and an origin the messages go back to whatever queues they came from.
-    return to === undefined && origin === undefined
-      ? lack(state, session, 'manage')
-      : useOf(state, session, to ?? origin)
+    const refusal = lackOfFullRedrive(state, session, fields)
+    return refusal !== undefined && state.rules.hasSelfService ? lackOfOwnRedrive(state, session, fields) : refusal
   },
   move: (state, session, fields) => useQueue(state, session, fields) ?? useOf(state, session, fields.to),
-  endRedrive: useQueue,
+  endRedrive: (state, session, fields) => {
+    const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
+    return isItsOwn ? undefined : useQueue(state, session, fields)
+  },
   bind: (state, session, fields) =>
     useQueue(state, session, fields) ?? lackOfPattern(state, session, 'subscribe', fields),
   unbind: useQueue,
@@ -66,7 +71,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   listen: (state, session, fields) => lackOfPattern(state, session, 'respond', fields),
   unlisten: nothing,
   closeSession: nothing,
-  setUser: (state, session) => lack(state, session, 'admin'),
+  setUser: (state, session, fields) =>
+    isOwnPassword(state, session, fields) ? undefined : lack(state, session, 'admin'),
   removeUser: (state, session) => lack(state, session, 'admin'),
 }
 
@@ -74,6 +80,64 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
 export function lackOfRight(state: State, session: Session, fields: Fields): Rejection | undefined {
   if (session.user === '') return undefined
   return needs[fields.type as ControlCommand['type']](state, session, fields)
+}
+
+/** Whether the queue is there to get the dead letters of others. */
+export function keepsDeadLetters(state: State, name: string): boolean {
+  const queue = state.queues.get(name)
+  return queue !== undefined && (name === DEAD_LETTERS || isWanted(state, queue))
+}
+
+/** The user whose dead letters alone an allowed redrive takes. Empty: it takes all that its fields choose. */
+export function redriveUser(state: State, session: Session, fields: Fields): string {
+  return lackOfFullRedrive(state, session, fields) === undefined ? '' : session.user
+}
+
+/** Says which right the session lacks to redrive dead letters whatever queues they came from. */
+function lackOfFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { to, origin } = fields
+  const refusal = useQueue(state, session, fields)
+  if (refusal !== undefined) return refusal
+  // Without a target and an origin the messages go back to whatever queues they came from.
+  return to === undefined && origin === undefined ? lack(state, session, 'manage') : useOf(state, session, to ?? origin)
+}
+
+/** The same for a redrive that takes only the dead letters of the user's queues. */
+function lackOfOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { queue, to, origin } = fields
+  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !lack(state, session, 'queues')
+  const refusal = (isOpen ? undefined : useQueue(state, session, fields)) ?? useOf(state, session, to)
+  if (refusal !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return refusal
+  if (mayHaveDeadLettersOf(state, session.user, origin)) return undefined
+  return lack(state, session, 'queues', origin) ?? exclusiveMessages(origin)
+}
+
+function exclusiveMessages(queue: string): Rejection {
+  return { code: 'Forbidden', message: exclusiveMessagesText(queue) }
+}
+
+/** Whether the command gives the session's user a new password, and changes nothing else. */
+function isOwnPassword({ rules, users }: State, session: Session, fields: Fields): boolean {
+  const { user, password, tokens = {}, rights = {}, denied = {}, quotas = {} } = fields
+  if (!rules.hasSelfService || user !== session.user || users.get(user) === undefined) return false
+  const isEmpty = (value: Value) => isFields(value) && Object.keys(value).length === 0
+  return typeof password === 'string' && [tokens, rights, denied, quotas].every(isEmpty)
+}
+
+/**
+ * Says which right an operator lacks for the queues whose dead letters it sends elsewhere. Otherwise `manage` would be
+ * enough to lead the messages of any queue to a place where the operator can read them.
+ */
+function lackOfOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
+  const to = isFields(settings) ? settings.deadLetter : undefined
+  if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
+  if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
+  if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
+  // With `false`, messages that fail too often go to the common queue.
+  if (to === false && lack(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
+  const refusal = lack(state, session, 'queues', pattern)
+  if (refusal !== undefined || state.queues.get(pattern)?.owner === undefined) return refusal
+  return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
 }
 
 function useOf(state: State, session: Session, queue: Value): Rejection | undefined {

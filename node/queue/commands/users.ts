@@ -3,24 +3,30 @@
  * draw a salt nor take long.
  */
 import { limits } from '../../../wire/limits.ts'
-import { loginNameProblem, type Right, rightProblem, type UserRights } from '../../../wire/rights.ts'
+import { QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/quotas.ts'
+import {
+  type DeniedPatterns,
+  deniedProblem,
+  loginNameProblem,
+  PASSWORD_HASH,
+  rightProblem,
+  TOKEN_DIGEST,
+  type UserRights,
+} from '../../../wire/rights.ts'
 import { type Fields, isFields, type Value } from '../command-reader.ts'
 import { endForbidden } from '../revocation.ts'
 import type { Session, State } from '../state.ts'
 import type { Step } from '../step.ts'
-import type { StoredUser, Users } from '../users.ts'
+import { countPatterns, type StoredUser, type Users } from '../users.ts'
 import { invalid, limitExceeded, type Verdict } from './verdict.ts'
-
-/** `hashPassword` makes them. */
-const passwordHash = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
-/** `digestToken` makes them. */
-const tokenDigest = /^[0-9a-f]{64}$/
 
 /** What a `setUser` changes. Null takes a password or a token away. */
 interface Changes {
   readonly password: string | null | undefined
   readonly tokens: readonly (readonly [name: string, digest: string | null])[]
   readonly rights: UserRights
+  readonly denied: DeniedPatterns
+  readonly quotas: QuotaChanges
 }
 
 /** Makes the user, or changes what is named; all else stays as it is. */
@@ -30,7 +36,7 @@ export function setUser(step: Step, session: Session, fields: Fields): Verdict {
   const { user: name } = fields
   if (typeof name !== 'string') return invalid('the name of the user is not a string')
   const problem = loginNameProblem('user', name)
-  const changes = problem ?? readChanges(fields)
+  const changes = problem ?? readChanges(state, fields)
   if (typeof changes === 'string') return invalid(changes)
   const known = users.get(name)
   if (known === undefined && users.size >= limits.usersMax)
@@ -41,7 +47,8 @@ export function setUser(step: Step, session: Session, fields: Fields): Verdict {
   const user = known ?? users.add(name)
   if (changes.password !== undefined) user.password = changes.password ?? ''
   for (const [token, digest] of changes.tokens) users.setToken(user, token, digest ?? undefined)
-  users.setRights(user, { ...user.rights, ...changes.rights })
+  users.setRights(user, { ...user.rights, ...changes.rights }, { ...user.denied, ...changes.denied })
+  user.quotas = withoutNulls({ ...user.quotas, ...changes.quotas })
   changed(step, name)
   return undefined
 }
@@ -61,8 +68,17 @@ function changed(step: Step, user: string): void {
   step.effects.push({ type: 'userChanged', user })
 }
 
-function readChanges({ password, tokens = {}, rights = {} }: Fields): Changes | string {
-  if (password !== undefined && password !== null && !isText(password, passwordHash)) {
+function withoutNulls(quotas: QuotaChanges): UserQuotas {
+  return Object.fromEntries(
+    QUOTAS.map((quota) => [quota, quotas[quota]]).filter(([, most]) => typeof most === 'number'),
+  )
+}
+
+function readChanges({ rules }: State, fields: Fields): Changes | string {
+  const { password, tokens = {}, rights = {} } = fields
+  const { denied = {} } = rules.hasDeniedPatterns ? fields : {}
+  const { quotas = {} } = rules.hasQuotas ? fields : {}
+  if (password !== undefined && password !== null && !isText(password, PASSWORD_HASH)) {
     return 'the password is not a hash that the cluster knows'
   }
   if (!isFields(tokens) || !isFields(rights)) return 'the tokens or the rights are not a map'
@@ -70,14 +86,21 @@ function readChanges({ password, tokens = {}, rights = {} }: Fields): Changes | 
   for (const [name, digest] of Object.entries(tokens)) {
     const problem = loginNameProblem('token', name)
     if (problem !== undefined) return problem
-    if (digest !== null && !isText(digest, tokenDigest)) return `the token '${name}' is not a digest`
+    if (digest !== null && !isText(digest, TOKEN_DIGEST)) return `the token '${name}' is not a digest`
     digests.push([name, digest])
   }
-  for (const [right, value] of Object.entries(rights)) {
-    const problem = rightProblem(right, value)
+  if (!isFields(denied) || !isFields(quotas)) return 'the denied patterns or the quotas are not a map'
+  const problem =
+    firstProblem(rights, rightProblem) ?? firstProblem(denied, deniedProblem) ?? firstProblem(quotas, quotaProblem)
+  return problem ?? { password, tokens: digests, rights, denied, quotas }
+}
+
+function firstProblem(fields: Fields, problemOf: (name: string, value: Value) => string | undefined) {
+  for (const [name, value] of Object.entries(fields)) {
+    const problem = problemOf(name, value)
     if (problem !== undefined) return problem
   }
-  return { password, tokens: digests, rights: rights as { readonly [R in Right]?: never } }
+  return undefined
 }
 
 function isText(value: Value, form: RegExp): value is string {
@@ -92,7 +115,7 @@ function tokensAfter(known: StoredUser | undefined, { tokens }: Changes): Set<st
 }
 
 function refusalOf({ users }: State, known: StoredUser | undefined, changes: Changes): Verdict {
-  const { tokens, rights } = changes
+  const { tokens, rights, denied } = changes
   const digests = new Set<string>()
   for (const [name, digest] of tokens) {
     if (digest === null) continue
@@ -105,11 +128,8 @@ function refusalOf({ users }: State, known: StoredUser | undefined, changes: Cha
   if (tokensAfter(known, changes).size > limits.tokensPerUserMax) {
     return limitExceeded(`a user has at most ${limits.tokensPerUserMax} tokens`)
   }
-  let patterns = users.patterns
-  for (const [right, value] of Object.entries(rights)) {
-    const former = known?.rights[right as Right]
-    patterns += (Array.isArray(value) ? value.length : 0) - (Array.isArray(former) ? former.length : 0)
-  }
+  const own = countPatterns({ ...known?.rights, ...rights }) + countPatterns({ ...known?.denied, ...denied })
+  const patterns = users.patterns - (known?.patterns ?? 0) + own
   if (patterns <= limits.userPatternsMax) return undefined
   return limitExceeded(`the rights of all users have ${limits.userPatternsMax} patterns already`)
 }
