@@ -15,6 +15,7 @@ import { Users } from './pages/users.tsx'
 import { AskContext, Question, type Work } from './parts/action.tsx'
 import { MissingMembers, missingMembers } from './parts/missing-members.tsx'
 import { Alarms, Failure } from './parts/notice.tsx'
+import { OwnPassword } from './parts/own-password.tsx'
 import { SECOND, usePoll } from './poll.ts'
 import { linkTo, useRoute } from './route.ts'
 import { ClientContext, type Session, useClient, useSession } from './session.ts'
@@ -93,6 +94,9 @@ function Frame({ session, trouble }: { readonly session: Session; readonly troub
               <i class={`dot ${trouble === undefined && isWell(status) ? 'good' : 'bad'}`} />
               {status.clusterName} / {status.node}
             </>
+          )}
+          {session.credentials !== undefined && 'user' in session.credentials && (
+            <OwnPassword user={session.credentials.user} />
           )}
           {session.credentials !== undefined && (
             <button type="button" onClick={session.logOut}>

@@ -1,7 +1,9 @@
 /** One user: the rights, what the user logs in with, and what an administrator may change. */
 import type { UserChanges, UserInfo } from '../../client/browser.ts'
+import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
+import { changedDenied, changedQuotas, DeniedFields, QUOTAS, QuotaFields, quotaLabels } from '../parts/limit-fields.tsx'
 import { NewToken, PasswordFields, secretsFrom, TokenField } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { changedRights, RightFields, textOf } from '../parts/right-fields.tsx'
@@ -38,6 +40,7 @@ export function UserPage({ route }: PageProps) {
           <div class="halves">
             <Rights user={user} />
             <Logins user={user} change={change} />
+            <Quotas user={user} />
           </div>
         </>
       )}
@@ -51,7 +54,7 @@ interface ChangeProps {
 }
 
 function UserActions({ user, change, remove }: ChangeProps & { readonly remove: () => Promise<string> }) {
-  const { user: name, rights } = user
+  const { user: name, rights, denied, quotas } = user
   const changeRights = async (values: FormData) => {
     await change({ rights: changedRights(values, rights) })
     return `The rights of ${name} are changed.`
@@ -78,6 +81,24 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
         run={changeRights}
       />
       <Action
+        label="Deny patterns"
+        question={`${name} may not use what these patterns match, whatever the rights say. Write spaces between them.`}
+        fields={<DeniedFields denied={denied} />}
+        run={async (values) => {
+          await change({ denied: changedDenied(values, denied) })
+          return `The denied patterns of ${name} are changed.`
+        }}
+      />
+      <Action
+        label="Change quotas"
+        question={`The most that ${name} may have. A lower quota takes nothing away, and an empty field means no limit.`}
+        fields={<QuotaFields quotas={quotas} />}
+        run={async (values) => {
+          await change({ quotas: changedQuotas(values, quotas) })
+          return `The quotas of ${name} are changed.`
+        }}
+      />
+      <Action
         label="New password"
         question="Connections that were made with the old password end."
         fields={<PasswordFields />}
@@ -99,8 +120,27 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
   )
 }
 
-function Rights({ user: { rights } }: { readonly user: UserInfo }) {
-  const given = Object.entries(rights).filter(([, value]) => textOf(value) !== '')
+function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
+  const set = QUOTAS.filter((quota) => quotas[quota] !== undefined)
+  return (
+    <section>
+      <h2>Quotas</h2>
+      {set.length === 0 && <Nothing>No limits.</Nothing>}
+      <dl class="facts">
+        {set.map((quota) => (
+          <div key={quota}>
+            <dt>{quotaLabels[quota]}</dt>
+            <dd>{`${count(usage?.[quota] ?? 0)} of ${count(quotas[quota]!)}`}</dd>
+          </div>
+        ))}
+      </dl>
+    </section>
+  )
+}
+
+function Rights({ user: { rights, denied = {} } }: { readonly user: UserInfo }) {
+  const exceptions = Object.entries(denied).map(([right, patterns]) => [`${right}, denied`, patterns] as const)
+  const given = [...Object.entries(rights), ...exceptions].filter(([, value]) => textOf(value) !== '')
   return (
     <section>
       <h2>Rights</h2>

@@ -94,8 +94,9 @@ function loginsOf({ hasPassword, tokens }: UserInfo): string {
   return logins.length === 0 ? 'nothing yet' : logins.join(', ')
 }
 
-function rightsOf({ rights }: UserInfo): string {
-  const texts = Object.entries(rights).flatMap(([right, value]) => {
+function rightsOf({ rights, denied = {} }: UserInfo): string {
+  const exceptions = Object.entries(denied).map(([right, patterns]) => [`not ${right}`, patterns] as const)
+  const texts = [...Object.entries(rights), ...exceptions].flatMap(([right, value]) => {
     if (!Array.isArray(value)) return value === true ? [right] : []
     if (value.length <= PATTERNS_SHOWN) return [`${right} ${value.join(' ')}`]
     const more = value.length - PATTERNS_SHOWN

@@ -13,7 +13,7 @@ const patterns: Partial<Record<Right, string>> = {
   publish: 'topics to publish on, and to send requests on',
   subscribe: 'topics to subscribe to, and to bind queues to',
   respond: 'topics to answer requests on',
-  queues: 'queues to declare, fill, consume and read',
+  queues: 'queues to declare, fill, consume, read and purge',
 }
 
 export function RightFields({ rights }: { readonly rights: UserRights }) {

@@ -5,15 +5,21 @@
 import { limits } from '../../wire/limits.ts'
 import type { KeptSettings } from '../../wire/queue-settings.ts'
 import { endReservation } from './credit.ts'
-import { countUse } from './disuse.ts'
 import { releaseDedupIds } from './dedup.ts'
+import { countUse } from './disuse.ts'
 import type { Binding } from './exchanges.ts'
 import { endRedrivesOf } from './redrive.ts'
 import { applyShares } from './shares.ts'
 import { Queue, type Session, type State } from './state.ts'
 import type { Step } from './step.ts'
 
-export function createQueue(step: Step, name: string, durable: boolean, owner: Session | undefined, user: string): Queue {
+export function createQueue(
+  step: Step,
+  name: string,
+  durable: boolean,
+  owner: Session | undefined,
+  user: string,
+): Queue {
   const queue = new Queue(step.mint(), name, durable, owner)
   step.state.queues.set(name, queue)
   owner?.exclusiveQueues.add(queue)

@@ -151,3 +151,17 @@ it('The first user of an open cluster is made with the keyboard, gets a token, a
   await page.getByRole('dialog').getByRole('button', { name: 'Take away' }).click()
   await sees(page, "the user 'root' is the last one with the right 'admin'")
 })
+
+it('An administrator sets quotas and denied patterns, and a user without rights changes its own password', async () => {
+  await operator.admin.setUser('limited', { password: FIRST, quotas: { connections: 9 } })
+  const page = await openAsOperator('users/limited')
+  await work(page, 'Change quotas', { Queues: '0', Connections: '' })
+  await work(page, 'Deny patterns', { queues: 'pay.# hr.*' })
+  await sees(page, '0 of 0')
+  await sees(page, 'pay.# hr.*')
+  expect((await operator.admin.users()).find(({ user }) => user === 'limited')!.quotas).toEqual({ queues: 0 })
+  const own = await openDashboard(url, '', telephone)
+  await logIn(own, 'limited', FIRST)
+  await work(own, 'Password', twice(SECOND))
+  await open({ user: 'limited', password: SECOND })
+})

@@ -1,0 +1,63 @@
+/** The inputs for what limits a user: quotas, and patterns that are denied in spite of its rights. */
+import type { DeniedPatterns, QuotaChanges, UserQuotas } from '../../client/browser.ts'
+
+export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
+  queues: 'Queues',
+  dedupIds: 'Dedup ids',
+  connections: 'Connections',
+}
+export const QUOTAS = Object.keys(quotaLabels) as readonly (keyof UserQuotas)[]
+
+const DENIABLE: readonly (keyof DeniedPatterns)[] = ['publish', 'subscribe', 'respond', 'queues']
+
+export function QuotaFields({ quotas = {} }: { readonly quotas: UserQuotas | undefined }) {
+  return (
+    <>
+      {QUOTAS.map((quota) => (
+        <label key={quota}>
+          {quotaLabels[quota]}
+          <input
+            name={quota}
+            type="number"
+            min={0}
+            step={1}
+            placeholder="no limit"
+            defaultValue={`${quotas[quota] ?? ''}`}
+          />
+        </label>
+      ))}
+    </>
+  )
+}
+
+/** The quotas that differ from the former ones. So what somebody else has changed meanwhile stays. */
+export function changedQuotas(values: FormData, former: UserQuotas = {}): QuotaChanges {
+  const all = QUOTAS.map((quota) => [quota, values.get(quota) === '' ? null : Number(values.get(quota))] as const)
+  return Object.fromEntries(all.filter(([quota, most]) => most !== (former[quota] ?? null)))
+}
+
+export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns | undefined }) {
+  return (
+    <>
+      {DENIABLE.map((right) => (
+        <label key={right}>
+          {right}
+          <input
+            name={right}
+            placeholder="none"
+            autocomplete="off"
+            autocapitalize="none"
+            spellcheck={false}
+            defaultValue={denied[right]?.join(' ') ?? ''}
+          />
+        </label>
+      ))}
+    </>
+  )
+}
+
+/** The lists that differ from the former ones. */
+export function changedDenied(values: FormData, former: DeniedPatterns = {}): DeniedPatterns {
+  const all = DENIABLE.map((right) => [right, String(values.get(right)).match(/\S+/g) ?? []] as const)
+  return Object.fromEntries(all.filter(([right, patterns]) => patterns.join(' ') !== (former[right] ?? []).join(' ')))
+}
