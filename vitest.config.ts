@@ -51,7 +51,7 @@ const projects = [
     include: files(
       'client/{closing-from-within,floating,logging}',
       'node/bodies',
-      'queue/growth',
+      'queue/{growth,work-count}',
       'storage/stalls',
       '{config,testing}/**/*',
     ),

@@ -27,7 +27,10 @@ export const ROUTING_PER_ENTRY_MAX = 1_048_576
  */
 export const DEAD_LETTER_ROUTING_PER_ENTRY_MAX = 131_072
 
-/** Queues and keys that the commands of one entry may walk through. The command that reaches the bound may overrun it. */
+/**
+ * Queues, keys, consumers and bindings that the commands of one entry may walk through. The command that reaches the bound
+ * may overrun it, by one walk.
+ */
 export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
 
 /** What it counts to apply changed settings to one queue: about as much time as to walk past this many. */

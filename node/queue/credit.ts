@@ -84,6 +84,7 @@ export function shareRoom(state: State, channel: Channel): void {
   if (isFull === channel.isFull) return
   channel.isFull = isFull
   const all = [...channel.consumers.values()]
+  state.walked += all.length
   if (isFull) {
     for (const consumer of all) leaveTurns(consumer)
     return
@@ -293,17 +294,18 @@ function give(state: State, batch: Batch, run: MessageRun, figures: Figures): nu
     positions.push(position + i)
     attempts.push(attempt)
   }
-  if (consumer.channel !== undefined) useRoom(consumer.channel, consumer, count)
+  if (consumer.channel !== undefined) useRoom(state, consumer.channel, consumer, count)
   figures.delivered += count
   if (run.attempts > 0) figures.redelivered += count
   return count
 }
 
-function useRoom(channel: Channel, consumer: Consumer, count: number): void {
+function useRoom(state: State, channel: Channel, consumer: Consumer, count: number): void {
   channel.open += count
   channel.last = consumer.id
   if (channel.room > 0) return
   channel.isFull = true
+  state.walked += channel.consumers.size
   for (const each of channel.consumers.values()) leaveTurns(each)
 }
 

@@ -18,7 +18,18 @@ import { route } from './routing.ts'
 import { ttlMsMaxOf } from './rules.ts'
 import type { Queue, Route, Session } from './state.ts'
 import type { Step } from './step.ts'
-import { append, divide, isLater, joinAll, put, queueFull, refusalOf, roomIn, takeAsTheyCome } from './storing.ts'
+import {
+  append,
+  divide,
+  isLater,
+  joinAll,
+  put,
+  putMax,
+  queueFull,
+  refusalOf,
+  roomIn,
+  takeAsTheyCome,
+} from './storing.ts'
 import { applyTransaction, refuseTransaction } from './transaction.ts'
 
 /**
@@ -166,13 +177,13 @@ function publishRun(
         continue
       }
     }
-    const end = mayBeFull ? i + 1 : frame.orderedEnd(i, runEnd)
+    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + putMax(step, queues))
     const unknown = hasId && queues.length > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
     const full = mayBeFull && (unfit ?? unknown) === undefined ? findFull(step, queues, frame.weight(i)) : undefined
     const refusal = unfit ?? unknown ?? full?.rejection
     const taken = refusal === undefined ? Math.min(end - i, roomIn(state, queues)) : 0
-    if (taken > 0) put(step, queues, frame, i, taken, attributes)
-    step.routing -= queues.length
+    const runs = taken > 0 ? put(step, queues, frame, i, taken, attributes) : 0
+    step.routing -= state.rules.countsSplitRuns ? Math.max(runs, queues.length) : queues.length
     session.lastSequence += taken
     i += taken
     if (taken > 0 && hasId && queues.length > 0) remember(state, session, name!, attributes!.dedupMs)

@@ -13,6 +13,7 @@ import type { Step } from './step.ts'
  */
 export function endForbidden(step: Step, user: string): void {
   const { state } = step
+  state.walked += state.sessions.size + state.consumers.size
   forgetHeard(state)
   const cut = new Map<Queue, Rejection>()
   for (const session of state.sessions.values()) {

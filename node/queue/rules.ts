@@ -67,6 +67,8 @@ const firstVersions = {
   restsWantedQueues: 5,
   /** When the commands of an entry have done enough work, the later ones are left to be sent again. */
   boundsCommandWork: 5,
+  /** Published messages that queues keep apart, by their sizes or headers, count one by one as work of their entry. */
+  countsSplitRuns: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

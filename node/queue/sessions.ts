@@ -180,6 +180,7 @@ export function keptUntilMs({ timeMs }: State, session: Session): number {
 export function closeSession(step: Step, session: Session, reason: DetachReason): number {
   const { state } = step
   const touched = 1 + session.consumers.size + session.listeners.size
+  state.walked += touched
   detachSession(step, session, reason)
   state.timers.stop(session.lease)
   state.timers.stop(session.grace)

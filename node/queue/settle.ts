@@ -119,6 +119,7 @@ export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, 
     lighten(step.state, consumer)
     mark(step.state, consumer.queue)
   }
+  step.settled += row - firstRow + 1
   return row - firstRow + 1
 }
 

@@ -513,7 +513,7 @@ export class State {
   /** Number of queues for which a program has declared `maxBytes`. */
   byteLimits = 0
   /**
-   * Counts the queues and keys that commands and deletions walk through. It is not part of the state: only its rise within
+   * Counts the queues, keys, consumers and bindings that commands and deletions walk through. It is not part of the state: only its rise within
    * an entry counts (`Step.commandWork`).
    */
   walked = 0

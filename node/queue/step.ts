@@ -19,7 +19,7 @@ import type { Queue, State } from './state.ts'
 
 /** The work of one entry, beside that of reading its frames. constants.ts has a bound for each kind. */
 export type EntryWork = Readonly<
-  Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'assignments', number>
+  Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments', number>
 >
 
 export class Step {
@@ -41,6 +41,8 @@ export class Step {
   /** The same for dead letters that are published again. */
   deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
   readonly #walkedBefore: number
+  /** Rows of open deliveries that settles have looked at. Each frame has its own bound for them. */
+  settled = 0
   /** Deliveries that are left for this entry. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
   /** Queues that got messages and may hold more than they are allowed to. Their oldest messages leave at the end of the entry. */
@@ -54,7 +56,7 @@ export class Step {
     this.#walkedBefore = state.walked
   }
 
-  /** Queues and keys that commands may still walk through. May go below 0 by one command. */
+  /** What commands may still walk through. May go below 0 by one command. */
   get commandWork(): number {
     return COMMAND_WORK_PER_ENTRY_MAX - (this.state.walked - this.#walkedBefore)
   }
@@ -66,6 +68,7 @@ export class Step {
       routing: ROUTING_PER_ENTRY_MAX - this.routing,
       deadLetterRouting: DEAD_LETTER_ROUTING_PER_ENTRY_MAX - this.deadLetterRouting,
       commands: COMMAND_WORK_PER_ENTRY_MAX - this.commandWork,
+      settles: this.settled,
       assignments: ASSIGNMENTS_PER_ENTRY_MAX - this.assignments,
     }
   }

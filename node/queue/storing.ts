@@ -54,7 +54,7 @@ export function queueFull(queues: readonly Queue[]): Rejection {
 
 /**
  * Puts the run of messages into all queues in the same entry. So either all of them get it, or none. The messages have the same
- * key and the same priority.
+ * key and the same priority. Returns the number of runs that joined, in all queues together.
  */
 export function put(
   step: Step,
@@ -63,24 +63,43 @@ export function put(
   first: number,
   count: number,
   attributes: CommonAttributes | undefined,
-): void {
+): number {
   const { state } = step
   countPublished(state, queues, count)
   const usual = publishedRun(step, published, first, count)
   const known: { [M in Memory]?: readonly Part[] } = {}
+  let usualBySize: readonly MessageRun[] | undefined
+  let runs = 0
+  const putAll = (queue: Queue, all: Iterable<MessageRun>) => {
+    for (const run of all) {
+      putRun(step, queue, run, attributes)
+      runs++
+    }
+  }
   for (const queue of queues) {
     const memory = memoryOf(state, queue)
+    const isWeighed = countsBytes(state, queue)
     if (queue.settings.maxPriority === undefined && memory === 'nothing') {
-      putBySize(step, queue, published, first, usual, attributes)
+      if (isWeighed) usualBySize ??= [...runsBySize(published, first, usual)]
+      putAll(queue, isWeighed ? usualBySize! : [usual])
       continue
     }
     known[memory] ??= partsOf(published, first, count, memory)
     for (const part of known[memory]) {
       const position = usual.position + part.first - first
       const run = { ...usual, position, count: part.count, history: historyIn(state, queue, published, part) }
-      putBySize(step, queue, published, part.first, run, attributes)
+      putAll(queue, isWeighed ? runsBySize(published, part.first, run) : [run])
     }
   }
+  return runs
+}
+
+/** How many messages `put` may take at once. If each of them may become a run of its own, the entry must have work left for that. */
+export function putMax(step: Step, queues: readonly Queue[]): number {
+  const { state } = step
+  if (!state.rules.countsSplitRuns || queues.length === 0) return limits.frameMessagesMax
+  const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders
+  return maySplit ? Math.max(1, Math.floor(step.routing / queues.length)) : limits.frameMessagesMax
 }
 
 /** Messages that follow each other and remember the same. */
@@ -101,18 +120,6 @@ function partsOf(published: PublishFrame, first: number, count: number, memory: 
     else parts.push({ first: i, count: 1, sent })
   }
   return parts
-}
-
-function putBySize(
-  step: Step,
-  queue: Queue,
-  published: PublishFrame,
-  first: number,
-  run: MessageRun,
-  attributes: CommonAttributes | undefined,
-): void {
-  if (!countsBytes(step.state, queue)) putRun(step, queue, run, attributes)
-  else for (const each of runsBySize(published, first, run)) putRun(step, queue, each, attributes)
 }
 
 /**

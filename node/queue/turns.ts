@@ -59,7 +59,21 @@ export function passTurn({ queue, priority, next }: Consumer): void {
 }
 
 function turnOf({ turn, otherTurns }: Queue, priority: number): Consumer | undefined {
-  return priority === 0 ? turn : otherTurns?.find((each) => each.priority === priority)
+  if (priority === 0) return turn
+  const other = otherTurns?.[placeOf(otherTurns, priority)]
+  return other?.priority === priority ? other : undefined
+}
+
+/** Returns the place behind all rings with a higher priority. Each consumer may have a priority of its own. */
+function placeOf(turns: readonly Consumer[], priority: number): number {
+  let low = 0
+  let high = turns.length
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if (turns[middle]!.priority > priority) low = middle + 1
+    else high = middle
+  }
+  return low
 }
 
 /** Undefined: nobody with this priority takes turns any more. */
@@ -70,8 +84,7 @@ function setTurn(queue: Queue, priority: number, consumer: Consumer | undefined)
   }
   queue.otherTurns ??= []
   const turns = queue.otherTurns
-  // Behind all rings with a higher priority.
-  const place = turns.filter((each) => each.priority > priority).length
+  const place = placeOf(turns, priority)
   const isKnown = turns[place]?.priority === priority
   turns.splice(place, Number(isKnown), ...(consumer === undefined ? [] : [consumer]))
 }

@@ -4,7 +4,7 @@ import type { Fields, Value } from '../command-reader.ts'
 import { type Claim, endConsumer, retireConsumer, startConsumer, useChannel } from '../consumers.ts'
 import type { Rejection } from '../outcomes.ts'
 import { isRun, normalizeRuns, type Runs } from '../runs.ts'
-import { Channel, type Queue, type Session, settingOf } from '../state.ts'
+import { Channel, type Queue, type Session, type State, settingOf } from '../state.ts'
 import { isPresent } from '../stats.ts'
 import type { Step } from '../step.ts'
 import { invalid, isIn, limitExceeded, onQueue, type Verdict } from './verdict.ts'
@@ -80,18 +80,20 @@ function startedConsumer(
   if (step.state.consumers.size >= limits.consumersMax) {
     return limitExceeded(`there are ${limits.consumersMax} consumers already`)
   }
-  const claim = step.state.rules.hasConsumerOptions && waitMs === undefined ? claimOf(session, queue, fields) : {}
+  const claim =
+    step.state.rules.hasConsumerOptions && waitMs === undefined ? claimOf(step.state, session, queue, fields) : {}
   if ('code' in claim) return claim
   const consumer = startConsumer(step, session, queue, prefetch, visibilityTimeoutMs, waitMs, claim).id
   return { result: ofQueue === undefined ? { consumer } : { consumer, visibilityTimeoutMs } }
 }
 
-function claimOf(session: Session, queue: Queue, fields: Fields): Claim | Rejection {
+function claimOf(state: State, session: Session, queue: Queue, fields: Fields): Claim | Rejection {
   const { channel: number, exclusive = false, priority = 0 } = fields
   if (typeof exclusive !== 'boolean') return invalid('exclusive is not a boolean')
   if (!Number.isInteger(priority) || Math.abs(priority as number) > PRIORITY_MAX) {
     return invalid(`priority is not from -${PRIORITY_MAX} to ${PRIORITY_MAX}`)
   }
+  state.walked += queue.consumers.size
   for (const consumer of queue.consumers.values()) {
     if (consumer.wait !== undefined || !(exclusive || consumer.isExclusive) || !isPresent(consumer)) continue
     const reason = exclusive ? 'has consumers already' : 'has a consumer that shares it with nobody'

@@ -66,7 +66,9 @@ export function deleteExchange({ state }: Step, _session: Session, { exchange: n
   if (ifUnused && exchange.bindings.size > 0) {
     return { code: 'Precondition', message: `the exchange '${name}' is in use: bindings lead from it` }
   }
+  const bindings = state.exchanges.bindings
   state.exchanges.delete(exchange)
+  state.walked += bindings - state.exchanges.bindings
   state.routes.clear()
   return undefined
 }

@@ -159,12 +159,14 @@ function settingsProblem(state: State, settings: Fields): string | undefined {
 
 export const removeQueue = onQueue(({ state }, queue, _session, { ifUnused, ifEmpty }) => {
   const refusal =
-    deletionRefusal(state, queue) ?? (state.rules.hasQueueConditions ? useRefusal(queue, ifUnused, ifEmpty) : undefined)
+    deletionRefusal(state, queue) ??
+    (state.rules.hasQueueConditions ? useRefusal(state, queue, ifUnused, ifEmpty) : undefined)
   if (refusal === undefined) deleteQueue(state, queue)
   return refusal
 })
 
-function useRefusal(queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
+function useRefusal(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
+  state.walked += queue.consumers.size
   const { ready, consumers } = countsOf(queue)
   const use = ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && ready > 0 ? 'messages' : undefined
   return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }
@@ -172,6 +174,7 @@ function useRefusal(queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | 
 
 export const countMessages = onQueue(({ state }, queue) => {
   countUse(state, queue)
+  state.walked += queue.consumers.size
   return { result: countsOf(queue) }
 })
 
