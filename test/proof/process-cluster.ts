@@ -136,7 +136,8 @@ export class ProcessCluster {
 
   private constructor(folder: string, ports: readonly number[], options: SharedOptions) {
     this.#folder = folder
-    const members = ports.map((port, i) => [`n${i + 1}`, `ws://127.0.0.1:${port}`] as const)
+    const scheme = options.tls === undefined ? 'ws' : 'wss'
+    const members = ports.map((port, i) => [`n${i + 1}`, `${scheme}://127.0.0.1:${port}`] as const)
     this.nodes = members.map(([id, url]) => {
       const config = path.join(folder, `${id}.json`)
       const own = {

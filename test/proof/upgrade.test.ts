@@ -1,121 +1,153 @@
 /**
- * A rolling upgrade of real processes under load, from the released package to the present build, and back while the
- * cluster still follows the release's rules. Clients of both releases take part.
+ * A rolling upgrade of real processes under load, from each release to the present build, and back while the
+ * cluster still follows the release's rules. It ends at the newest machine version. Clients of both builds take part.
  */
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
-import { get, statusOf } from '../support/admin.ts'
+import { askToUpgrade, get, statusOf, trusted } from '../support/admin.ts'
 import { CallBook } from '../support/call-book.ts'
+import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
-import type { NodeProcess } from './process-cluster.ts'
+import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 
-const RELEASE = 'dd7a707'
+/** `refusal`: what the release says about a directory of the present machine version. */
+const releases = [
+  { release: 'dd7a707', refusal: 'membership: format 2 is unknown to this program' },
+  { release: 'a87c527', refusal: 'install a newer release' },
+]
+const authority = new TestAuthority()
 
 beforeAll(packMeshmq, 200_000)
 
 /** Connects a client. The release's SDK has the same shape as the present one in all calls that this test uses. */
 async function clientOf(sdk: { connect: typeof connect }, servers: string[]): Promise<Client> {
-  return closeAfterTest(await sdk.connect({ servers }))
+  const tls = servers[0]!.startsWith('wss:') && { tls: { ca: readFileSync(authority.ca, 'utf8') } }
+  return closeAfterTest(await sdk.connect({ servers, ...tls }))
 }
 
-it('fails no call and loses nothing while nodes go from the release to this build, and back', async () => {
-  const released = releasedBin(RELEASE)
-  const sdk = await import(pathToFileURL(path.join(releasedPackage(RELEASE), 'dist/client/index.js')).href)
-  const running = await startCluster({}, 3, released)
-  const book = new CallBook()
-  const old = await clientOf(sdk, running.urls)
-  const present = await clientOf({ connect }, running.urls)
-  const got: { old: number[]; present: number[] } = { old: [], present: [] }
-  for (const [name, client] of Object.entries({ old, present })) {
-    const take = ({ body }: { readonly body: unknown }) => got[name as keyof typeof got].push(body as number)
-    await client.subscribe('load', take, { queue: `for-${name}`, concurrency: 1 })
-    await client.respond(`echo.${name}`, ({ body }) => body)
+async function upgrade(running: ProcessCluster): Promise<void> {
+  await eventually(async () => (await askToUpgrade((await running.leader()).url)).ok, { what: 'the cluster upgrades' })
+  for (const { id, url } of running.nodes) {
+    await eventually(async () => (await statusOf(url)).machine.version === MACHINE_VERSION, {
+      what: `the new rules hold on ${id}`,
+    })
   }
-  let sent = 0
-  let isOver = false
-  const tick = () => {
-    if (isOver) return
-    const number = sent++
-    book.note('publish', (number % 2 === 0 ? old : present).publish('load', number))
-    book.note('request to the present client', old.request('echo.present', number), ({ body }) =>
-      expect(body).toBe(number),
-    )
-    book.note('request to the old client', present.request('echo.old', number), ({ body }) => expect(body).toBe(number))
-    setTimeout(tick, 10)
-  }
-  tick()
-  const restart = async (node: NodeProcess, bin: string | undefined) => {
-    expect(await node.stop(), `exit code of ${node.id}`).toBe(0)
-    node.bin = bin
-    node.start()
-    await running.ready()
-  }
-  const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
-  await restart(n1, undefined)
-  await restart(n2, undefined)
-  // A node may go back to the release as long as the cluster follows the release's rules.
-  await restart(n1, released)
-  await restart(n1, undefined)
-  await restart(n3, undefined)
-  isOver = true
-  await book.settled()
-  expect(book.failures).toEqual([])
-  const all = Array.from({ length: sent }, (_, i) => i)
-  for (const numbers of Object.values(got)) {
-    await eventually(() => numbers.length >= sent, { what: 'all messages have come', withinMs: 60_000 })
-    expect(numbers.toSorted((a, b) => a - b)).toEqual(all)
-  }
-  await running.agreedState()
-}, 240_000)
+}
 
-it('compares the states of both programs, and refuses the release once the cluster has been upgraded', async () => {
-  const released = releasedBin(RELEASE)
-  const running = await startCluster({}, 3, released)
-  const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
-  const client = await clientOf({ connect }, running.urls)
-  await client.queue('jobs').declare()
-  await client.queue('jobs').bind('jobs.*')
-  for (const node of [n1, n2]) {
-    await node.stop()
-    node.bin = undefined
-    node.start()
-    await running.ready()
-    await Promise.all(Array.from({ length: 100 }, (_, i) => client.publish('jobs.made', i)))
-    for (const message of await client.queue('jobs').receive({ max: 50 })) await message.ack()
+it.each([
+  { release: 'dd7a707', hasTls: false },
+  { release: 'a87c527', hasTls: false },
+  { release: 'a87c527', hasTls: true },
+])(
+  'fails no call and loses nothing while nodes go from $release to this build, and back (TLS: $hasTls)',
+  async ({ release, hasTls }) => {
+    const released = releasedBin(release)
+    const sdk = await import(pathToFileURL(path.join(releasedPackage(release), 'dist/client/index.js')).href)
+    // With an authority and no secret, nodes know each other by their certificates alone.
+    const tls = hasTls ? await authority.sign() : undefined
+    if (tls !== undefined) trusted.push(readFileSync(tls.ca, 'utf8'))
+    const running = await startCluster({ ...(tls && { tls }) }, 3, released)
+    const book = new CallBook()
+    const old = await clientOf(sdk, running.urls)
+    const present = await clientOf({ connect }, running.urls)
+    const got: { old: number[]; present: number[] } = { old: [], present: [] }
+    for (const [name, client] of Object.entries({ old, present })) {
+      const take = ({ body }: { readonly body: unknown }) => got[name as keyof typeof got].push(body as number)
+      await client.subscribe('load', take, { queue: `for-${name}`, concurrency: 1 })
+      await client.respond(`echo.${name}`, ({ body }) => body)
+    }
+    let sent = 0
+    let isOver = false
+    const tick = () => {
+      if (isOver) return
+      const number = sent++
+      book.note('publish', (number % 2 === 0 ? old : present).publish('load', number))
+      book.note('request to the present client', old.request('echo.present', number), ({ body }) =>
+        expect(body).toBe(number),
+      )
+      book.note('request to the old client', present.request('echo.old', number), ({ body }) =>
+        expect(body).toBe(number),
+      )
+      setTimeout(tick, 10)
+    }
+    tick()
+    const restart = async (node: NodeProcess, bin: string | undefined) => {
+      expect(await node.stop(), `exit code of ${node.id}`).toBe(0)
+      node.bin = bin
+      node.start()
+      await running.ready()
+    }
+    const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
+    await restart(n1, undefined)
+    await restart(n2, undefined)
+    // A node may go back to the release as long as the cluster follows the release's rules.
+    await restart(n1, released)
+    await restart(n1, undefined)
+    await restart(n3, undefined)
+    await upgrade(running)
+    const sentBefore = sent
+    await eventually(() => sent > sentBefore + 20, { what: 'the load goes on under the new rules' })
+    isOver = true
+    await book.settled()
+    expect(book.failures).toEqual([])
+    const all = Array.from({ length: sent }, (_, i) => i)
+    for (const numbers of Object.values(got)) {
+      await eventually(() => numbers.length >= sent, { what: 'all messages have come', withinMs: 60_000 })
+      expect(numbers.toSorted((a, b) => a - b)).toEqual(all)
+    }
     await running.agreedState()
-  }
-  const upgrade = async () => {
-    const body = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
-    const leader = await running.leader()
-    return fetch(`${leader.url.replace('ws', 'http')}/cluster/upgrade`, body)
-  }
-  // The present build must lead here: the release does not know the route. The answer names the node that prevents the
-  // upgrade.
-  if ((await running.leader()) === n3) await n3.stop().then(() => n3.start())
-  await running.ready()
-  const refused = await upgrade()
-  expect(refused.status).toBe(409)
-  expect(await refused.text()).toContain(n3.id)
-  await n3.stop()
-  n3.bin = undefined
-  n3.start()
-  await running.ready()
-  await eventually(async () => (await upgrade()).ok, { what: 'the cluster goes over' })
-  await eventually(async () => (await statusOf(n3.url)).machine.version === 4, { what: 'the new rules hold on n3' })
-  await running.agreedState()
-  // If an operator starts the release again, it ends with an error and does no harm.
-  await n3.stop()
-  n3.bin = released
-  n3.start()
-  await n3.gone()
-  expect(n3.output).toContain('membership: format 2 is unknown to this program')
-  expect((await get(n1.url, '/readyz')).ok).toBe(true)
-  const { ready } = await client.queue('jobs').stats({ consistent: true })
-  expect(ready).toBe(100)
-}, 240_000)
+  },
+  240_000,
+)
+
+it.each(releases)(
+  'compares states with $release, and refuses it once the cluster has been upgraded',
+  async ({ release, refusal }) => {
+    const released = releasedBin(release)
+    const running = await startCluster({}, 3, released)
+    const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
+    const client = await clientOf({ connect }, running.urls)
+    await client.queue('jobs').declare()
+    await client.queue('jobs').bind('jobs.*')
+    for (const node of [n1, n2]) {
+      await node.stop()
+      node.bin = undefined
+      node.start()
+      await running.ready()
+      await Promise.all(Array.from({ length: 100 }, (_, i) => client.publish('jobs.made', i)))
+      for (const message of await client.queue('jobs').receive({ max: 50 })) await message.ack()
+      await running.agreedState()
+    }
+    // The present build must lead here: the first release does not know the route. The answer names the node that prevents the
+    // upgrade.
+    if ((await running.leader()) === n3) await n3.stop().then(() => n3.start())
+    await running.ready()
+    const refused = await askToUpgrade((await running.leader()).url)
+    expect(refused.status).toBe(409)
+    expect(await refused.text()).toContain(n3.id)
+    await n3.stop()
+    n3.bin = undefined
+    n3.start()
+    await running.ready()
+    await upgrade(running)
+    await running.agreedState()
+    // If an operator starts the release again, it ends with an error and does no harm.
+    await n3.stop()
+    n3.bin = released
+    n3.start()
+    await n3.gone()
+    expect(n3.output).toContain(refusal)
+    expect((await get(n1.url, '/readyz')).ok).toBe(true)
+    const { ready } = await client.queue('jobs').stats({ consistent: true })
+    expect(ready).toBe(100)
+  },
+  240_000,
+)

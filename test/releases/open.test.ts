@@ -2,14 +2,14 @@
  * Opens data directories that earlier releases wrote (write.js), and expects all their data. Each folder beside this
  * file is one release. The directories of a release are never written again; a later release adds its own.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { gunzipSync } from 'node:zlib'
 import { afterEach, describe, expect, test } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { type MeshNode, startNode } from '../../node/index.ts'
 import { agreedState } from '../support/admin.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
+import { unpack } from './released.ts'
 
 /** What the release reported about the data before its processes ended. */
 interface Told {
@@ -20,24 +20,12 @@ interface Told {
 /** Longer than the time after which messages of a client that is gone return to their queue, milliseconds. */
 const HELD_MS = 20_000
 
-const releases = readdirSync(import.meta.dirname, { withFileTypes: true }).filter(({ name }) =>
-  existsSync(path.join(import.meta.dirname, name, 'sole')),
-)
+const releases = readdirSync(import.meta.dirname, { withFileTypes: true }).filter((entry) => entry.isDirectory())
 const closing: (() => unknown)[] = []
 
 afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close()
 })
-
-function unpack(from: string, to: string): void {
-  for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile()) continue
-    const packed = path.join(entry.parentPath, entry.name)
-    const file = path.join(to, path.relative(from, packed).replace(/\.gz$/, ''))
-    mkdirSync(path.dirname(file), { recursive: true })
-    writeFileSync(file, gunzipSync(readFileSync(packed)))
-  }
-}
 
 async function open(release: string, kind: string): Promise<{ told: Told; urls: string[]; client: Client }> {
   const from = path.join(import.meta.dirname, release, kind)

@@ -1,10 +1,20 @@
 /**
  * The program of a release, to run beside the present build. test/releases/NAME/package.tgz is the result of `npm pack`
- * for that commit, without declarations, the browser's bundle and the fault-injection suite.
+ * for that commit, without declarations, source maps, bundles, the dashboard and the fault-injection suite.
  */
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import path from 'node:path'
+import { gunzipSync } from 'node:zlib'
 
 const root = path.resolve(import.meta.dirname, '../..')
 
@@ -28,4 +38,15 @@ export function releasedPackage(release: string): string {
 
 export function releasedBin(release: string): string {
   return path.join(releasedPackage(release), 'dist/node/cli/main.js')
+}
+
+/** Unpacks a data directory that a release wrote. */
+export function unpack(from: string, to: string): void {
+  for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
+    if (!entry.isFile()) continue
+    const packed = path.join(entry.parentPath, entry.name)
+    const file = path.join(to, path.relative(from, packed).replace(/\.gz$/, ''))
+    mkdirSync(path.dirname(file), { recursive: true })
+    writeFileSync(file, gunzipSync(readFileSync(packed)))
+  }
 }

@@ -1,52 +1,26 @@
 /**
  * Writes data directories with a release of meshmq, for later builds to open:
  * `node test/releases/write.js PROJECT NAME`. PROJECT is a folder with that release in its node_modules. The result is
- * the folder test/releases/NAME/, with one compressed file for each file of a node.
+ * the folders `sole` and `three` in test/releases/NAME/, with one compressed file for each file of a node.
  *
- * The directories have everything that a directory can hold: queues of each kind, bindings, messages that wait, are
+ * The directories have all that the first release knew: queues of each kind, bindings, messages that wait, are
  * delayed, are held or came back, a checkpoint with a log after it, and a last write that was torn. This file is plain
  * JavaScript, since the release runs without the tools of the checkout.
  */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import {
-  closeSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs'
-import { createRequire } from 'node:module'
+import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import process from 'node:process'
-import { pathToFileURL } from 'node:url'
-import { gzipSync } from 'node:zlib'
-
-const [project, name] = process.argv.slice(2)
-if (name === undefined) throw new Error('usage: node test/releases/write.js PROJECT NAME')
-const { resolve } = createRequire(path.resolve(project, 'package.json'))
-const root = path.dirname(resolve('meshmq/package.json'))
-const { connect } = await import(pathToFileURL(path.join(root, 'dist/client/index.js')).href)
-const target = path.join(import.meta.dirname, name)
+import { connect, end, pack, ready, startNode, target } from './writing.js'
 
 const DAY_MS = 24 * 60 * 60 * 1000
-const READY_LOOKS_MAX = 300
 /** Number of bytes that are missing from the last write. */
 const TORN_BYTES = 24
 
-/** With small files and frequent checkpoints the directories stay small. */
-const small = { segmentBytes: 2 * 1024 * 1024, checkpointBytes: 4096, diskReserveBytes: 0, logger: 'warn' }
-
-rmSync(target, { recursive: true, force: true })
 await writeRelease('sole', ['n1'], 7391)
 await writeRelease('three', ['n1', 'n2', 'n3'], 7394)
 
 async function writeRelease(kind, ids, firstPort) {
+  rmSync(path.join(target, kind), { recursive: true, force: true })
   const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-release-'))
   const cluster = Object.fromEntries(ids.map((id, i) => [id, `ws://127.0.0.1:${firstPort + i}`]))
   const start = (id) => startNode(scratch, id, cluster)
@@ -65,30 +39,6 @@ async function writeRelease(kind, ids, firstPort) {
   } finally {
     rmSync(scratch, { recursive: true, force: true })
   }
-}
-
-function startNode(scratch, id, cluster) {
-  const config = path.join(scratch, `${id}.json`)
-  const own = { id, listen: new URL(cluster[id]).host, dataDir: path.join(scratch, id), cluster }
-  writeFileSync(config, JSON.stringify({ ...small, ...own }))
-  const main = path.join(root, 'dist/node/cli/main.js')
-  return spawn(process.execPath, [main, 'start', '--config', config], { stdio: 'inherit' })
-}
-
-async function end(node, signal) {
-  const exit = once(node, 'exit')
-  node.kill(signal)
-  await exit
-}
-
-async function ready(cluster) {
-  const isReady = async (url) =>
-    (await fetch(`${url.replace('ws', 'http')}/readyz`).catch(() => undefined))?.ok === true
-  for (let look = 0; look < READY_LOOKS_MAX; look++) {
-    if ((await Promise.all(Object.values(cluster).map(isReady))).every(Boolean)) return
-    await new Promise((resolve) => setTimeout(resolve, 100))
-  }
-  throw new Error('the nodes are not ready')
 }
 
 /** These are in the checkpoint later. */
@@ -149,15 +99,4 @@ function tearLastWrite(folder) {
     return
   }
   throw new Error(`the log in ${folder} is empty`)
-}
-
-function pack(from, to) {
-  for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
-    // LevelDB's lock file and its diary (LOCK, LOG) are not data.
-    if (!entry.isFile() || /^LO(CK|G)/.test(entry.name)) continue
-    const file = path.join(entry.parentPath, entry.name)
-    const packed = path.join(to, `${path.relative(from, file)}.gz`)
-    mkdirSync(path.dirname(packed), { recursive: true })
-    writeFileSync(packed, gzipSync(readFileSync(file), { level: 9 }))
-  }
 }

@@ -1,11 +1,40 @@
 /** Reads a node's HTTP side for tests. */
+import { request } from 'node:https'
+import { buffer } from 'node:stream/consumers'
 import type { NodeStatus } from '../../node/admin/source.ts'
 import { eventually } from './eventually.ts'
 
+/** Certificates of the authorities that requests to `wss://` nodes trust, in PEM. */
+export const trusted: string[] = []
+
 /** `url` is the node's WebSocket URL. */
 export function get(url: string, path: string, headers: Record<string, string> = {}): Promise<Response> {
+  return ask(url, path, { headers: { connection: 'close', ...headers }, signal: AbortSignal.timeout(5_000) })
+}
+
+/** Asks the leader at `url` to go on to the newest machine version. */
+export function askToUpgrade(url: string, headers: Record<string, string> = {}): Promise<Response> {
+  return ask(url, '/cluster/upgrade', {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', ...headers },
+    body: '{}',
+  })
+}
+
+function ask(
+  url: string,
+  path: string,
+  init: { headers: Record<string, string>; signal?: AbortSignal; method?: string; body?: string },
+): Promise<Response> {
   const target = new URL(path, url.replace(/^ws/, 'http'))
-  return fetch(target, { headers: { connection: 'close', ...headers }, signal: AbortSignal.timeout(5_000) })
+  if (target.protocol === 'http:' || trusted.length === 0) return fetch(target, init)
+  // `fetch` takes no authorities.
+  return new Promise((resolve, reject) => {
+    const asking = request(target, { ...init, ca: trusted, agent: false }, (answer) => {
+      buffer(answer).then((body) => resolve(new Response(body, { status: answer.statusCode! })), reject)
+    })
+    asking.on('error', reject).end(init.body)
+  })
 }
 
 export async function isReady(url: string): Promise<boolean> {

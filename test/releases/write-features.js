@@ -1,0 +1,169 @@
+/**
+ * Writes the directories of three nodes and a backup with a release from 0.2.0 on, in which every feature has left its
+ * state: `node test/releases/write-features.js PROJECT NAME`, as for write.js. The result is the folder
+ * test/releases/NAME/features, which features.test.ts opens.
+ *
+ * The checkpoints have an exchange and an idle queue that expires. Release 0.2.0 cannot read such a checkpoint itself.
+ */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import { gzipSync } from 'node:zlib'
+import amqp from 'amqplib'
+import { connect, end, pack, ready, startNode, target } from './writing.js'
+
+const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
+const TOKEN = 'the-token-of-the-operators'
+const AMQP_ADDRESS = '127.0.0.1:7390'
+/** In the bodies of messages that compactions must cut out. */
+const NEIGHBOUR = 'a settled neighbour'
+const ROUNDS_MAX = 60
+
+const ids = ['n1', 'n2', 'n3']
+const cluster = Object.fromEntries(ids.map((id, i) => [id, `ws://127.0.0.1:${7397 + i}`]))
+const folder = path.join(target, 'features')
+const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-release-'))
+const nodes = ids.map((id) =>
+  startNode(scratch, id, cluster, {
+    tokens: [TOKEN],
+    trailingLogBytesMax: 1024 * 1024,
+    ...(id === 'n1' && { amqp: { listen: AMQP_ADDRESS } }),
+  }),
+)
+try {
+  await ready(cluster)
+  const client = await connect({ servers: Object.values(cluster), token: TOKEN, logger: false })
+  await cutEntries(client)
+  await declareOverAmqp()
+  await fill(client)
+  await leaveWorkUnderWay(client)
+  rmSync(folder, { recursive: true, force: true })
+  const told = await tell(client)
+  // A backup makes a checkpoint on its node.
+  let backup
+  for (const url of Object.values(cluster)) backup = await backupAt(url)
+  await client.queue('late').send('after the backup')
+  await Promise.all(nodes.map((node) => end(node, 'SIGKILL')))
+  void client.close()
+  for (const id of ids) pack(path.join(scratch, id), path.join(folder, id))
+  writeFileSync(path.join(folder, 'backup.gz'), gzipSync(backup, { level: 9 }))
+  writeFileSync(path.join(folder, 'told.json'), `${JSON.stringify(told, undefined, 2)}\n`)
+} finally {
+  for (const node of nodes) node.kill('SIGKILL')
+  rmSync(scratch, { recursive: true, force: true })
+}
+
+/** One message waits, and the others of its entry are settled. More traffic makes the nodes compact their logs. */
+async function cutEntries(client) {
+  const [kept, passing] = [client.queue('kept'), client.queue('passing')]
+  for (const queue of [kept, passing]) await queue.declare()
+  const neighbour = () => passing.send(NEIGHBOUR.padEnd(20_000))
+  await Promise.all([neighbour(), kept.send('between settled messages'), neighbour()])
+  const hasNeighbours = (id) => {
+    const wal = path.join(scratch, id, 'wal')
+    return readdirSync(wal).some((name) => readOrEmpty(path.join(wal, name)).includes(NEIGHBOUR))
+  }
+  for (let round = 0; ids.some(hasNeighbours); round++) {
+    if (round === ROUNDS_MAX) throw new Error('no compaction has cut the entry')
+    await passing.send(new Uint8Array(500_000))
+    await passing.purge()
+    await setTimeout(500)
+  }
+}
+
+/** A compaction may remove the file. */
+function readOrEmpty(file) {
+  try {
+    return readFileSync(file)
+  } catch {
+    return Buffer.alloc(0)
+  }
+}
+
+async function declareOverAmqp() {
+  const connection = await amqp.connect(`amqp://any:${TOKEN}@${AMQP_ADDRESS}`)
+  const channel = await connection.createConfirmChannel()
+  await channel.assertExchange('unrouted', 'fanout')
+  await channel.assertExchange('events', 'topic', { alternateExchange: 'unrouted' })
+  await channel.assertExchange('documents', 'headers')
+  await channel.bindExchange('documents', 'events', 'document.#')
+  await channel.assertQueue('mail', { expires: DAY_MS, deadLetterExchange: 'unrouted', maxLength: 100 })
+  await channel.bindQueue('mail', 'events', 'mail.*')
+  await channel.assertQueue('prints')
+  await channel.bindQueue('prints', 'documents', '', { format: 'pdf' })
+  channel.publish('events', 'mail.sent', Buffer.from('hello'), { contentType: 'text/plain', headers: { tries: 2 } })
+  await channel.waitForConfirms()
+  await connection.close()
+}
+
+async function fill(client) {
+  const declare = async (name, settings) => {
+    await client.queue(name).declare(settings)
+    return client.queue(name)
+  }
+  await declare('late')
+  const ranked = await declare('ranked', { maxPriority: 9 })
+  for (const priority of [1, 9, 5]) await ranked.send(`priority ${priority}`, { priority })
+  const keyed = await declare('keyed', { perKey: { concurrency: 1, rate: { count: 100, perMs: 1_000 } } })
+  for (const body of ['a1', 'a2', 'b1']) await keyed.send(body, { key: body[0] })
+  const timed = await declare('timed', { ttlMs: 30 * DAY_MS })
+  await timed.send('lives for a week', { ttlMs: 7 * DAY_MS, headers: { at: new Date(0) }, correlationId: 'c' })
+  await timed.send('comes in a day', { delayMs: DAY_MS })
+  const scheduled = await declare('scheduled')
+  await scheduled.send('comes at its time', { deliverAt: Date.now() + 300 * DAY_MS })
+  const once = await declare('once')
+  await once.send('paid', { dedupId: 'payment-1', dedupMs: 7 * DAY_MS })
+  const full = await declare('full', { maxLength: 1, maxBytes: 1_000, overflow: 'reject', singleActive: true })
+  await full.send('the only one')
+  const paused = await declare('paused', { rate: { count: 5, perMs: 1_000 } })
+  await paused.send('waits')
+  await paused.pause()
+
+  await declare('failed')
+  const billing = await declare('billing', {
+    maxAttempts: 5,
+    deadLetter: 'failed',
+    retry: { initialMs: HOUR_MS, maxMs: DAY_MS },
+  })
+  await billing.bind('orders.#')
+  for (const body of ['rejected', 'retried']) await client.publish('orders.paid', body)
+  const [rejected, retried] = await billing.receive({ max: 2 })
+  await rejected.reject({ error: 'no address' })
+  await retried.nack({ delayMs: HOUR_MS })
+  await client.admin.setQueues('billing', { maxAttempts: 9 })
+  await client.admin.setQueues('reports.#', { visibilityTimeoutMs: 600_000 })
+
+  await client.admin.setUser('ada', { password: 'a long password', rights: { queues: ['late'] } })
+  await client.admin.setUser('shop', { tokens: { main: 'the-token-of-the-shop' }, rights: { publish: ['orders.#'] } })
+}
+
+/** A move that takes ten minutes, and a consumer that holds the message of an auto-delete queue. */
+async function leaveWorkUnderWay(client) {
+  const [from, to, temporary] = ['from', 'to', 'temporary'].map((name) => client.queue(name))
+  for (const queue of [from, to]) await queue.declare()
+  await Promise.all(Array.from({ length: 600 }, (_, i) => from.send(i)))
+  from.move({ to: 'to', perSecond: 1 }).catch(() => {})
+  while ((await to.stats()).ready === 0) await setTimeout(100)
+  await temporary.declare({ durable: false })
+  await temporary.send('held')
+  await new Promise((resolve) => void temporary.consume(() => new Promise(() => resolve())))
+}
+
+async function tell(client) {
+  const definitions = await client.admin.exportDefinitions()
+  const messages = {}
+  for (const queue of ['kept', 'mail', 'ranked', 'keyed', 'timed', 'once', 'full', 'paused', 'failed', 'billing']) {
+    messages[queue] = await client.queue(queue).peek({ max: 9 })
+  }
+  return { definitions, messages }
+}
+
+async function backupAt(url) {
+  const client = await connect({ servers: url, token: TOKEN })
+  const parts = []
+  for await (const part of client.admin.backup()) parts.push(part)
+  await client.close()
+  return Buffer.concat(parts)
+}
