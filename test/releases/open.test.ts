@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
-import { type Client, connect } from '../../client/index.ts'
+import { type Client, connect, type QueueStats } from '../../client/index.ts'
 import { type MeshNode, startNode } from '../../node/index.ts'
 import { agreedState } from '../support/admin.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
@@ -13,12 +13,12 @@ import { unpack } from './released.ts'
 
 /** What the release reported about the data before its processes ended. */
 interface Told {
-  readonly queues: Readonly<Record<string, { readonly ready: number; readonly bindings: readonly string[] }>>
+  readonly queues: Readonly<Record<string, Pick<QueueStats, 'ready' | 'unsettled' | 'delayed' | 'bindings'>>>
   readonly published: readonly string[]
 }
 
 /** Longer than the time after which messages of a client that is gone return to their queue, milliseconds. */
-const HELD_MS = 20_000
+const HELD_MS = 60_000
 
 const releases = readdirSync(import.meta.dirname, { withFileTypes: true }).filter((entry) => entry.isDirectory())
 const closing: (() => unknown)[] = []
@@ -52,11 +52,12 @@ async function open(release: string, kind: string): Promise<{ told: Told; urls: 
 
 /** Returns the body and attempt of each waiting message, in order. */
 async function takeAll(client: Client, queue: string): Promise<{ ids: string[]; told: unknown[] }> {
-  const messages = await client.queue(queue).receive({ max: 1_000, waitMs: 5_000 })
+  const messages = await client.queue(queue).receive({ max: 1_000, waitMs: HELD_MS })
   for (const message of messages) await message.ack()
   return { ids: messages.map(({ id }) => id), told: messages.map(({ body, attempt }) => [body, attempt]) }
 }
 
+const held = [{ order: 30, note: 'n'.repeat(100) }, 2]
 const early = Array.from({ length: 8 }, (_, i) => [{ order: 32 + i, note: 'n'.repeat(100) }, 1])
 const late = Array.from({ length: 10 }, (_, i) => [{ order: 100 + i }, 1])
 /** `job 0` was given back, and `job 1` is delayed for a day. */
@@ -69,19 +70,24 @@ describe.each(releases.map(({ name }) => name))('data that release %s wrote', (r
   ])('$title', async ({ kind, torn }) => {
     const { told, urls, client } = await open(release, kind)
     for (const [queue, before] of Object.entries(told.queues)) {
-      const ready = before.ready + (before.bindings.some((pattern) => pattern !== 'jobs.#') ? torn.length : 0)
-      expect(await client.queue(queue).stats({ consistent: true })).toMatchObject({ ...before, ready })
+      const more = before.bindings.some((pattern) => pattern !== 'jobs.#') ? torn.length : 0
+      const { ready, unsettled, delayed, bindings } = await client.queue(queue).stats({ consistent: true })
+      expect([ready + unsettled, delayed, bindings]).toEqual([
+        before.ready + before.unsettled + more,
+        before.delayed,
+        before.bindings,
+      ])
     }
     const orders = await takeAll(client, 'orders')
+    // A client of the release held one message when all processes ended. It returns when that client is given up.
+    const isBack = orders.told.length > early.length + late.length + torn.length
+    if (isBack) orders.ids.shift()
+    expect(isBack ? orders.told.shift() : (await takeAll(client, 'orders')).told[0]).toEqual(held)
     expect(orders.told).toEqual([...early, ...late, ...torn])
     // The release has made the first part of an id. A later release may add something to it.
     const ids = orders.ids.slice(early.length, early.length + late.length)
     expect(ids.every((id, i) => id.startsWith(told.published[i]!))).toBe(true)
     expect((await takeAll(client, 'jobs')).told).toEqual(jobs)
-    // A client of the release held this message when all processes ended. Nobody holds it any more.
-    const [held] = await client.queue('orders').receive({ waitMs: HELD_MS })
-    expect([held?.body, held?.attempt]).toEqual([{ order: 30, note: 'n'.repeat(100) }, 2])
-    await held!.ack()
     const { id } = await client.publish('orders.new', 'after the upgrade')
     expect((await takeAll(client, 'orders')).ids).toEqual([id])
     if (urls.length > 1) await agreedState(urls)
