@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { Command } from 'commander'
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
-import type { Secret, Service } from 'kubernetes-types/core/v1.js'
+import type { Pod, Secret, Service } from 'kubernetes-types/core/v1.js'
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.js'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
@@ -128,6 +128,18 @@ describe('the Kubernetes manifests', () => {
     const keys = container.env!.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? [])
     expect(keys.map(({ key }) => key)).toEqual(Object.keys(secret.stringData!))
     for (const { name } of keys) expect(name).toBe(secret.metadata!.name)
+  })
+
+  it('have a pod that works on the volume of a member as the same user, and gets no clients', async () => {
+    const pod = parse(read('volume-pod.yaml')) as Pod
+    const typed = `export const pod: import('kubernetes-types/core/v1.js').Pod = ${JSON.stringify(pod)}`
+    expect(await compile(typed)).toBe('')
+    expect(pod.metadata!.labels).toBeUndefined()
+    expect(pod.spec!.securityContext).toEqual(template.spec!.securityContext)
+    expect(pod.spec!.containers[0]!.volumeMounts).toContainEqual(container.volumeMounts![0])
+    expect(pod.spec!.volumes![0]!.persistentVolumeClaim!.claimName).toBe(
+      `${volumeClaimTemplates![0]!.metadata!.name}-MEMBER`,
+    )
   })
 
   it('refuse to run with the secrets as they are in the repository', async () => {

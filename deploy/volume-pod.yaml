@@ -1,0 +1,35 @@
+# A pod for work on the volume of a stopped member in Kubernetes, such as a restore (docs/DEPLOYMENT.md). The claim at
+# the end needs the name of that member's pod. The file is not in kubernetes/, because all files there are applied
+# together.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: meshmq-volume
+spec:
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 1
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 1000
+    runAsGroup: 1000
+    fsGroup: 1000
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: { type: RuntimeDefault }
+  containers:
+    - name: meshmq
+      image: meshmq
+      command: [sleep, infinity]
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: { drop: [ALL] }
+      volumeMounts:
+        - name: data
+          mountPath: /data
+        - name: tmp
+          mountPath: /tmp
+  volumes:
+    - name: data
+      persistentVolumeClaim: { claimName: data-MEMBER }
+    - name: tmp
+      emptyDir: {}
