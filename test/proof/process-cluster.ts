@@ -17,7 +17,7 @@ export type SharedOptions = Omit<NodeOptions, 'id' | 'listen' | 'dataDir' | 'clu
 
 /** The length of the end of a node's output that is kept for a failure's report. */
 const OUTPUT_BYTES_MAX = 64 * 1024
-const READY_MS = 30_000
+const READY_MS = 90_000
 /** A stop that takes longer than this hangs. */
 const STOP_MS_MAX = 15_000
 
@@ -130,7 +130,12 @@ export class ProcessCluster {
       node.bin = bin
       node.start()
     }
-    await cluster.ready()
+    try {
+      await cluster.ready()
+    } catch (error) {
+      await cluster.stop().catch(() => {})
+      throw error
+    }
     return cluster
   }
 

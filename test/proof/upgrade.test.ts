@@ -61,7 +61,7 @@ it.each([
     const got: { old: number[]; present: number[] } = { old: [], present: [] }
     for (const [name, client] of Object.entries({ old, present })) {
       const take = ({ body }: { readonly body: unknown }) => got[name as keyof typeof got].push(body as number)
-      await client.subscribe('load', take, { queue: `for-${name}`, concurrency: 1 })
+      await client.subscribe('load', take, { queue: `for-${name}`, concurrency: 100 })
       await client.respond(`echo.${name}`, ({ body }) => body)
     }
     let sent = 0
