@@ -70,7 +70,7 @@ describe.each(Object.entries(closes))('before %s', (_, close) => {
     if (how === 'basic.consume') client.send(1, consume(queue, false))
     else for (let i = 0; i < 4; i++) client.send(1, { name: 'basic.get', queue, noAck: false })
     await eventually(() => client.methods.length === 4)
-    client.send(1, declare(newName()))
+    for (let i = 0; i < 5; i++) client.send(1, declare(newName()))
     client.send(1, { name: 'basic.ack', deliveryTag: 1, multiple: false })
     client.send(1, { name: 'basic.reject', deliveryTag: 2, requeue: false })
     client.send(1, { name: 'basic.nack', deliveryTag: 3, multiple: false, requeue: false })

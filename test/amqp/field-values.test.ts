@@ -169,6 +169,8 @@ describe('headers above frame_max', () => {
         expect(Object.entries(headers)).toEqual(expect.arrayContaining(Object.entries(kept)))
         expect(Object.keys(kept).length + Number(count)).toBe(Object.keys(headers).length)
       }),
+      // Shrinking such large tables takes minutes.
+      { endOnFailure: true },
     )
   })
 })
