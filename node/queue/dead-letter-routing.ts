@@ -115,13 +115,25 @@ export function deadLetterRoute(
   if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
   const passed = queuesPassed(history) ?? queuesSinceRejection(deaths)
   const queues = route.queues.filter(({ name }) => !passed.has(name))
-  const isTooMany = transfer !== undefined && multipliesTooOften(transfer, queues.length)
+  const leadsBack = queues.length < route.queues.length
+  const isTooMany =
+    transfer !== undefined &&
+    (multipliesTooOften(transfer, queues.length) || (leadsBack && feedEachOther(state, queues)))
   return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(history)) ? undefined : queues, cost }
 }
 
 /** The first fan-out of a dead letter is as free as that of a publish. */
 function multipliesTooOften({ copies }: Transfer, queues: number): boolean {
   return copies > 1 && queues > 1 && copies * queues > DEAD_LETTER_COPIES_MAX
+}
+
+/**
+ * A route that leads back to its own queue mostly had brought the message to all of its queues. If each of them publishes
+ * its copy again, the copies are squared at once.
+ */
+function feedEachOther(state: State, queues: readonly Queue[]): boolean {
+  const publishing = queues.filter((queue) => typeof settingOf(state, queue, 'deadLetter') === 'object')
+  return publishing.length ** 2 > DEAD_LETTER_COPIES_MAX
 }
 
 /** The rule of machine version 4, which does not notice moves, or circles longer than the list of deaths. */

@@ -28,6 +28,24 @@ it.each([
   },
 )
 
+it.each([
+  ['publish theirs too', { ttlMs: 100, deadLetter: { topic: 'orders.expired' } }, [0, 300]],
+  ['only listen', {}, [2, 0]],
+] as const)(
+  'Dead letters on a topic that 300 queues hear, which %s, are no more than the queues',
+  (_, settings, expected) => {
+    const { client, configure, ready, runTimers } = scene(new World())
+    for (const queue of names(300)) {
+      configure(queue, settings)
+      client.control({ type: 'bind', queue, pattern: 'orders.*' })
+    }
+    configure('q0', { ttlMs: 100, deadLetter: { topic: 'orders.expired' } })
+    client.publish('orders.created')
+    runTimers(DAY_MS)
+    expect(ready('q1', DEAD_LETTERS)).toEqual(expected)
+  },
+)
+
 it('A circle that an unset closes ends in the common queue', () => {
   const { configure, set, send, ready, runTimers } = scene()
   configure('b', { ttlMs: 10 })
