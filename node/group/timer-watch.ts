@@ -51,9 +51,10 @@ export class TimerWatch {
     this.stop()
     this.#dueMs = dueMs
     const pauseMs = Math.max(this.#clock.isVirtual ? 0 : PAUSE_MS_MIN, dueMs - this.#now())
-    this.#cancel = this.#clock.setTimer(Math.min(pauseMs, PAUSE_MS_MAX), () => {
+    const timerMs = this.#clock.isVirtual ? pauseMs : Math.min(pauseMs, PAUSE_MS_MAX)
+    this.#cancel = this.#clock.setTimer(timerMs, () => {
       this.stop()
-      if (pauseMs > PAUSE_MS_MAX) this.#arm(dueMs)
+      if (pauseMs > timerMs) this.#arm(dueMs)
       else this.#onDue()
     })
   }

@@ -32,7 +32,7 @@ export class MemoryNode {
 
   /** Resolves when the node serves clients. */
   static async start(clock: TestClock): Promise<MemoryNode> {
-    const config = parseNodeOptions({
+    const parsed = parseNodeOptions({
       id: ID,
       listen: '127.0.0.1:0',
       dataDir: '/',
@@ -41,8 +41,9 @@ export class MemoryNode {
       segmentBytes: 2 * 1024 * 1024,
       // No other node and no client can vanish, so that nobody need look for signs of life often.
       nodeGraceMs: HOUR_MS,
-      clientHeartbeatMs: HOUR_MS,
     })
+    // This is longer than the option allows. Each heartbeat ends the idle time that the test clock skips.
+    const config = { ...parsed, clientHeartbeatMs: 24 * HOUR_MS }
     const storage = await openStorage({
       files: new MemoryFiles(),
       dataDir: config.dataDir,

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 
-const DAY_MS = 86_400_000
+const MONTH_MS = 30 * 86_400_000
 
 let mesh: TestMesh
 let client: Client
@@ -30,14 +30,14 @@ async function turnsOf(work: Promise<unknown>) {
 }
 
 describe('an idle mesh', () => {
-  it('passes a day without running its checks of each second, and delivers on time', async () => {
+  it('passes a month without running its checks of each second, and delivers on time', async () => {
     const queue = client.queue('reminders')
     await queue.declare()
     const times: number[] = []
     await queue.consume(() => void times.push(mesh.now.getTime()))
-    const dueMs = mesh.now.getTime() + DAY_MS
-    await queue.send(1, { delayMs: DAY_MS })
-    expect(await turnsOf(mesh.advance(DAY_MS))).toBeLessThan(10_000)
+    const dueMs = mesh.now.getTime() + MONTH_MS
+    await queue.send(1, { delayMs: MONTH_MS })
+    expect(await turnsOf(mesh.advance(MONTH_MS))).toBeLessThan(20_000)
     expect(times).toEqual([dueMs])
   })
 
@@ -48,7 +48,7 @@ describe('an idle mesh', () => {
     await client.queue('paused').send(1)
     await client.queue('paused').pause()
     await other.queue('paused').consume(() => {})
-    expect(await turnsOf(mesh.advance(DAY_MS))).toBeLessThan(10_000)
+    expect(await turnsOf(mesh.advance(MONTH_MS))).toBeLessThan(20_000)
     expect((await client.request('echo', 7)).body).toBe(7)
   })
 })
