@@ -119,7 +119,8 @@ export class Access {
     if (password === undefined) throw this.refusal(credentials, address)
     // Unknown users take as long as others, so that the delay does not tell who exists.
     const stored = this.#users.user(name)?.password || nobodysPassword
-    const isRight = await this.#logins.attempt(name, address, () => this.#isPassword(name, password, stored))
+    const check = () => this.#isPassword(name, password, stored)
+    const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
     // The user may have changed meanwhile.
     if (!isRight || this.#users.user(name)?.password !== stored) throw this.refusal(credentials, address)
     return { name, kind: 'user', proof: stored }
