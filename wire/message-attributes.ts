@@ -9,7 +9,16 @@
  * the value plus 1, or the number of the text, from 1 on.
  */
 import { limits } from './limits.ts'
-import { checkText, copyText, type ReadyText, readFrequentText, readText, readyText, writeText } from './short-text.ts'
+import {
+  afterByteOrderMark,
+  checkText,
+  copyText,
+  type ReadyText,
+  readFrequentText,
+  readText,
+  readyText,
+  writeText,
+} from './short-text.ts'
 
 export interface MessageAttributes {
   /** How long the message may stay in a queue, milliseconds. */
@@ -162,6 +171,8 @@ export class AttributeReader {
   readonly #textsAt: number
   /** Offsets of the first texts, as far as they were needed, and of the one behind them. */
   #textStarts: number[]
+  /** Whether keys and ids are read without a leading byte-order mark. */
+  dropsByteOrderMarks = false
 
   constructor(bytes: Uint8Array, view: DataView, start: number, count: number, bits: number) {
     this.#bytes = bytes
@@ -282,7 +293,8 @@ export class AttributeReader {
 
   #startOf(text: number): number {
     this.#findTexts(text)
-    return this.#textStarts[text]! + 2
+    const start = this.#textStarts[text]! + 2
+    return this.dropsByteOrderMarks ? afterByteOrderMark(this.#bytes, start, this.#endOf(text)) : start
   }
 
   #endOf(text: number): number {

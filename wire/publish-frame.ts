@@ -256,6 +256,11 @@ export class PublishFrame {
     return this.#attributes?.commonOf(i)
   }
 
+  /** From now on, keys and ids are read without a leading byte-order mark, as machine version 4 reads them. */
+  dropByteOrderMarks(): void {
+    if (this.#attributes !== undefined) this.#attributes.dropsByteOrderMarks = true
+  }
+
   keyOf(i: number): string | undefined {
     return this.#attributes?.keyOf(i)
   }

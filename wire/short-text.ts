@@ -3,7 +3,7 @@
  * a loop takes less time than a call of TextEncoder or TextDecoder, which do the rest.
  */
 const encoder = new TextEncoder()
-const decoder = new TextDecoder('utf-8', { fatal: true })
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** Longer texts are read by TextDecoder. */
 const SHORT_BYTES = 24
 /** The places for texts that were read lately, and the longest text that gets one. */
@@ -62,13 +62,17 @@ export function checkText(bytes: Uint8Array, start: number, end: number): void {
   if (!isAscii(bytes, start, end)) decoder.decode(bytes.subarray(start, end))
 }
 
-/** Copies a text to `at`, so that equal texts have equal bytes there. Returns the offset behind it. */
+/** Copies a text to `at`. Returns the offset behind it. */
 export function copyText(bytes: Uint8Array, start: number, end: number, to: Uint8Array, at: number): number {
-  // TextDecoder leaves out this mark at the start of a text.
-  const hasMark = bytes[start] === 0xef && bytes[start + 1] === 0xbb && bytes[start + 2] === 0xbf && end - start >= 3
   let next = at
-  for (let from = hasMark ? start + 3 : start; from < end; from++) to[next++] = bytes[from]!
+  for (let from = start; from < end; from++) to[next++] = bytes[from]!
   return next
+}
+
+/** Returns where the text begins without its leading byte-order mark, if it has one. */
+export function afterByteOrderMark(bytes: Uint8Array, start: number, end: number): number {
+  const hasMark = end - start >= 3 && bytes[start] === 0xef && bytes[start + 1] === 0xbb && bytes[start + 2] === 0xbf
+  return hasMark ? start + 3 : start
 }
 
 function isAscii(bytes: Uint8Array, start: number, end: number): boolean {

@@ -11,8 +11,6 @@ import { encodeEntry, markAsCut, positionFrame, positionMessage, readStamp } fro
 import type { Run, Runs } from './runs.ts'
 import { NUMBER_BYTES, StoredFrame } from './stored-frame.ts'
 
-const BYTE_ORDER_MARK = '\ufeff'
-
 /**
  * Returns the entry with the messages and errors at the `needed` positions, which are normalized runs. The entry may have
  * been cut before. Returns the same bytes if the copy would be no smaller.
@@ -66,9 +64,7 @@ function copyOf(frame: StoredFrame, view: DataView, numbers: readonly number[]):
   const builder = new PublishFrameBuilder()
   for (const number of numbers) {
     const row = frame.rowOf(number)!
-    const read = messages.attributesOf(row)
-    const attributes = read && { ...read, key: asWritten(read.key), dedupId: asWritten(read.dedupId) }
-    builder.add(messages.topic(messages.topicNumber(row)), messages.message(row), attributes)
+    builder.add(messages.topic(messages.topicNumber(row)), messages.message(row), messages.attributesOf(row))
   }
   return builder.finish({
     group: logHeader.group(view, at),
@@ -77,11 +73,6 @@ function copyOf(frame: StoredFrame, view: DataView, numbers: readonly number[]):
     sequence: logHeader.sequence(view, at),
     seen: logHeader.seen(view, at),
   })
-}
-
-/** A reader drops one byte-order mark at the start of a text. If a mark is left, this function puts the dropped mark back. */
-function asWritten(text: string | undefined): string | undefined {
-  return text?.startsWith(BYTE_ORDER_MARK) ? BYTE_ORDER_MARK + text : text
 }
 
 function withNumbers(frame: Uint8Array, numbers: readonly number[]): Uint8Array {

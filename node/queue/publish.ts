@@ -47,6 +47,7 @@ export function applyPublish(
 ): void {
   const isFirstVersion = !step.state.rules.hasAttributes
   const frame = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(step.state.rules))
+  if (!step.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   judgeFrame(step, session, to, view, at, frame?.count, (from) => {
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(step, session, to, frame!, from)

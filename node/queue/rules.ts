@@ -41,6 +41,8 @@ const firstVersions = {
   hasQueueConditions: 4,
   /** Checkpoints have places of any order and of cut entries, and more totals. The state's hash is that of its checkpoint. */
   extendsCheckpoints: 4,
+  /** A leading byte-order mark is part of a key or a `dedupId`. */
+  keepsByteOrderMarks: 5,
   /** Timestamps go back when the wall clock is set back. */
   followsClockBack: 5,
   /** A session may end with its node's process. Its deliveries return at once when that process is gone. */

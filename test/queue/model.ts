@@ -34,6 +34,7 @@ import {
   type ModelSession,
   ModelState,
 } from './model-state.ts'
+import { attributesAsRead } from './model-texts.ts'
 import { expiryOrder, nextRestEndMs } from './model-turns.ts'
 import { mayPublish } from './model-users.ts'
 
@@ -300,7 +301,7 @@ export class Model extends ModelState {
   private publishOne(session: ModelSession, to: Attachment, frame: PublishFrame, i: number): void {
     const sequence = frame.sequence + i
     const topic = frame.topics[i]!
-    const attributes = attributesOf(frame, i)
+    const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
     const bytes = bytesOf(frame, i)
     const refusal = this.refusalOf(session, topic, attributes, bytes)
     const former = this.formerOf(topic, attributes)
@@ -353,7 +354,7 @@ export class Model extends ModelState {
     const ahead = new Map<ModelQueue, number[]>()
     const ids = new Set<string>()
     for (const [i, topic] of frame.topics.entries()) {
-      const attributes = attributesOf(frame, i)
+      const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
       const id = this.nameOf(topic, `${attributes.dedupId}`)
       if (ids.has(id)) continue
       const refusal = this.refusalOf(session, topic, attributes, bytesOf(frame, i), ahead)

@@ -78,8 +78,8 @@ export const attributeValues: Values<MessageAttributes> = {
   deliverAtMs: [-10, 15, 35, 90, 500, 500, 40_000_000_000],
   priority: [0, 2, 4, 9],
   requireQueue: [1],
-  key: ['k', 'k', 'l', 'm'],
-  dedupId: ['i', 'i', 'j'],
+  key: ['k', 'k', 'l', 'm', '\ufeffk'],
+  dedupId: ['i', 'i', 'j', '\ufeffi'],
   dedupMs: [50, 2000],
 }
 
