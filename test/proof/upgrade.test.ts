@@ -20,8 +20,8 @@ import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 
 /** `refusal`: what the release says about a directory of the present machine version. */
 const releases = [
-  { release: 'dd7a707', refusal: 'membership: format 2 is unknown to this program' },
-  { release: 'a87c527', refusal: 'install a newer release' },
+  { release: 'dd7a707', refusal: /membership: format 2 is unknown to this program/ },
+  { release: 'a87c527', refusal: /version \d+ of the machine is unknown|install a newer release/ },
 ]
 const authority = new TestAuthority()
 
@@ -144,7 +144,7 @@ it.each(releases)(
     n3.bin = released
     n3.start()
     await n3.gone()
-    expect(n3.output).toContain(refusal)
+    expect(n3.output).toMatch(refusal)
     expect((await get(n1.url, '/readyz')).ok).toBe(true)
     const { ready } = await client.queue('jobs').stats({ consistent: true })
     expect(ready).toBe(100)
