@@ -15,6 +15,7 @@ import type { NodeConfig } from './config.ts'
 import type { Gateway } from './gateway/gateway.ts'
 import type { StatusReport } from './gateway/queries.ts'
 import type { Group } from './group/group.ts'
+import { lostMajority } from './members/lost-voters.ts'
 import type { MachineUpgrade } from './members/machine-upgrade.ts'
 import { unaddressed } from './members/membership-keeper.ts'
 import type { Mesh } from './peers/mesh.ts'
@@ -101,6 +102,10 @@ export class NodeReport implements AdminSource, StatusReport {
       warnings.push(
         'in doubt: this node may have forgotten what it promised, and does not count until the cluster has made sure',
       )
+    }
+    if (group.role.leader === undefined) {
+      const lost = lostMajority(group.driver.status().membership, (id) => this.#options.mesh.identities(id))
+      if (lost !== undefined) warnings.push(lost)
     }
     const strangers = this.#unaddressed()
     if (strangers.length > 0) {

@@ -204,6 +204,8 @@ export class Node {
       group: this.#core.group,
       founded: storage.identity.founded,
       connected: (member) => this.#mesh.connected(member),
+      directoriesOf: (member) => this.#mesh.identities(member),
+      newestMembership: () => this.#core.group.driver.status().membership,
       clockAheadMs: () => this.#clocks.aheadMs,
     })
     this.#port = new HttpPort({

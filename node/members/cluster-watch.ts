@@ -7,6 +7,7 @@ import type { Clock, Membership, RoleChange, VoteRequest } from '../../raft/inde
 import { every } from '../clock.ts'
 import type { NodeConfig } from '../config.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
+import { lostMajority, type PeerDirectory } from './lost-voters.ts'
 
 const LOOK_MS = 1_000
 /** A cluster may be without a leader for this long before that is logged: an election takes a moment. */
@@ -19,6 +20,9 @@ export interface ClusterWatchOptions {
   /** The data directory belongs to a cluster, though its membership may not be applied yet. */
   readonly founded: boolean
   readonly connected: (member: string) => boolean
+  readonly directoriesOf: (member: string) => readonly PeerDirectory[]
+  /** The newest membership in the log, which decides elections. Without a leader it may never be applied. */
+  readonly newestMembership: () => Membership | undefined
   /** How far this machine's clock is ahead of the others', milliseconds. */
   readonly clockAheadMs: () => number | undefined
 }
@@ -65,13 +69,23 @@ export class ClusterWatch {
   }
 
   #lookForLeader(): void {
-    const { clock, config, connected, group } = this.#options
+    const { clock, config, connected, directoriesOf, group, newestMembership } = this.#options
     if (group.role.leader !== undefined) {
       this.#leaderlessSinceMs = undefined
       return
     }
     this.#leaderlessSinceMs ??= clock.now()
     if (clock.now() - this.#leaderlessSinceMs < LEADERLESS_MS) return
+    const lost = lostMajority(newestMembership(), directoriesOf)
+    if (lost !== undefined) return config.logger.error(lost)
+    const haveData = Object.keys(config.cluster).filter((id) => directoriesOf(id).some(({ clusterId }) => clusterId))
+    if (!this.#isFounded && haveData.length > 0) {
+      return config.logger.warn(
+        'this node has an empty data directory, and waits for a leader to take it in. If half of the voters or more have lost ' +
+          'their data, no leader can be elected: see the log of a node that has data',
+        { haveData: haveData.join(' ') },
+      )
+    }
     const missing = Object.keys(config.cluster).filter((id) => id !== config.id && !connected(id))
     const waitsFor = missing.join(' ') || 'an election'
     config.logger.warn(

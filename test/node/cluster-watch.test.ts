@@ -38,6 +38,8 @@ class Scene {
       group: this.group,
       founded,
       connected: (member) => member === 'n2',
+      directoriesOf: () => [],
+      newestMembership: () => this.group.membership,
       clockAheadMs: () => this.aheadMs,
     })
     this.watch.start()

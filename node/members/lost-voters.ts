@@ -1,0 +1,33 @@
+/** Finds out that no leader can be elected, because too many voters have come back without their data. */
+import type { Member, Membership } from '../../raft/index.ts'
+
+/** The directory that a node runs on. `clusterId` is undefined while it knows no cluster. */
+export interface PeerDirectory {
+  readonly incarnation: string
+  readonly clusterId: string | undefined
+}
+
+/**
+ * Returns the reason, for operators, or undefined if the voters with their data may still be a majority. `directoriesOf`
+ * tells what the open links know of another node.
+ */
+export function lostMajority(
+  membership: Membership | undefined,
+  directoriesOf: (node: string) => readonly PeerDirectory[],
+): string | undefined {
+  const isLost = ({ id, incarnation }: Member) => {
+    const directories = directoriesOf(id)
+    return directories.length > 0 && directories.every((each) => each.incarnation !== incarnation)
+  }
+  // During a change of voters an election needs a majority of both lists.
+  for (const voters of [membership?.voters ?? [], membership?.votersOutgoing ?? []]) {
+    const lost = voters.filter(isLost).map(({ id }) => id)
+    if (lost.length === 0 || 2 * lost.length < voters.length) continue
+    return (
+      `no leader can be elected: ${lost.join(', ')} came back with an empty or another data directory, and the other voters ` +
+      "are no majority. Mount the volumes; if their data is lost, stop this node, run 'meshmq backup FILE --data DIR' on its " +
+      'directory, and restore that backup'
+    )
+  }
+  return undefined
+}
