@@ -20,6 +20,8 @@ export interface Loss {
   readonly touched?: Runs | undefined
   /** Their holder is presumably dead. */
   readonly isDeath?: boolean
+  /** The queue stays, even if it is not durable and this was its last consumer. */
+  readonly keepsQueue?: boolean
 }
 
 /** Some deliveries of the channel are open no more, or its limit is another one. A channel that nobody needs is forgotten. */
@@ -92,7 +94,7 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
   if (channel !== undefined) useChannel(state, channel)
   startReturn(state, consumer, NOTHING, loss)
   countUse(state, queue)
-  if (!queue.durable && consumer.wait === undefined && queue.consumers.size === queue.receives) {
+  if (!queue.durable && !loss.keepsQueue && consumer.wait === undefined && queue.consumers.size === queue.receives) {
     deleteQueue(state, queue)
   }
 }

@@ -15,6 +15,7 @@ import type { RestoredState } from './checkpoint-reader.ts'
 import { type Boot, encodeNodeCommand } from './command.ts'
 import { keepsDeadLetters } from './commands/rights.ts'
 import { consumersOf } from './consumer-rows.ts'
+import { endConsumer } from './consumers.ts'
 import { applyControl } from './control.ts'
 import { assign } from './credit.ts'
 import type { DeadLetterCount } from './dead-letter-lines.ts'
@@ -388,6 +389,11 @@ export class Machine {
     if (first <= state.appliedIndex) throw new InvariantError(`entry ${first} after entry ${state.appliedIndex}`)
     const step = new Step(state, first)
     step.frame = 0
+    // An auto-delete queue waits with its messages for a consumer of the new cluster.
+    for (const consumer of [...state.consumers.values()]) {
+      if (!consumer.queue.durable && consumer.queue.owner === undefined)
+        endConsumer(state, consumer, { keepsQueue: true })
+    }
     for (const session of [...state.sessions.values()]) closeSession(step, session, 'closed')
     const { timeMs, wallMs, clockMs } = state
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])

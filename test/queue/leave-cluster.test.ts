@@ -27,3 +27,25 @@ it('All sessions end in good order, and their messages are back in their places'
   expect(restored.appliedIndex).toBe(index)
   expect(restored.stateHash()).toBe(machine.stateHash())
 })
+
+it.each([3, MACHINE_VERSION])(
+  'An auto-delete queue stays auto-delete, and keeps its messages (version %i)',
+  (version) => {
+    const world = new World()
+    world.machine.raise(version)
+    const [first, second] = [world.open(), world.open({ node: 'n2' })]
+    first.queue('jobs', 'a', { durable: false })
+    first.queue('own', 'a', { durable: false, exclusive: true })
+    first.publish('a', 'a', 'a')
+    first.consume('own', 1)
+    first.consume('jobs', 1)
+    second.consume('jobs', 1)
+    second.detach()
+    const { machine } = world
+    machine.leaveCluster(2 ** 30)
+    expect(machine.brokenInvariants()).toEqual([])
+    expect(machine.queueStats('own')).toBeUndefined()
+    const restored = restoredFrom(bytesOf(machine.checkpoint()))
+    expect(restored.queueStats('jobs')).toMatchObject({ durable: false, ready: 3, unsettled: 0, consumers: 0 })
+  },
+)

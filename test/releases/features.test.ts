@@ -46,6 +46,8 @@ describe.each(releases)('all features of release $release', ({ folder }) => {
     const mesh = await prepare(1)
     await restore(mesh, createReadStream(path.join(folder, 'backup.gz')).pipe(createGunzip()))
     await check(mesh, told, [])
+    const client = await mesh.clientOf(undefined, { token: TOKEN })
+    expect(await take(client, 'temporary')).toEqual(['held'])
   })
 
   test('are in a backup of one of its directories', async () => {
