@@ -9,8 +9,8 @@ const json: ['json', { outputFile?: string }] = ['json', { outputFile: report }]
 
 const files = (...patterns: string[]) => patterns.map((pattern) => `test/${pattern}.test.ts`)
 
-/** Most of these tests start several Node processes, one after another: a slow machine needs a second or two for each. */
-const withProcesses = { hookTimeout: 90_000, globalSetup: 'test/cli/global-setup.ts' }
+/** These tests may run the command line. */
+const withProcesses = { globalSetup: 'test/cli/global-setup.ts' }
 
 /**
  * A test file belongs to the first project that includes it, and the last project takes the rest. A project's name
@@ -20,7 +20,7 @@ const withProcesses = { hookTimeout: 90_000, globalSetup: 'test/cli/global-setup
 const projects = [
   // These need programs that npm does not have (scripts/install-programs.js).
   { name: 'programs', include: files('programs/**/*'), ...withProcesses },
-  { name: 'dashboard', include: files('dashboard/**/*'), testTimeout: 60_000, hookTimeout: 60_000 },
+  { name: 'dashboard', include: files('dashboard/**/*') },
   // The tests of the tools that measure and inject faults, and the searches of the simulators.
   {
     name: 'full',
@@ -33,12 +33,24 @@ const projects = [
     ),
     ...withProcesses,
   },
+  // These fill the machine or the log to its limits, or count the work of that. Each takes seconds of CPU time.
+  { name: 'scale-isolated', include: files('queue/{growth,work-count}', 'storage/stalls') },
+  {
+    name: 'scale',
+    include: files(
+      'node/send-window',
+      'queue/{bounded-work,dead-letter-bounds,dedup-release,limits,rest,work-bound}',
+      'releases/machine',
+      'storage/{compaction-bound,compaction-cuts,level-store}',
+    ),
+    isolate: false,
+  },
   // The files that need a port or a child process, in folders where the others do not.
   {
     name: 'processes-exceptions',
     include: files(
       'client/{frame-writer,read-in-turns,read-small-frames,sockets}',
-      'node/{dialer,frame-sockets,mesh,peer-sockets,slow-lines}',
+      'node/{certificate-renewal,dialer,frame-sockets,mesh,peer-sockets,slow-lines}',
       'storage/{kill,patience,volume-space}',
       'testing/process',
       'integration/disk',
@@ -48,13 +60,7 @@ const projects = [
   // These watch or change their whole process.
   {
     name: 'quick-isolated',
-    include: files(
-      'client/{closing-from-within,floating,logging}',
-      'node/bodies',
-      'queue/{growth,work-count}',
-      'storage/stalls',
-      '{config,testing}/**/*',
-    ),
+    include: files('client/{closing-from-within,floating,logging}', 'node/bodies', '{config,testing}/**/*'),
   },
   {
     name: 'quick',
@@ -63,7 +69,6 @@ const projects = [
       'tidy',
       'amqp/{ack-timeouts,answers,codec,large-bodies,login,message,names,queue-arguments,refusals,unknown-arguments}',
       'cli/{body,config-file,parse}',
-      'releases/machine',
       // The one file with three real nodes.
       'integration/messaging',
     ),
@@ -75,9 +80,9 @@ const projects = [
 
 export default defineConfig({
   test: {
-    // This limit is for tests that hang. The longest random tests take 30 s on a slow machine whose cores are both busy.
-    testTimeout: 90_000,
-    hookTimeout: 30_000,
+    // These limits are for hangs. The longest random tests take 30 s on a slow machine whose cores are both busy.
+    testTimeout: 180_000,
+    hookTimeout: 90_000,
     pool: 'forks',
     maxWorkers: 2,
     reporters: ['default', new SlowestFiles(), ...(report === undefined ? [] : [json])],

@@ -36,6 +36,7 @@ export function stagesOf(isFull) {
     { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, isAlone: true },
     { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, isAlone: true },
     { name: 'test', command: TEST, budgetSeconds: 100, isAlone: true, hasTests: true },
+    { name: 'scale', command: 'npm run test:scale', budgetSeconds: 70, isAlone: true, hasTests: true },
     { name: 'processes', command: 'npm run test:processes', budgetSeconds: 280, hasTests: true },
     { name: 'programs', command: withPrograms('npm run test:programs'), budgetSeconds: 50, hasTests: true },
     { name: 'dashboard', command: withPrograms('npm run test:dashboard'), budgetSeconds: 30, hasTests: true },

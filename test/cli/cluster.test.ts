@@ -125,7 +125,7 @@ describe('a change of the members', () => {
       const leads = await agreedLeader(Object.values(founders))
       return (await statusOf(urls[leads]!)).members.find(({ id }) => id === 'n4')?.connected
     }
-    await eventually(linked, { withinMs: 20_000 })
+    await eventually(linked)
 
     // Its link is open, but nothing that is sent arrives.
     added.child.kill('SIGSTOP')
@@ -133,12 +133,12 @@ describe('a change of the members', () => {
     expect([late.code, late.stdout]).toEqual([1, ''])
     expect(late.stderr).toMatch(/^meshmq: Timeout: 'n4' has not caught up with the log yet: [^\n]+\n$/)
     added.child.kill('SIGCONT')
-    await eventually(linked, { withinMs: 20_000 })
+    await eventually(linked)
     expect(await cluster(Object.values(founders), 'add', 'n4', '--promote')).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/^voters {4}n1 n2 n4\nlearners {2}-$/m),
     })
-  }, 60_000)
+  })
 })
 
 describe('the status', () => {

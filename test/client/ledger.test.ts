@@ -132,7 +132,7 @@ it('whatever breaks, confirmed messages were applied once and in order, "not app
   )
   // If the property never met one of these cases, it would say nothing about it.
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(10)
-}, 60_000)
+})
 
 function byBody<T extends { readonly body: number }>(all: readonly T[]): Map<number, T[]> {
   const map = new Map<number, T[]>()

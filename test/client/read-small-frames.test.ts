@@ -95,7 +95,7 @@ describe.each([
       }),
       { numRuns: runs(200) },
     )
-  }, 60_000)
+  })
 
   it('gets no message that follows the close', async () => {
     expect(await eventsOf([small, close, small], isAccepted, withReader)).toEqual(['message true 0102', 'close 1000'])

@@ -63,4 +63,4 @@ it('a deep backlog does not hold up the live messages of its neighbour, in the s
     `${consumed} in ${Math.round(tookMs)} ms; ${waits.length} live ones waited for p50 ${at(0.5)}, max ${at(1)}`,
   )
   expect(at(1)).toBeLessThan(WAIT_MAX)
-}, 60_000)
+})

@@ -58,9 +58,7 @@ describe('a node', () => {
     expect(socket.socket.bufferedAmount).toBeGreaterThan(1024 * 1024)
     await Promise.all(['n2', 'n3'].map((id) => mesh.startNode(id)))
     const confirmed = () => socket.frames.findLast((frame) => frame[0] === FrameKind.confirm)
-    await eventually(() => confirmed() !== undefined && decodeConfirmFrame(confirmed()!) === count, {
-      withinMs: 20_000,
-    })
+    await eventually(() => confirmed() !== undefined && decodeConfirmFrame(confirmed()!) === count, {})
     socket.socket.terminate()
   })
 

@@ -52,7 +52,7 @@ async function consume(client: Client, queue: string, topic: string, count: numb
   const numbers: number[] = []
   const take = ({ body }: { readonly body: unknown }) => void numbers.push((body as { number: number }).number)
   const subscription = await client.subscribe(topic, take, { queue })
-  await eventually(() => numbers.length >= count, { withinMs: 20_000, what: `${count} messages of ${queue}` })
+  await eventually(() => numbers.length >= count, { what: `${count} messages of ${queue}` })
   await subscription.close()
   return numbers
 }
@@ -86,7 +86,7 @@ describe('checkpoints under load', () => {
       await publish(client, 'flow', round * 2_000, 2_000)
       await eventually(() => received === (round + 1) * 2_000)
       // Compaction is paced. On a busy machine it may be some segments behind, but not for long.
-      await eventually(() => mesh.ids.every((id) => logBytes(mesh, id) <= LOG_BYTES_MAX), { withinMs: 20_000 })
+      await eventually(() => mesh.ids.every((id) => logBytes(mesh, id) <= LOG_BYTES_MAX))
     }
     // 24 MB of messages have gone through the queue.
     for (const id of mesh.ids) {
@@ -112,7 +112,7 @@ describe('checkpoints under load', () => {
       if (round % 10 === 9) await eventually(() => received === (round + 1) * 200)
     }
     // 32 MB have gone through the log, and 160 KB of that wait.
-    await eventually(() => mesh.ids.every((id) => logBytes(mesh, id) < 14 * MIB), { withinMs: 20_000 })
+    await eventually(() => mesh.ids.every((id) => logBytes(mesh, id) < 14 * MIB))
     await client.close()
     await Promise.all(mesh.ids.map((id) => mesh.stopNode(id)))
     rmSync(mesh.dataDir('n3'), { recursive: true })
@@ -158,7 +158,7 @@ describe("a follower that was away for longer than the leader's log goes back", 
       for (; loading; loaded += 100) await publish(client, 'a', loaded, 100)
     })()
     await mesh.startNode(away)
-    await eventually(async () => (await metricOf(mesh.url(away), 'meshmq_installs_total')) > 0, { withinMs: 20_000 })
+    await eventually(async () => (await metricOf(mesh.url(away), 'meshmq_installs_total')) > 0)
     await mesh.node(away).ready()
     loading = false
     await load
@@ -206,7 +206,7 @@ describe("a follower that was away for longer than the leader's log goes back", 
     await eventually(async () => (await statusOf(mesh.url(leader))).firstIndex > 1)
     // The directory was emptied. The node comes back as a learner by an install, and then takes its old place.
     await mesh.startNode(away)
-    await eventually(async () => (await statusOf(mesh.url(away))).member === 'voter', { withinMs: 20_000 })
+    await eventually(async () => (await statusOf(mesh.url(away))).member === 'voter')
     await mesh.agreedState()
     await mesh.stopNode(stays)
     expect(await consume(await mesh.client(away), 'q', 'a', 4_000)).toEqual(upTo(4_000))

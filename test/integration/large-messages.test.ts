@@ -53,7 +53,7 @@ describe('a message of 16 MiB', { timeout: TEST_MS }, () => {
       await declare(publisher, queue)
       await Promise.all(['before', bytesOf(FULL_BYTES, i), 'after'].map((body) => publisher.publish(queue, body)))
       await clients[(i + 1) % 3]!.subscribe(queue, (message) => void received.push(message), { queue })
-      await eventually(() => received.length === 3, { withinMs: 20_000 })
+      await eventually(() => received.length === 3)
       expect([received[0]!.body, isSame(received[1]!.body, i), received[2]!.body]).toEqual(['before', true, 'after'])
       expect(received.map(({ attempt }) => attempt)).toEqual([1, 1, 1])
     }

@@ -20,7 +20,7 @@ beforeAll(async () => {
   const logger = { debug() {}, info() {}, error() {}, warn }
   mesh = await TestMesh.start({ logger, tokens: [tokenOf('root')], amqp: { listen: '127.0.0.1:0' } }, 1)
   root = await connect(mesh.url('n1'), { token: tokenOf('root'), logger: false })
-}, 60_000)
+})
 
 afterAll(async () => {
   await root?.close()

@@ -189,7 +189,7 @@ it('goes over to TLS node by node, and loses no message', async () => {
   }
   await load.stop()
   await expect(mesh.clientOf(mesh.urls, { connectTimeoutMs: 1_000, logger: false })).rejects.toThrow('write wss://')
-}, 60_000)
+})
 
 describe('new files', () => {
   it('are used by a running cluster, which loses no message', async () => {
@@ -206,7 +206,7 @@ describe('new files', () => {
     await mesh.startNode('n2')
     await mesh.ready()
     await load.stop()
-  }, 60_000)
+  })
 
   it('that do not fit are not used, and the operator hears why', async () => {
     const tls = await authority.sign('broken')

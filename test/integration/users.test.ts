@@ -17,7 +17,7 @@ let app: Client
 
 beforeAll(async () => {
   mesh = await TestMesh.start()
-}, 60_000)
+})
 
 afterAll(async () => {
   await Promise.all([root, app].map((client) => client?.close()))
@@ -47,7 +47,7 @@ it('The first user ends the access for everybody, and has to be an admin', async
   await expect(mesh.client('n2', { ...ROOT, password: 'wrong' })).rejects.toMatchObject({ code: 'Unauthorized' })
   root = await open('n2', ROOT)
   expect(await root.admin.users()).toEqual([{ user: 'root', hasPassword: true, tokens: [], rights }])
-}, 60_000)
+})
 
 it('A program may do what its rights say, and errors name the right that it lacks', async () => {
   await root.queue('jobs').declare()
@@ -82,7 +82,7 @@ it('A program may do what its rights say, and errors name the right that it lack
   for (const [call, right] of refusals) {
     await expect(call()).rejects.toMatchObject({ code: 'Forbidden', message: expect.stringContaining(right) })
   }
-}, 60_000)
+})
 
 it('A change of rights takes effect at once for a program that is connected', async () => {
   const taken: unknown[] = []
@@ -93,7 +93,7 @@ it('A change of rights takes effect at once for a program that is connected', as
   await expect(subscription.closed).rejects.toMatchObject({ code: 'Cancelled' })
   await expect(app.publish('jobs.b', 'unseen')).rejects.toMatchObject({ code: 'Forbidden' })
   await app.publish('bills.a', 1)
-}, 60_000)
+})
 
 it('HTTP takes a password or a token, and asks for the same rights', async () => {
   const basic = { authorization: `Basic ${Buffer.from(`${ROOT.user}:${ROOT.password}`).toString('base64')}` }
@@ -109,7 +109,7 @@ it('HTTP takes a password or a token, and asks for the same rights', async () =>
   expect(await post('/publish/jobs.a', bearer)).toBe(403)
   expect(await post('/cluster/remove', bearer, '{"id":"n1"}')).toBe(403)
   expect(await post('/cluster/remove', basic, '{"id":"unknown"}')).not.toBe(403)
-}, 60_000)
+})
 
 it('A token is replaced without a gap, and the old one ends with its connections', async () => {
   await root.admin.setUser('app', { tokens: { two: SECOND } })
@@ -120,7 +120,7 @@ it('A token is replaced without a gap, and the old one ends with its connections
   await expect(mesh.client('n3', { token: FIRST })).rejects.toMatchObject({ code: 'Unauthorized' })
   app = next
   await app.publish('bills.a', 1)
-}, 60_000)
+})
 
 it('Users outlive the leader and a restart, and clients come back without a check of their passwords', async () => {
   const leader = mesh.node('n1').status().leader!
@@ -136,7 +136,7 @@ it('Users outlive the leader and a restart, and clients come back without a chec
   await again.close()
   await root.admin.removeUser('app')
   await ended(app)
-}, 60_000)
+})
 
 it('A cluster that follows older rules has no users yet, and says so', async () => {
   const old = await TestMesh.start({ machineVersionMax: 3 }, 1)
@@ -146,4 +146,4 @@ it('A cluster that follows older rules has no users yet, and says so', async () 
   } finally {
     await old.close()
   }
-}, 60_000)
+})

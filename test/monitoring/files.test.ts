@@ -42,7 +42,7 @@ it('the dashboard has only fields and options that Grafana knows, with values of
   expect(await compile(lines.join('\n'))).toBe('')
   const misspelled = lines.join('\n').replace('"gridPos"', '"gridPso"').replaceAll('"calcs"', '"calc"')
   expect(await compile(misspelled)).toMatch(/gridPso.*calc/s)
-}, 60_000)
+})
 
 it('the page about monitoring says what to do about each alert, and about no other', () => {
   const page = readFileSync(new URL('../../docs/MONITORING.md', import.meta.url), 'utf8')

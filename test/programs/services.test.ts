@@ -47,7 +47,7 @@ it('a node that is process 1 of its namespace stops in good order', async () => 
     log += text
   })
   const ended = once(namespace, 'close')
-  await eventually(() => isReady(url), { withinMs: 20_000 })
+  await eventually(() => isReady(url))
   // Outside of its namespace the node has another number, under which it can get signals.
   const node = Number(readFileSync(`/proc/${namespace.pid}/task/${namespace.pid}/children`, 'utf8'))
   expect(readFileSync(`/proc/${node}/status`, 'utf8')).toMatch(/^NSpid:.*\t1$/m)

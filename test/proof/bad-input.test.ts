@@ -38,7 +38,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await bystander.close()
   await cluster.stop()
-}, 60_000)
+})
 
 /** Checks that all processes live, no peer link broke, and the well-behaved client still has the same connection. */
 async function nobodyElseIsHarmed(): Promise<void> {
@@ -317,7 +317,7 @@ describe('a crowd', () => {
     await nobodyElseIsHarmed()
     await eventually(async () => (await metricOf(url, 'meshmq_connections')) === before)
     await cluster.agreedState()
-  }, 60_000)
+  })
 
   /**
    * Each visitor disconnects at another stage: before HTTP, within it, after the upgrade, within hello, after welcome.

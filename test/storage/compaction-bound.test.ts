@@ -128,7 +128,7 @@ test('a deep backlog beside a busy queue takes at most three times its own size,
   // No entry is copied again and again.
   expect(checkpoints.bytesCopied).toBeLessThan(2 * live.size * entryBytes)
   expect(await bench.wal.group(group).missing(live)).toEqual([])
-}, 60_000)
+})
 
 test('the log does not grow with the traffic when a small part of each entry waits, and the traffic never pauses', async () => {
   const waitingBytes = entryBytes / 100
@@ -153,4 +153,4 @@ test('the log does not grow with the traffic when a small part of each entry wai
   expect(mostBeyond).toBeLessThan(2 * checkpointBytes)
   await bench.world.settle(checkpoints.idle)
   expect(await bench.world.settle(bench.wal.group(group).missing(live))).toEqual([])
-}, 60_000)
+})

@@ -103,7 +103,7 @@ test('messages that wait for long do not keep the bodies of their neighbours', a
   bench.world.files.crash()
   await bench.open()
   expect(await bench.held()).toEqual(before)
-}, 60_000)
+})
 
 test('a segment whose messages are nearly all needed is read a little once, and never copied', async () => {
   const needsMost: EntryCutter = {

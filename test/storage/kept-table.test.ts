@@ -113,7 +113,7 @@ test('after any puts, takeovers and drops a scan finds every row that is left, o
     }),
     { numRuns: runs(60) },
   )
-}, 60_000)
+})
 
 test('a scan stops when its callback returns false', () => {
   const table = new KeptTable()

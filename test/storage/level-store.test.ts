@@ -144,7 +144,7 @@ describe('a store', () => {
   })
 })
 
-test('the disk space of replaced checkpoints is given back', { timeout: 60_000 }, async () => {
+test('the disk space of replaced checkpoints is given back', async () => {
   const checkpoints = await Checkpoints.open(await open())
   const chunk = Buffer.alloc(256 * 1024)
   const checkpointBytes = 20 * chunk.length

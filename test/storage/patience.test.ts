@@ -109,7 +109,7 @@ test('the error of a shortage says that the disk may be fine', () => {
   )
 })
 
-test('log and store lose nothing while the process has no descriptor left', { timeout: 60_000 }, async () => {
+test('log and store lose nothing while the process has no descriptor left', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'meshmq-starved-'))
   try {
     const file = new URL('./support/starved-storage.ts', import.meta.url).href

@@ -23,7 +23,7 @@ const found: readonly (readonly [bug: string, seed: number])[] = [
   ],
 ]
 
-it.each(found)('no longer: %s (seed %i)', { timeout: 60_000 }, async (_, seed) => {
+it.each(found)('no longer: %s (seed %i)', async (_, seed) => {
   const result = await runSeed(seed)
   expect(describeFailure(result, 'system')).toBe(`seed ${seed} passes`)
 })

@@ -29,7 +29,7 @@ afterAll(async () => {
   await client?.close()
   await cluster?.shutDown()
   rmSync(folder, { recursive: true, force: true })
-}, 60_000)
+})
 
 function configOf(node: string): Record<string, unknown> & { cluster: Record<string, string> } {
   return JSON.parse(readFileSync(path.join(folder, `${node}.json`), 'utf8'))

@@ -42,7 +42,7 @@ function whatItDoes(): void {
   afterAll(async () => {
     await client?.close()
     await cluster?.shutDown()
-  }, 60_000)
+  })
 
   it('replaces a leader that nobody hears though it is alive, and agrees when it is healed', async () => {
     const leader = await eventually(() => cluster.leader())

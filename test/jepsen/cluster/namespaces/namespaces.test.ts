@@ -27,7 +27,7 @@ describe('the availability of namespaces', () => {
   })
 })
 
-if (why === undefined) describe('with namespaces', { timeout: 60_000 }, whatTheyDo)
+if (why === undefined) describe('with namespaces', whatTheyDo)
 else describe('without namespaces', () => it(`a run with them is refused: ${why}`, isRefused))
 
 async function isRefused(): Promise<void> {
@@ -92,7 +92,7 @@ function whatTheyDo(): void {
     ;(await dialed(n2.place.address)).destroy()
     expect(heard).toBe('')
     await end()
-    await eventually(() => heard === 'down', { withinMs: 20_000, what: 'it comes late' })
+    await eventually(() => heard === 'down', { what: 'it comes late' })
     client.destroy()
   })
 
@@ -106,7 +106,7 @@ function whatTheyDo(): void {
     await eventually(async () => (await countedIn('n1')) > 0, { what: 'the dial is held up' })
     expect(await end()).toMatchObject({ bytesDropped: 0, socketsReset: 0 })
     expect(links.bytesDelayed).toBeGreaterThan(0)
-    await eventually(() => isConnected, { withinMs: 20_000, what: 'the dial is sent again' })
+    await eventually(() => isConnected, { what: 'the dial is sent again' })
     client.destroy()
   })
 

@@ -78,7 +78,6 @@ export class NamespacePeer {
 
   async hears(text: string): Promise<void> {
     await eventually(() => this.text === text, {
-      withinMs: 20_000,
       what: `${this.place.id} hears '${text.slice(0, 50)}'`,
     })
   }
