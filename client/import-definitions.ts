@@ -66,7 +66,7 @@ type Ask = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
 
 /** Rejects with the refusal of the first part that the cluster would refuse. */
 async function dryRun(parts: readonly Part[], ask: Ask): Promise<void> {
-  const encoded = parts.map(({ command }) => encode(command).slice())
+  const encoded = parts.map(({ command }) => encode(command))
   let offset = 0
   for (const commands of groupsOf(encoded, ({ length }) => length)) {
     const { refused } = await ask({ commands, offset })

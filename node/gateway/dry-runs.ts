@@ -9,14 +9,20 @@ import type { DryRun, Machine } from '../queue/index.ts'
 import { nextTurn, TimeSlice } from '../turns.ts'
 import type { ClientSession } from './client-session.ts'
 
-/** Each copy has all queues and users, so a node keeps few. One more takes the place of the oldest. */
-const DRY_RUNS_MAX = 8
+/**
+ * The rows that all copies of a node may have together: queues, bindings, users and commands. Above that the oldest copies
+ * go, those of admins last. One copy alone is bounded by the limits of the cluster.
+ */
+const ROWS_MAX = 200_000
+/** What an empty copy counts. */
+const BASE_ROWS = 100
 
 interface OpenRun {
   /** Undefined while it is being made. */
   copy: DryRun | undefined
   /** Number of commands so far. */
   count: number
+  rows: number
 }
 
 export class DryRuns {
@@ -24,16 +30,19 @@ export class DryRuns {
   readonly #open = new Map<ClientSession, OpenRun>()
   /** Sessions whose runs end with their sockets. */
   readonly #watched = new WeakSet<ClientSession>()
+  readonly #rowsMax: number
+  #rows = 0
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, rowsMax = ROWS_MAX) {
     this.#clock = clock
+    this.#rowsMax = rowsMax
   }
 
   /** Rejects with Overloaded if other dry runs have displaced this one. A refused command ends it. */
   async answer(session: ClientSession, machine: Machine, { commands, offset }: Query): Promise<DryRunResult> {
     const user = session.user.name
     if (commands === undefined) {
-      this.#open.delete(session)
+      this.#end(session)
       if (offset === undefined) await this.#begin(session, machine)
       return { user }
     }
@@ -42,10 +51,11 @@ export class DryRuns {
     const slice = new TimeSlice(this.#clock)
     for (const [position, command] of commands.entries()) {
       if (slice.isOver) await this.#pause(slice, session, run)
+      this.#grow(session, run, 1)
       const refusal = run.copy.apply(command)
       run.count++
       if (refusal === undefined) continue
-      this.#open.delete(session)
+      this.#end(session)
       return { user, refused: { position, code: refusal.code, message: refusal.message } }
     }
     return { user }
@@ -54,17 +64,33 @@ export class DryRuns {
   async #begin(session: ClientSession, machine: Machine): Promise<void> {
     const copying = machine.dryRun(session.attachment.session)
     if (copying === undefined || !session.socket.open) throw new MeshError('SessionLost', 'the session has ended')
-    const [oldest] = this.#open.keys()
-    if (this.#open.size >= DRY_RUNS_MAX) this.#open.delete(oldest!)
-    const run: OpenRun = { copy: undefined, count: 0 }
+    const run: OpenRun = { copy: undefined, count: 0, rows: 0 }
     this.#open.set(session, run)
-    if (!this.#watched.has(session)) session.socket.onClose(() => this.#open.delete(session))
+    if (!this.#watched.has(session)) session.socket.onClose(() => this.#end(session))
     this.#watched.add(session)
+    this.#grow(session, run, BASE_ROWS)
     const slice = new TimeSlice(this.#clock)
     while (run.copy === undefined) {
       if (slice.isOver) await this.#pause(slice, session, run)
+      this.#grow(session, run, 1)
       run.copy = copying.next().value
     }
+  }
+
+  /** Counts further rows of the run. Throws if it is among those that must go for them. */
+  #grow(session: ClientSession, run: OpenRun, rows: number): void {
+    run.rows += rows
+    this.#rows += rows
+    while (this.#rows > this.#rowsMax && this.#open.size > 1) {
+      const oldestFirst = [...this.#open.keys()]
+      this.#end(oldestFirst.find((each) => !each.may('admin')) ?? oldestFirst[0]!)
+    }
+    if (this.#open.get(session) !== run) throw displaced()
+  }
+
+  #end(session: ClientSession): void {
+    this.#rows -= this.#open.get(session)?.rows ?? 0
+    this.#open.delete(session)
   }
 
   async #pause(slice: TimeSlice, session: ClientSession, run: OpenRun): Promise<void> {
