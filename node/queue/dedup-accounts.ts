@@ -1,5 +1,5 @@
 /**
- * Counts the dedup ids that are remembered, by user and by queue. Each id points to its account. So the ids of a deleted
+ * Counts the dedup ids that are remembered, by user and by queue. Such an id points to its account. So the ids of a deleted
  * queue stop counting at once, however many there are.
  */
 import { Tally } from './tally.ts'
@@ -30,8 +30,9 @@ export class DedupAccounts {
     return this.#releases
   }
 
-  /** Returns the account for a new id, which the caller must `count`. */
-  open(user: string, queue: number): DedupAccount {
+  /** Returns the account for a new id, which the caller must `count`. An id without a user and a queue needs none. */
+  open(user: string, queue: number): DedupAccount | undefined {
+    if (user === '' && queue === 0) return undefined
     const known = this.#open.get(queue)?.get(user)
     if (known !== undefined) return known
     const account = { user, queue, ids: 0, characters: 0, releasedAt: Number.POSITIVE_INFINITY }

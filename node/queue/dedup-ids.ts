@@ -12,7 +12,7 @@
  * The ids of a deleted queue are released: they no longer count, but their rows stay. When half of all rows are such, a
  * sweep goes through the groups in bounded steps. It drops released rows and copies the others to new pages.
  */
-import { type DedupAccount, DedupAccounts, isReleased, RELEASED } from './dedup-accounts.ts'
+import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
 import { type DedupName, nameText } from './dedup-name.ts'
 
 /** The first message with an id. */
@@ -91,7 +91,8 @@ class Page {
   readonly number: number
   readonly numbers = new Float64Array(ROW_NUMBERS * PAGE_ROWS)
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
-  readonly accounts: DedupAccount[] = []
+  /** Has holes for the rows without an account. */
+  readonly accounts: (DedupAccount | undefined)[] = []
   /** One behind the other, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
   /** Number of rows that are written. */
@@ -197,22 +198,20 @@ export class DedupIds {
     return isValid(page, row & AT_MASK, nowMs) ? firstMessage(page, row & AT_MASK) : undefined
   }
 
-  /** The time of an earlier message with the same name must be over. */
-  add(name: DedupName, first: FirstMessage, untilMs: number, nowMs: number, user = '', isReleased = false): void {
-    this.#addRow(name, first, untilMs, nowMs, isReleased ? RELEASED : this.accounts.open(user, name.queue))
-  }
-
   /** The ids of messages that were sent to this queue by name stop counting. */
   release(queue: number): void {
     this.accounts.release(queue)
     this.#considerSweep()
   }
 
-  #addRow(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account: DedupAccount): void {
+  /** The time of an earlier message with the same name must be over. `account` is from `accounts.open`, or `RELEASED`. */
+  add(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account?: DedupAccount): void {
     const page = this.#openPage(untilMs - nowMs)
     const row = page.number * PAGE_ROWS + page.add(name, first, untilMs)
-    page.accounts.push(account)
-    this.accounts.count(account, 1, name.characters)
+    if (account !== undefined) {
+      page.accounts[row & AT_MASK] = account
+      this.accounts.count(account, 1, name.characters)
+    }
     this.#append(row, Math.ceil(untilMs / GROUP_MS) * GROUP_MS)
     if (BUCKET_NUMBERS * this.#size >= this.#buckets.length) this.#grow()
     this.#link(row, page, name)
@@ -269,14 +268,14 @@ export class DedupIds {
   #sweepFirst(group: Group, nowMs: number): void {
     const page = this.#pages[group.first >>> PAGE_BITS]!
     const at = group.first & AT_MASK
-    const account = page.accounts[at]!
+    const account = page.accounts[at]
     this.#forgetFirst(group)
-    if (isReleased(account) || !isValid(page, at, nowMs)) return
+    if ((account !== undefined && isReleased(account)) || !isValid(page, at, nowMs)) return
     const bytes = page.names.subarray(page.nameStart(at), page.nameEnd(at))
     const [hash, characters] = [page.links[ROW_LINKS * at]!, page.links[ROW_LINKS * at + CHARACTERS]!]
     const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
     const name = { bytes, length: bytes.length, characters, hash }
-    this.#addRow(name, firstMessage(page, at), untilMs, nowMs, this.accounts.open(account.user, account.queue))
+    this.add(name, firstMessage(page, at), untilMs, nowMs, account && this.accounts.open(account.user, account.queue))
   }
 
   /** The ids as of now, in the order in which they are forgotten, to be read later. */
@@ -384,7 +383,8 @@ export class DedupIds {
     group.size--
     this.#size--
     this.#characters -= page.links[at + CHARACTERS]!
-    this.accounts.count(page.accounts[row & AT_MASK]!, -1, -page.links[at + CHARACTERS]!)
+    const account = page.accounts[row & AT_MASK]
+    if (account !== undefined) this.accounts.count(account, -1, -page.links[at + CHARACTERS]!)
     page.left--
     if (page.left > 0 || page.rows < PAGE_ROWS) return
     this.#pages[page.number] = undefined
@@ -420,7 +420,7 @@ export class CapturedIds {
     const name = page.names.subarray(page.nameStart(at), page.nameEnd(at))
     const { session, sequence } = firstMessage(page, at)
     const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
-    const { user, releasedAt } = page.accounts[at]!
+    const { user = '', releasedAt = Number.POSITIVE_INFINITY } = page.accounts[at] ?? {}
     const isReleased = releasedAt <= this.#releases
     return { name, session, sequence, untilMs, user: isReleased ? '' : user, isReleased }
   }

@@ -39,8 +39,13 @@ export function dedupProblem(
   characters: number,
 ): Rejection | undefined {
   const excess = user === '' ? undefined : excessOfUser(state, user, count, characters)
-  if (excess !== undefined) return excess
   const { dedup } = state
+  const isTight = dedup.size + count > limits.dedupIdsMax || dedup.characters + characters > limits.dedupCharactersMax
+  return excess ?? (isTight ? excessOfCluster(state, count, characters) : undefined)
+}
+
+/** Released ids do not count. */
+function excessOfCluster({ dedup }: State, count: number, characters: number): Rejection | undefined {
   const { released } = dedup.accounts
   const { dedupIdsMax, dedupCharactersMax } = limits
   if (dedup.size - released.ids + count > dedupIdsMax) {
@@ -69,8 +74,11 @@ function excessOfUser(state: State, user: string, count: number, characters: num
 export function remember(state: State, session: Session, name: DedupName, forMs = 0): void {
   if (forMs === 0) return
   const first = { session: session.id, sequence: session.lastSequence }
-  state.dedup.add(name, first, state.timeMs + forMs, state.timeMs, state.rules.hasQuotas ? session.user : '')
-  state.timers.setNoLater(state.forgetting, state.dedup.dueMs)
+  const { dedup, timeMs } = state
+  const isCounted = session.user !== '' || name.queue !== 0
+  const account = isCounted ? dedup.accounts.open(state.rules.hasQuotas ? session.user : '', name.queue) : undefined
+  dedup.add(name, first, timeMs + forMs, timeMs, account)
+  state.timers.setNoLater(state.forgetting, dedup.dueMs)
 }
 
 /** The queue is deleted. No message can have the names of those that were sent to it, so their ids stop counting. */

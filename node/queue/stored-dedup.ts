@@ -8,6 +8,7 @@
  */
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './checkpoint-format.ts'
 import { type Rows, TABLE_WORK } from './checkpoint-rows.ts'
+import { RELEASED } from './dedup-accounts.ts'
 import type { CapturedIds, Sweep } from './dedup-ids.ts'
 import { DedupName } from './dedup-name.ts'
 import type { State } from './state.ts'
@@ -81,6 +82,6 @@ export function restoreDedupIds(state: State, rows: number, from: ChunkReader): 
     const owner = hasOwners(state) ? from.integer() : SAME_USER
     if (owner > IS_RELEASED) throw new CheckpointFormatError('a dedup id has an owner of no known kind')
     if (owner === OTHER_USER) user = from.text()
-    dedup.add(name, first, untilMs, timeMs, user, owner === IS_RELEASED)
+    dedup.add(name, first, untilMs, timeMs, owner === IS_RELEASED ? RELEASED : dedup.accounts.open(user, name.queue))
   }
 }

@@ -79,7 +79,8 @@ it('The log has a line for each change, with who made it and from where, and no 
   const audit = lines.filter(({ message }) => message === 'audit').map(({ fields }) => fields)
   const by = { by: 'tokenHolder', from: '127.0.0.1', result: 'done' }
   expect(audit[0]).toMatchObject({ ...by, action: 'setUser', subject: 'billing' })
-  expect(audit.at(-1)).toMatchObject({ ...by, action: 'setUser', subject: 'ann' })
+  expect(audit.at(-1)).toMatchObject({ by: 'ann', action: 'login', result: 'Unauthorized' })
+  expect(audit.at(-2)).toMatchObject({ ...by, action: 'setUser', subject: 'ann' })
   expect(audit).toContainEqual(expect.objectContaining({ ...by, action: 'removeUser', subject: 'billing' }))
   expect(JSON.stringify(lines)).not.toMatch(/from a|scrypt/)
 })

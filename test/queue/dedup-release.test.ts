@@ -1,5 +1,6 @@
 /** The dedup ids of a deleted queue stop counting at once, and their memory is reclaimed in bounded steps. */
 import { expect, it } from 'vitest'
+import { RELEASED } from '../../node/queue/dedup-accounts.ts'
 import { type CapturedIds, DedupIds } from '../../node/queue/dedup-ids.ts'
 import { DedupName, nameText } from '../../node/queue/dedup-name.ts'
 import { limits } from '../../wire/limits.ts'
@@ -21,7 +22,8 @@ function rowsOf(captured: CapturedIds) {
 function restored(ids: DedupIds, nowMs: number): DedupIds {
   const twin = new DedupIds()
   for (const { name, untilMs, user, isReleased, ...first } of rowsOf(ids.capture())) {
-    twin.add(new DedupName(name), first, untilMs, nowMs, user, isReleased)
+    const key = new DedupName(name)
+    twin.add(key, first, untilMs, nowMs, isReleased ? RELEASED : twin.accounts.open(user, key.queue))
   }
   twin.sweep = ids.sweep
   return twin
@@ -56,7 +58,13 @@ it('A sweep keeps every id that counts, leaves captures alone, and goes on alike
         }
         known.push(row)
         for (const each of [ids, twin])
-          each.add(new DedupName(row.name), { session: 7, sequence }, row.untilMs, nowMs, user)
+          each.add(
+            new DedupName(row.name),
+            { session: 7, sequence },
+            row.untilMs,
+            nowMs,
+            each.accounts.open(user, row.queue),
+          )
       }
       captures.push([ids.capture(), rowsOf(ids.capture())])
       if (deleted < queues.length) {
