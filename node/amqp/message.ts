@@ -11,6 +11,7 @@ import type { Content, Properties } from './codec/types.ts'
 import { withDeaths } from './deaths.ts'
 import { headersOf, tableOf } from './headers.ts'
 import { jsonOf } from './json.ts'
+import { largeJsonOf } from './large-json.ts'
 import { decodeName, encodeName } from './names.ts'
 
 /** A message of the cluster, as `DirectDelivery` has it. */
@@ -71,7 +72,9 @@ function partsOf(message: Uint8Array): { readonly body: unknown; readonly proper
   try {
     const { body, properties = {} } = decodeMessage(message)
     encoded = body
-    return { body: decodeBody(body), properties }
+    const json = largeJsonOf(body)
+    if (json === undefined) return { body: decodeBody(body), properties }
+    return { body: json, properties: { contentType: 'application/json', ...properties } }
   } catch {
     return { body: encoded, properties: {} }
   }
