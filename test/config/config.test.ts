@@ -52,7 +52,7 @@ describe('parseNodeOptions', () => {
       segmentBytes: 33_554_432,
       diskReserveBytes: 268_435_456,
       loopbackOnly: true,
-      machineVersionMax: 4,
+      machineVersionMax: 5,
     })
   })
 

@@ -1,15 +1,19 @@
 import { createRequire } from 'node:module'
 import { isDeepStrictEqual } from 'node:util'
+import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../wire/message.ts'
-import { decode, encode } from '../../wire/msgpack.ts'
+import { encode } from '../../wire/msgpack.ts'
 import { fc, runs } from '../support/property.ts'
 import { flips, prefixes } from './support.ts'
 
 const bytesOf = (body: unknown) => decodeMessage(encodeMessage(body, undefined)).body
 const carried = (body: unknown) => decodeBody(bytesOf(body))
+/** The decoder of the first release. */
+const oldPackr = new Packr({ useRecords: false, mapsAsObjects: true, int64AsType: 'number', moreTypes: false })
+const decode = (bytes: Uint8Array): unknown => oldPackr.unpack(bytes)
 /** In browsers, and in Node without its native helper, msgpackr uses other code to read strings. */
 const inBrowsers = new (createRequire(import.meta.url)('msgpackr/index-no-eval') as typeof import('msgpackr')).Packr({
   useRecords: false,
