@@ -160,15 +160,16 @@ export class Claim {
    */
   async #consume(): Promise<void> {
     const { settings, timeout } = this.#consumer
-    const command = { type: 'consume', queue: this.#queue, prefetch: settings.prefetch, ...timeout } as const
-    await this.#command(command, ({ consumer, visibilityTimeoutMs }, isLate) => {
+    const { prefetch } = settings
+    const command = { type: 'consume', queue: this.#queue, prefetch, ...timeout, reportsStarts: true } as const
+    await this.#command(command, ({ consumer, visibilityTimeoutMs, reportsStarts }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
       if (isLate || this.#standing.isOver) {
         // The caller has given up waiting, so nobody would read this consumer's messages.
         this.#host.command({ type: 'cancel', consumer }, this.#host.commandTimeoutMs).catch(() => {})
         return
       }
-      this.#consumer.begin(consumer, this.#queue, visibilityTimeoutMs)
+      this.#consumer.begin(consumer, this.#queue, visibilityTimeoutMs, reportsStarts === 1)
       this.#host.enroll(this.#consumer)
     })
   }

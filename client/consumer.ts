@@ -13,6 +13,7 @@
 import type { IncomingDelivery } from '../wire/deliver-frame.ts'
 import { MeshError } from '../wire/errors.ts'
 import { NumberTable } from '../wire/number-table.ts'
+import { SettleOutcome } from '../wire/settle-frame.ts'
 import type { DeliveryAck } from '../wire/transaction-acks.ts'
 import type { Clock } from './clock.ts'
 import { Deque } from './deque.ts'
@@ -41,9 +42,13 @@ export interface ConsumerUser {
   cancelled(error: MeshError): void
   /** A receive has got `count` deliveries, and gets no more. */
   received?(count: number): void
+  /** The consumer gets no more messages until `resume` is called. */
+  suspended?(): void
   /** The client is attached again. Deliveries that were assigned before do not arrive any more. */
   attached?(): void
 }
+
+const returned: Ending = { outcome: SettleOutcome.returned, ms: 0 }
 
 export class Consumer implements DeliveryHolder, LeaseHolder {
   readonly settings: ConsumerSettings
@@ -66,6 +71,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   /** Invariant 3: the number of the last delivery that the pending hello can name. */
   #heldUpTo = Number.POSITIVE_INFINITY
   #isStopped = false
+  #reportsStarts = false
+  #isSuspended = false
   /** True while the cluster is being asked for more time for the buffered messages. */
   #isRenewing = false
   #idle: (() => void)[] = []
@@ -103,7 +110,16 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   /** Whether the consumer holds nothing and would take messages. */
   get isIdle(): boolean {
-    return this.#isAttached && !this.#isStopped && this.#open.size === 0
+    return this.#isAttached && !this.#isStopped && !this.#isSuspended && this.#open.size === 0
+  }
+
+  get reportsStarts(): boolean {
+    return this.#reportsStarts
+  }
+
+  /** Whether the cluster sends no messages, because a delivery timed out or buffered ones were returned. */
+  get isSuspended(): boolean {
+    return this.#isSuspended
   }
 
   get isStopped(): boolean {
@@ -122,7 +138,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /** The cluster has made this consumer. If the user gave no visibility timeout, the queue's own comes with the answer. */
-  begin(incarnation: number, queue: string, visibilityTimeoutMs: unknown): void {
+  begin(incarnation: number, queue: string, visibilityTimeoutMs: unknown, reportsStarts = false): void {
+    this.#reportsStarts = reportsStarts
     if (typeof visibilityTimeoutMs === 'number') this.settings.visibilityTimeoutMs = visibilityTimeoutMs
     this.#incarnation = incarnation
     this.#queue = queue
@@ -188,6 +205,26 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   /** The cluster has said how many deliveries there are. It says so only for a receive. */
   received(count: number): void {
     this.#user.received?.(count)
+  }
+
+  /** The cluster has suspended the consumer. */
+  suspended(): void {
+    this.#isSuspended = true
+    this.#user.suspended?.()
+  }
+
+  resume(): void {
+    this.#isSuspended = false
+    this.#settles.resume(this.#incarnation!)
+  }
+
+  returnBuffered(): void {
+    for (const delivery of this.#open.values()) {
+      if (delivery.handedMs !== undefined) continue
+      delivery.markSettled()
+      this.#release(delivery)
+      this.#settles.add(this.#settleOf(delivery, this.#reportsStarts ? returned : givenBack))
+    }
   }
 
   cancelled(error: MeshError): void {
@@ -319,6 +356,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#buffer.clear()
     if (this.#incarnation !== undefined) this.#settles.forget(this.#incarnation, error)
     this.#incarnation = undefined
+    this.#isSuspended = false
     this.#isInDoubt = false
     this.#leases.stop()
     this.#tellIdle()

@@ -33,7 +33,7 @@ export class HandlerSubscription extends BaseSubscription {
     }
     void callerGoneOn(host.clock).then(() => {
       subscription.#isStarted = true
-      subscription.queue.deal()
+      subscription.dispatch()
     })
     return subscription
   }

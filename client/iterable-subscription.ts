@@ -41,7 +41,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     if (this.#ending !== undefined) return this.#afterEnd(this.#ending)
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
-      this.queue.deal()
+      this.dispatch()
       this.#watchAcks()
     })
   }

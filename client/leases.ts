@@ -3,6 +3,10 @@
  * wait here or are handled, and says whether enough time is left to hand one out. If its timer fires late, as in a
  * hidden browser tab, it asks for longer extensions.
  *
+ * The cluster counts a timeout as a failure only if it knows that a handler had the message. So handlers that take long
+ * are reported with the extensions. A handler that blocks the event loop lets no report out, so a redelivered message is
+ * reported before its handler starts. First deliveries cost nothing that way.
+ *
  * Invariants:
  * 1. An extension never shortens a time that was asked for before.
  * 2. Until `sureUntilMs` the cluster keeps the delivery for this client. The time is counted from before the question
@@ -39,10 +43,14 @@ export interface LeaseHolder {
   readonly incarnation: number | undefined
   /** The highest delivery number so far. */
   readonly lastDelivery: number
+  /** Whether the cluster takes reports of the deliveries that handlers have started. */
+  readonly reportsStarts: boolean
   /** The deliveries that are neither settled nor lost, in order of number. */
   openDeliveries(): Iterable<Delivery>
   /** The time of this delivery is over, though its handler is still running. */
   expired(delivery: Delivery): void
+  /** Gives back the messages that no handler has got. */
+  returnBuffered(): void
 }
 
 export class Leases {
@@ -55,7 +63,8 @@ export class Leases {
   /** Deliveries up to this number have been here for a whole tick. */
   #tickMark = 0
   #cancelTick: (() => void) | undefined
-  #lastHandedMs = Number.NEGATIVE_INFINITY
+  /** The oldest buffered delivery as of the last tick, and since when it has been the oldest. */
+  #oldestBuffered: { readonly delivery: Delivery; readonly sinceMs: number } | undefined
 
   constructor(settings: LeaseSettings, settles: Settles, clock: Clock, holder: LeaseHolder) {
     this.#settings = settings
@@ -88,12 +97,14 @@ export class Leases {
   handOut(delivery: Delivery, nowMs: number): void {
     const { extendMaxMs, visibilityTimeoutMs } = this.#settingsOf(delivery)
     delivery.handedMs = nowMs
-    this.#lastHandedMs = nowMs
-    if (extendMaxMs > 0) return
-    if (delivery.askedUntilMs - nowMs < visibilityTimeoutMs * (1 - WAITED)) {
-      this.#settles.add(this.#extension(delivery, visibilityTimeoutMs, nowMs))
+    if (extendMaxMs === 0) {
+      if (delivery.askedUntilMs - nowMs < visibilityTimeoutMs * (1 - WAITED)) {
+        this.#settles.add(this.#extension(delivery, visibilityTimeoutMs, nowMs))
+      }
+      this.#ends.add(delivery.askedUntilMs)
     }
-    this.#ends.add(delivery.askedUntilMs)
+    // Without `lease` no subscription gets the message: it is only taken to be sent back.
+    if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) this.#settles.sendNow()
   }
 
   /** Extends a delivery at the user's request. The delivery then stays open even if this client loses its connection. */
@@ -138,6 +149,7 @@ export class Leases {
 
   stop(): void {
     this.pause()
+    this.#oldestBuffered = undefined
     this.#ends.stop()
   }
 
@@ -154,18 +166,42 @@ export class Leases {
     const forMs = isLate
       ? Math.max(visibilityTimeoutMs, Math.min(2 * sinceMs, LATE_EXTENSION_MS_MAX))
       : visibilityTimeoutMs
+    this.#limitBuffering(nowMs)
     const due: Delivery[] = []
     let isEmpty = true
     for (const delivery of this.#holder.openDeliveries()) {
       isEmpty = false
       // Deliveries that have just arrived can wait for the next tick, unless ticks are late.
       if (!isLate && delivery.number > this.#tickMark) break
+      if (delivery.handedMs !== undefined) this.#reportStart(delivery)
       if (delivery.askedUntilMs <= nowMs + forMs && this.#isExtended(delivery, nowMs)) due.push(delivery)
     }
     if (isEmpty) return
     this.#tickMark = this.#holder.lastDelivery
     void this.renew(due, forMs)
     this.start()
+  }
+
+  /** Returns false if there is nothing to report. */
+  #reportStart(delivery: Delivery): boolean {
+    if (delivery.isStartReported || !this.#holder.reportsStarts) return false
+    delivery.isStartReported = true
+    const consumer = this.#holder.incarnation!
+    this.#settles.add({ consumer, delivery: delivery.number, outcome: SettleOutcome.started, ms: 0 })
+    return true
+  }
+
+  /** If the buffer stands still for longer than a handler may take, its messages should go to other clients. */
+  #limitBuffering(nowMs: number): void {
+    for (const delivery of this.#holder.openDeliveries()) {
+      if (delivery.handedMs !== undefined) continue
+      if (this.#oldestBuffered?.delivery !== delivery) this.#oldestBuffered = { delivery, sinceMs: nowMs }
+      const { extendMaxMs, visibilityTimeoutMs } = this.#settings
+      if (nowMs - this.#oldestBuffered.sinceMs < Math.max(extendMaxMs, visibilityTimeoutMs)) return
+      this.#holder.returnBuffered()
+      break
+    }
+    this.#oldestBuffered = undefined
   }
 
   /**
@@ -181,11 +217,8 @@ export class Leases {
   }
 
   #isExtended(delivery: Delivery, nowMs: number): boolean {
-    const { extendMaxMs, visibilityTimeoutMs } = this.#settingsOf(delivery)
-    if (delivery.handedMs === undefined) {
-      // If handlers take longer than they may, the messages that wait behind them should go to other clients.
-      return extendMaxMs > 0 || nowMs - this.#lastHandedMs < visibilityTimeoutMs
-    }
+    if (delivery.handedMs === undefined) return true
+    const { extendMaxMs } = this.#settingsOf(delivery)
     if (extendMaxMs === 0) return false
     if (nowMs - delivery.handedMs <= extendMaxMs) return true
     delivery.warn(new MeshError('LeaseLost', `the message was handled for more than ${extendMaxMs} ms`))

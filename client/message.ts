@@ -176,6 +176,8 @@ export class Delivery extends Content implements Message {
    * settle.
    */
   isExpired = false
+  /** True once the cluster was told that a handler has the message. */
+  isStartReported = false
 
   static {
     bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend'])

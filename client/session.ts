@@ -21,6 +21,7 @@ import {
   type RequestedItem,
   type Resumed,
   type SettledNotice,
+  type SuspendedNotice,
   type Welcome,
 } from '../wire/session-frames.ts'
 import type { Clock } from './clock.ts'
@@ -329,6 +330,8 @@ export class Session implements ConnectionUser {
         const { consumer, count } = decodeSessionFrame(frame) as ReceivedNotice
         return this.#consumers.get(consumer)?.received(count)
       }
+      case FrameKind.suspended:
+        return this.#consumers.get((decodeSessionFrame(frame) as SuspendedNotice).consumer)?.suspended()
       case FrameKind.settled:
         return this.settles.settled(decodeSessionFrame(frame) as SettledNotice)
       case FrameKind.replied:

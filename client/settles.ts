@@ -8,7 +8,7 @@ import { MeshError } from '../wire/errors.ts'
 import { inFrames } from '../wire/in-frames.ts'
 import { limits } from '../wire/limits.ts'
 import type { SettledNotice } from '../wire/session-frames.ts'
-import { encodeSettleFrame, type SettleItem, SettleOutcome } from '../wire/settle-frame.ts'
+import { encodeSettleFrame, type SettleItem, SettleOutcome, staysOpen } from '../wire/settle-frame.ts'
 import type { Clock } from './clock.ts'
 import { Deadlines } from './deadlines.ts'
 import type { Ending } from './endings.ts'
@@ -29,6 +29,8 @@ const FAILURES_VERSION = 4
 export interface SettlesHost extends PublisherHost {
   /** These deliveries turned out to be no longer open. */
   stale(consumer: number, first: number, count: number): void
+  /** Sends everything that waits, without waiting for the end of the turn. */
+  sendNow(): void
   /** So many deliveries of one answer were settled too late. */
   tooLate(count: number): void
   /**
@@ -124,6 +126,17 @@ export class Settles {
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
   }
 
+  /** Lets a suspended consumer take messages again. */
+  resume(consumer: number): void {
+    if (this.#items.length === 0) this.#host.wake()
+    this.#items.push({ consumer, firstDelivery: 1, count: 0, outcome: SettleOutcome.resumed, ms: 0 })
+  }
+
+  /** Sends what has gathered before the caller goes on, and not at the end of the event-loop turn. */
+  sendNow(): void {
+    this.#host.sendNow()
+  }
+
   /** Resolves when the cluster has applied the settle. Rejects with LeaseLost or SessionLost, or at the deadline. */
   settle(settle: Settle): Promise<void> {
     const deadlineMs = this.#host.wake() + this.#timeoutMs
@@ -216,7 +229,7 @@ export class Settles {
     const runs: [number, number][] = []
     const gather = (items: readonly SettleItem[]) => {
       for (const item of items) {
-        if (item.consumer !== consumer || isExtension(item.outcome)) continue
+        if (item.consumer !== consumer || item.count === 0 || staysOpen(item.outcome)) continue
         runs.push([item.firstDelivery, item.count])
       }
     }
@@ -328,12 +341,7 @@ function merge(items: Mutable<SettleItem>[]): SettleItem[] {
 }
 
 function rank(outcome: SettleOutcome): number {
-  return isExtension(outcome) ? 0 : outcome
-}
-
-/** Whether the delivery stays open. */
-function isExtension(outcome: SettleOutcome): boolean {
-  return outcome === SettleOutcome.extended || outcome === SettleOutcome.kept
+  return staysOpen(outcome) ? 0 : outcome
 }
 
 /** The most bytes that an item takes in a frame. One character takes at most three bytes in UTF-8. */

@@ -103,7 +103,8 @@ export abstract class BaseSubscription implements Subscription, Taker {
     this.queue = host.sharedQueue(this.settings.queue)
     this.#consumer = new Consumer(this.settings, host.settles, host.clock, {
       keep: (delivery) => this.queue.keep(delivery),
-      ready: () => this.queue.deal(),
+      ready: () => this.dispatch(),
+      suspended: () => this.#suspended(),
       lost: (delivery) => host.leaseLost(delivery),
       cancelled: (error) => this.cancelled(error),
     })
@@ -143,12 +144,30 @@ export abstract class BaseSubscription implements Subscription, Taker {
     void checking.then(() => {
       this.checking--
       this.#checked(delivery)
-      this.queue.deal()
+      this.dispatch()
     })
   }
 
   letGo(_delivery: Delivery): void {
     this.handed--
+    // The message may have come through the consumer of another subscription.
+    if (this.#consumer.isSuspended && this.hasRoom) this.#consumer.resume()
+  }
+
+  /** Hands out buffered messages. A suspended consumer resumes if more could be handed out, and else buffers none. */
+  protected dispatch(): void {
+    this.queue.deal()
+    if (!this.#consumer.isSuspended) return
+    if (this.hasRoom) this.#consumer.resume()
+    else this.#consumer.returnBuffered()
+  }
+
+  #suspended(): void {
+    this.dispatch()
+    if (!this.#consumer.isSuspended || this.#closing !== undefined) return
+    const { pattern, queue } = this.settings
+    const problem = `${this.title} takes too long with its messages, and gets no more until it is ready for the next one`
+    this.host.logger.warn(problem, { pattern, queue, open: this.handed })
   }
 
   /** Gives a message to the user's code. */

@@ -155,6 +155,11 @@ export type ControlCommand =
       readonly exclusive?: boolean
       /** Consumers with a higher one get messages first, as long as they take them. Default 0. Since machine version 4. */
       readonly priority?: number
+      /**
+       * True: the client reports which deliveries its handlers have started, and resumes the consumer after a suspension.
+       * Since machine version 5, which answers with `reportsStarts: 1` in the result.
+       */
+      readonly reportsStarts?: boolean
     }
   /**
    * Sets how many deliveries the consumers of a channel may have open together, beside the prefetch of each. 0: no limit.

@@ -43,6 +43,7 @@ export const FrameKind = {
   parted: 76,
   resumed: 77,
   received: 78,
+  suspended: 79,
   // both ways
   heartbeat: 96,
 } as const

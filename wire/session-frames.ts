@@ -435,6 +435,11 @@ export interface ReceivedNotice {
   readonly count: number
 }
 
+/** A consumer with `reportsStarts` gets no more messages until its client resumes it (wire/settle-frame.ts). */
+export interface SuspendedNotice {
+  readonly consumer: number
+}
+
 /** The node is about to stop. The client should attach elsewhere while this socket still serves. */
 export interface Goodbye {
   /** The time until the node closes the socket, milliseconds. */
@@ -480,6 +485,7 @@ export interface SessionFrames {
   [FrameKind.goodbye]: Goodbye
   [FrameKind.resumed]: Resumed
   [FrameKind.received]: ReceivedNotice
+  [FrameKind.suspended]: SuspendedNotice
 }
 
 export function encodeSessionFrame<K extends keyof SessionFrames>(kind: K, value: SessionFrames[K]): Uint8Array {

@@ -35,8 +35,22 @@ export const SettleOutcome = {
   failed: 6,
   /** As `extended`, and the delivery stays open even if its client is away. Since machine version 4. */
   kept: 7,
+  /**
+   * The delivery is not settled. A handler has started it, so it is a failure if its time runs out. This outcome and the
+   * next ones are only for consumers with `reportsStarts`.
+   */
+  started: 8,
+  /** No handler had the message, and none is free. It goes back as if never delivered, and the consumer is suspended. */
+  returned: 9,
+  /** The suspended consumer takes messages again. The item names no delivery: its `count` is 0. */
+  resumed: 10,
 } as const
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome]
+
+/** Whether an item with this outcome leaves its deliveries open. */
+export function staysOpen(outcome: SettleOutcome): boolean {
+  return outcome === SettleOutcome.extended || outcome === SettleOutcome.kept || outcome === SettleOutcome.started
+}
 
 export interface SettleItem {
   /** The consumer's incarnation: the number that the cluster gave it. */

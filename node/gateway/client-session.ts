@@ -197,6 +197,8 @@ export class ClientSession {
         const { consumer, count } = effect
         return this.send(encodeSessionFrame(FrameKind.received, { consumer, count }))
       }
+      case 'suspended':
+        return this.send(encodeSessionFrame(FrameKind.suspended, { consumer: effect.consumer }))
       case 'cancelled': {
         const { consumer, reason } = effect
         this.#pump.cancel(consumer)

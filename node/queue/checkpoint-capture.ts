@@ -229,6 +229,7 @@ export class Capture {
   #deliveryRows(): Rows[] {
     const touched = new TableRows(Section.touched, 3)
     const kept = new TableRows(Section.kept, 2)
+    const started = new TableRows(Section.started, 2)
     for (const consumer of this.#consumers) {
       for (const [first, count] of consumer.touched ?? []) {
         touched.row()
@@ -241,8 +242,13 @@ export class Capture {
         kept.put(consumer.id)
         kept.put(delivery)
       }
+      for (const delivery of [...consumer.started].sort((a, b) => a - b)) {
+        started.row()
+        started.put(consumer.id)
+        started.put(delivery)
+      }
     }
-    return [touched, kept]
+    return [touched, kept, started]
   }
 
   #orderRows(): Rows[] {

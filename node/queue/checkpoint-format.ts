@@ -65,6 +65,8 @@ export const Section = {
   overrides: 20,
   touched: 21,
   kept: 22,
+  /** Open deliveries that a handler has started. */
+  started: 70,
   redrives: 23,
   coming: 24,
   scheduled: 25,

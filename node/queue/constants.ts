@@ -70,6 +70,12 @@ export const PLACE_CHARS_CACHED_MAX = 1024
 /** What a delivery's attempt counter can tell (u16 on the wire); it stops there. */
 export const ATTEMPTS_MAX = 65_535
 
+/**
+ * From this attempt on, the timeout of a consumer's oldest delivery is a failure even if no handler was reported to have
+ * started it. So a message that never reaches a handler, or whose reports are always lost, still reaches `maxAttempts`.
+ */
+export const UNSTARTED_ATTEMPTS_MAX = 20
+
 /** A message that has failed this often in a queue without `maxAttempts` is reported: it may fail for ever. */
 export const FAILURES_REPORTED = 20
 

@@ -2,6 +2,7 @@
  * Consumers: their beginning and end, and the ways in which open deliveries come back to their places other than by a settle:
  * the consumer or its session is gone, or a deadline has passed.
  */
+import { UNSTARTED_ATTEMPTS_MAX } from './constants.ts'
 import { grantCredit, mark, shareRoom, stepDown } from './credit.ts'
 import { comeBack } from './deliveries.ts'
 import { countUse } from './disuse.ts'
@@ -9,6 +10,7 @@ import { deleteQueue } from './queues.ts'
 import { holdsRun, intersectRuns, type Runs } from './runs.ts'
 import { type Channel, Consumer, inForce, type Queue, type Session, type State } from './state.ts'
 import type { Step } from './step.ts'
+import { suspend } from './suspension.ts'
 import { Timer } from './timers.ts'
 import { leaveTurns } from './turns.ts'
 
@@ -172,15 +174,15 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
     return 0
   }
   const end = open.endRow
-  const how = { why: 'expired', dueMs: 0, fault: 'failure', isByRule: true } as const
   // Since version 4, deliveries that are about to return for another reason cannot expire as well.
   const held = state.rules.countsFailures ? consumer.held : undefined
   const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
+  const blamedRow = blamedRowOf(consumer)
   let nextMs = Number.POSITIVE_INFINITY
   for (let row = open.startRow; row < end; row++) {
     const first = row
     while (row < end && isOpen(row) && open.deadlineAt(row) <= state.timeMs) row++
-    if (row > first) comeBack(step, consumer, first, row, how)
+    if (row > first) expireRows(step, consumer, first, row, blamedRow)
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
@@ -188,6 +190,30 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
   lighten(state, consumer)
   mark(state, queue)
   return end
+}
+
+/** The time of these open deliveries is over. That is a failure, unless they only waited in their client's buffer. */
+function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: number, blamedRow: number): void {
+  const { reportsStarts, started, kept, open } = consumer
+  const isFailure = (row: number) =>
+    !reportsStarts || row === blamedRow || started.has(open.deliveryAt(row)) || kept.has(open.deliveryAt(row))
+  for (let row = firstRow; row < endRow; ) {
+    const first = row
+    const hasFailed = isFailure(first)
+    while (row < endRow && isFailure(row) === hasFailed) row++
+    comeBack(step, consumer, first, row, {
+      why: 'expired',
+      dueMs: 0,
+      fault: hasFailed ? 'failure' : 'none',
+      isByRule: true,
+    })
+  }
+  suspend(step, consumer)
+}
+
+/** The row whose timeout is a failure even without a report, or -1. Later deliveries may only have waited behind it. */
+function blamedRowOf({ open, isSuspended }: Consumer): number {
+  return !isSuspended && open.size > 0 && open.attemptAt(open.startRow) >= UNSTARTED_ATTEMPTS_MAX ? open.startRow : -1
 }
 
 /** Ends one consumer of a deleted queue and tells its session. */

@@ -63,7 +63,7 @@ function takeReservation(state: State, reserved: Consumer, consumer: Consumer): 
 /** Whether the consumer may get a message now, if its session is attached. */
 export function hasCredit(consumer: Consumer): boolean {
   const { ended, served, open, queue } = consumer
-  if (ended || served || creditOf(consumer) <= 0 || queue.reserved === consumer) return false
+  if (ended || served || consumer.isSuspended || creditOf(consumer) <= 0 || queue.reserved === consumer) return false
   // A suspect has its consumer for itself.
   return open.size !== 1 || !isSuspect(open.historyAt(open.startRow))
 }
@@ -114,7 +114,7 @@ function takerOf(queue: Queue): Consumer | undefined {
   const turn = nextInTurn(queue)
   if (shares?.singleActive !== true || active === undefined) return turn
   if (active.next !== undefined) return active
-  const mustWait = isBlocked(active) && inForce(active.session) !== undefined
+  const mustWait = isBlocked(active) && !active.isSuspended && inForce(active.session) !== undefined
   const isGone = active.ended || (active.open.size === 0 && reserved !== active && !mustWait)
   return isGone ? turn : undefined
 }

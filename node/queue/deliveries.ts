@@ -29,6 +29,8 @@ export interface Return {
   /** True: if the queue has a rule for retries, it replaces `dueMs`. */
   readonly isByRule: boolean
   readonly error?: ErrorPlace | undefined
+  /** True: no handler had them, so the delivery was no attempt. */
+  readonly isUntouched?: boolean
 }
 
 /** Why messages leave the queue. */
@@ -39,7 +41,7 @@ export function comeBack(step: Step, consumer: Consumer, firstRow: number, endRo
   const { open, queue } = consumer
   const touched = how.why === 'returned' ? consumer.touched : undefined
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
-    const isTouched = touched === undefined || holdsRun(touched, open.deliveryAt(row))
+    const isTouched = !how.isUntouched && (touched === undefined || holdsRun(touched, open.deliveryAt(row)))
     const run = open.runAt(row, touched === undefined ? endRow : alikeEnd(open, touched, row, endRow))
     if (!isTouched) giveBack(step, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
     else if (!step.state.rules.countsFailures) giveBack(step, queue, run, how.dueMs)
@@ -154,9 +156,10 @@ function end(
   endRow: number,
   why: Return['why'] | Departure,
 ): void {
-  const { open, queue, session, kept } = consumer
+  const { open, queue, session, kept, started } = consumer
   const count = endRow - firstRow
   for (let row = firstRow; kept.size > 0 && row < endRow; row++) kept.delete(open.deliveryAt(row))
+  for (let row = firstRow; started.size > 0 && row < endRow; row++) started.delete(open.deliveryAt(row))
   open.remove(firstRow, endRow)
   session.open -= count
   if (consumer.channel !== undefined) consumer.channel.open -= count

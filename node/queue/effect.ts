@@ -63,6 +63,8 @@ export type Effect =
    * came while the receive waited, and the consumer has ended.
    */
   | { readonly type: 'received'; readonly to: Attachment; readonly consumer: number; readonly count: number }
+  /** The consumer gets no more messages until its client resumes it (suspension.ts). */
+  | { readonly type: 'suspended'; readonly to: Attachment; readonly consumer: number }
   /** The machine ended a consumer, because its queue was deleted. */
   | { readonly type: 'cancelled'; readonly to: Attachment; readonly consumer: number; readonly reason: string }
   /** The answer to `openSession` and `attach`. */

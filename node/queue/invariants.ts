@@ -376,7 +376,7 @@ export const invariants: readonly Invariant[] = [
       for (const queue of queues.values()) if ((named.get(queue.name) ?? 0) !== queue.deadLetterOf) yield nameOf(queue)
       for (const consumer of consumers.values()) {
         const open = new Set(Array.from(openRows(consumer), (row) => consumer.open.deliveryAt(row)))
-        for (const delivery of consumer.kept) if (!open.has(delivery)) yield nameOf(consumer)
+        for (const delivery of [...consumer.kept, ...consumer.started]) if (!open.has(delivery)) yield nameOf(consumer)
       }
     },
   },

@@ -92,6 +92,10 @@ export class OpenDeliveries {
     return this.#attempts[row]! > 0
   }
 
+  attemptAt(row: number): number {
+    return this.#attempts[row]!
+  }
+
   deliveryAt(row: number): number {
     return this.#deliveries[row]!
   }

@@ -141,6 +141,9 @@ export class Restoration {
         return this.state.overrides.set(storedOverrides.read(from, this.state))
       case Section.touched:
         return this.#touchedRun(from)
+      case Section.started:
+        known(this.#consumers, from.integer()).started.add(from.integer())
+        return
       case Section.kept:
         known(this.#consumers, from.integer()).kept.add(from.integer())
         return
@@ -286,6 +289,8 @@ export class Restoration {
     consumer.isDead = row.isDead
     if (row.hasTouched) consumer.touched = this.#touchedOf(consumer)
     consumer.fence = row.fence
+    consumer.reportsStarts = row.reportsStarts
+    consumer.isSuspended = row.isSuspended
     if (row.isReserved) queue.reserved = consumer
     if (row.isActive) queue.active = consumer
     this.#setTimer(consumer.visibility, row.visibility)

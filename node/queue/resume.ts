@@ -31,6 +31,7 @@ export function* owedEffects(session: Session): IterableIterator<Effect> {
   for (const consumer of consumersOf(session)) {
     yield* openDeliveries(session, consumer)
     if (consumer.served) yield received(session, consumer)
+    if (consumer.isSuspended) yield { type: 'suspended', to: inForce(session)!, consumer: consumer.id }
   }
 }
 

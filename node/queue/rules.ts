@@ -71,6 +71,11 @@ const firstVersions = {
   boundsCommandWork: 5,
   /** Published messages that queues keep apart, by their sizes or headers, count one by one as work of their entry. */
   countsSplitRuns: 5,
+  /**
+   * A client may report which deliveries its handlers have started. Only these fail when their time is over, and the
+   * consumer is suspended until its client is ready again.
+   */
+  tracksStarts: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

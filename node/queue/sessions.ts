@@ -9,7 +9,7 @@ import { limits } from '../../wire/limits.ts'
 import type { HeldDeliveries } from '../../wire/session-frames.ts'
 import { NODES_MAX, OPENINGS_REMEMBERED_MAX } from './constants.ts'
 import { endConsumer, type Loss, startReturn } from './consumers.ts'
-import { grantCredit, stepDown } from './credit.ts'
+import { stepDown } from './credit.ts'
 import type { Effect } from './effect.ts'
 import { forgetHeard, stopListening } from './listening.ts'
 import { deleteQueue } from './queues.ts'
@@ -18,6 +18,7 @@ import { standingOf } from './resume.ts'
 import { normalizeRuns, type Run } from './runs.ts'
 import { BootState, inForce, Session, type State } from './state.ts'
 import type { Step } from './step.ts'
+import { unsuspend } from './suspension.ts'
 import { leaveTurns } from './turns.ts'
 
 export type DetachReason = Extract<Effect, { type: 'detached' }>['reason']
@@ -120,7 +121,8 @@ export function attachSession(
   for (const consumer of session.consumers.values()) {
     // Of what the receive got nothing reached its client, who makes another one.
     if (consumer.served && consumer.held?.length === 0) endConsumer(state, consumer)
-    else grantCredit(state, consumer)
+    // The notice of a suspension may have been lost with the former connection.
+    else unsuspend(state, consumer)
   }
   tellAttached(step, session, asker)
   return undefined

@@ -7,7 +7,13 @@
  */
 import { logHeader } from '../../wire/frame.ts'
 import { limits } from '../../wire/limits.ts'
-import { type ReadSettleItem, readSettleItem, SettleOutcome, settleItemCount } from '../../wire/settle-frame.ts'
+import {
+  type ReadSettleItem,
+  readSettleItem,
+  SettleOutcome,
+  settleItemCount,
+  staysOpen,
+} from '../../wire/settle-frame.ts'
 import { SETTLE_ROWS_EXTRA_MAX } from './constants.ts'
 import { lighten } from './consumers.ts'
 import { mark } from './credit.ts'
@@ -19,6 +25,7 @@ import { forgetSeen, isSequence, refuseFrame } from './outcomes.ts'
 import { holdsRun } from './runs.ts'
 import type { Consumer, Session, State } from './state.ts'
 import type { Step } from './step.ts'
+import { suspend, unsuspend } from './suspension.ts'
 
 type StaleRun = readonly [consumer: number, first: number, count: number]
 
@@ -30,9 +37,7 @@ export function applySettle(
   at: number,
   length: number,
 ): void {
-  const isFirstVersion = !step.state.rules.countsFailures
-  const lastOutcome = isFirstVersion ? SettleOutcome.extended : SettleOutcome.kept
-  const items = settleItemCount(view, at, length, !isFirstVersion)
+  const items = settleItemCount(view, at, length, step.state.rules.countsFailures)
   if (items === undefined) {
     refuseFrame(step, to, 0, 'a settle frame that does not decode')
     return
@@ -44,9 +49,10 @@ export function applySettle(
   for (let i = 0; i < items; i++) {
     const item = readSettleItem(view, at, i)
     const consumer = session.consumers.get(item.consumer)
-    if (consumer === undefined || consumer.queue.deleted || !isSettle(item, lastOutcome) || rowsLeft <= 0) {
+    if (consumer === undefined || consumer.queue.deleted || !isSettle(step.state, consumer, item) || rowsLeft <= 0) {
       if (item.count > 0) stale.push([item.consumer, item.firstDelivery, item.count])
-    } else {
+    } else if (item.outcome === SettleOutcome.resumed) unsuspend(step.state, consumer)
+    else {
       if (item.outcome === SettleOutcome.accepted) heldSinceMs = earlier(heldSinceMs, startOf(consumer, item))
       rowsLeft -= settleRun(step, consumer, item, stale)
     }
@@ -72,12 +78,9 @@ function earlier(a: number, b: number): number {
 }
 
 /** Whether the item has a valid delivery number and a known outcome. */
-function isSettle(item: ReadSettleItem, lastOutcome: SettleOutcome): boolean {
+function isSettle({ rules }: State, { reportsStarts }: Consumer, item: ReadSettleItem): boolean {
+  const lastOutcome = SettleOutcome[reportsStarts ? 'resumed' : rules.countsFailures ? 'kept' : 'extended']
   return isSequence(item.firstDelivery) && item.outcome >= SettleOutcome.accepted && item.outcome <= lastOutcome
-}
-
-function isExtension({ outcome }: ReadSettleItem): boolean {
-  return outcome === SettleOutcome.extended || outcome === SettleOutcome.kept
 }
 
 /** Whether the consumer has the delivery open. */
@@ -96,7 +99,7 @@ export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, 
   const end = item.firstDelivery + item.count
   const firstRow = open.lowerBound(item.firstDelivery)
   const endRow = open.endRow
-  let openLeft = isExtension(item) ? Number.POSITIVE_INFINITY : open.size
+  let openLeft = staysOpen(item.outcome) ? Number.POSITIVE_INFINITY : open.size
   let expected = item.firstDelivery
   /** The first of the open rows that are not settled yet. */
   let first = firstRow
@@ -115,7 +118,7 @@ export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, 
   }
   if (row > first) settleRows(step, consumer, first, row, item)
   if (expected < end) stale.push([consumer.id, expected, end - expected])
-  if (expected > item.firstDelivery && !isExtension(item)) {
+  if (expected > item.firstDelivery && !staysOpen(item.outcome)) {
     lighten(step.state, consumer)
     mark(step.state, consumer.queue)
   }
@@ -145,6 +148,12 @@ function settleRows(step: Step, consumer: Consumer, first: number, end: number, 
       })
     case SettleOutcome.postponed:
       return comeBack(step, consumer, first, end, { ...released, fault: 'none' })
+    case SettleOutcome.returned:
+      comeBack(step, consumer, first, end, { ...released, why: 'returned', dueMs: 0, fault: 'none', isUntouched: true })
+      return suspend(step, consumer)
+    case SettleOutcome.started:
+      for (let row = first; row < end; row++) consumer.started.add(consumer.open.deliveryAt(row))
+      return
     case SettleOutcome.kept:
       for (let row = first; row < end; row++) consumer.kept.add(consumer.open.deliveryAt(row))
       return extend(state, consumer, first, end, ms)

@@ -208,6 +208,12 @@ export class Consumer {
   isDead = false
   /** Open deliveries that stay open while the session is detached, until their deadlines. */
   readonly kept = new Set<number>()
+  /** Its client reports which deliveries a handler has started, and resumes it after a suspension. */
+  reportsStarts = false
+  /** The open deliveries that were reported so. */
+  readonly started = new Set<number>()
+  /** It gets no messages (suspension.ts). */
+  isSuspended = false
   /** Neighbours among the consumers of the queue that have credit; undefined while it is not one of them. */
   next: Consumer | undefined
   previous: Consumer | undefined

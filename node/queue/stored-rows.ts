@@ -254,8 +254,10 @@ export const storedConsumers = stored<Consumer>()(
     isReserved: flagSince4((consumer) => consumer.queue.reserved === consumer),
     isActive: flagSince4((consumer) => consumer.queue.active === consumer),
     fence: since(4, integer, 0),
+    reportsStarts: since(5, flag, false),
+    isSuspended: since(5, flag, false),
   },
-  ['channel', 'isExclusive', 'priority', 'open', 'held', 'touched', 'kept', 'next', 'previous'],
+  ['channel', 'isExclusive', 'priority', 'open', 'held', 'touched', 'kept', 'started', 'next', 'previous'],
 )
 
 export const storedRedrives = stored<Redrive>()(

@@ -21,7 +21,7 @@ describe('subscribing', () => {
     expect(subscribing.isSettled).toBe(true)
     expect(node.controls.map(({ command }) => command)).toEqual([
       { type: 'declareQueue', queue: 'q' },
-      { type: 'consume', queue: 'q', prefetch: 7, visibilityTimeoutMs: 9_000 },
+      { type: 'consume', queue: 'q', prefetch: 7, visibilityTimeoutMs: 9_000, reportsStarts: true },
       { type: 'bind', queue: 'q', pattern: 'orders.*' },
     ])
   })

@@ -1,6 +1,7 @@
 /** A gateway, a router and a machine of the newest version without Raft and disk, for SDK clients on a manual clock. */
 import { expect } from 'vitest'
 import { type Client, type ConnectOptions, connectWith } from '../../client/index.ts'
+import type { OpenSocket } from '../../client/socket.ts'
 import { Access } from '../../node/access.ts'
 import { every } from '../../node/clock.ts'
 import { parseNodeOptions } from '../../node/config.ts'
@@ -8,7 +9,7 @@ import { Gateway } from '../../node/gateway/gateway.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
 import { Bodies } from '../../node/group/bodies.ts'
 import { Router } from '../../node/group/router.ts'
-import { localSockets } from '../../node/local-socket.ts'
+import { LocalSocket } from '../../node/local-socket.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
@@ -27,6 +28,7 @@ export class GatewayAndMachine {
   /** The bytes of all frames in the log. */
   loggedBytes = 0
   #frames: Uint8Array[] = []
+  readonly #nodeTurns: (() => void)[] = []
 
   constructor({ pendingBytesMax = 64 * 1024 * 1024, machineVersion = MACHINE_VERSION } = {}) {
     const { clock, world } = this
@@ -70,8 +72,28 @@ export class GatewayAndMachine {
   }
 
   connect(options: Partial<ConnectOptions> = {}): Promise<Client> {
-    const sockets = localSockets(this.gateway, (callback) => this.clock.defer(callback))
-    return this.until(connectWith(sockets, { servers: URL, logger: false, ...options }, this.clock))
+    return this.until(connectWith(this.#openSocket, { servers: URL, logger: false, ...options }, this.clock))
+  }
+
+  /** Blocks the event loop of the clients. The node goes on with the frames that they sent before. */
+  block(ms: number): void {
+    for (let left = ms; left > 0; left -= STEP_MS) {
+      for (const callback of this.#nodeTurns.splice(0)) callback()
+      this.clock.stall(STEP_MS)
+      this.commit(STEP_MS)
+    }
+  }
+
+  /** Like `localSockets`, but the node's end of the socket has an event loop of its own. */
+  readonly #openSocket: OpenSocket = (_, handlers) => {
+    const [own, nodes] = LocalSocket.pair((callback) => void this.#nodeTurns.push(callback))
+    own.receive = (frame) => this.clock.defer(() => handlers.onFrame(frame))
+    own.onClose(() => this.clock.defer(() => handlers.onClose('the node closed the socket')))
+    this.clock.defer(() => {
+      handlers.onOpen()
+      this.gateway.adopt(nodes)
+    })
+    return own
   }
 
   /** Lets time pass until the promise is settled. */
@@ -90,6 +112,7 @@ export class GatewayAndMachine {
     for (let left = ms; left > 0; left -= STEP_MS) {
       await this.clock.advance(STEP_MS)
       await turn()
+      for (const callback of this.#nodeTurns.splice(0)) callback()
       this.commit(STEP_MS)
     }
   }

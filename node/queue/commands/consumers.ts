@@ -83,8 +83,14 @@ function startedConsumer(
   const claim =
     step.state.rules.hasConsumerOptions && waitMs === undefined ? claimOf(step.state, session, queue, fields) : {}
   if ('code' in claim) return claim
-  const consumer = startConsumer(step, session, queue, prefetch, visibilityTimeoutMs, waitMs, claim).id
-  return { result: ofQueue === undefined ? { consumer } : { consumer, visibilityTimeoutMs } }
+  const consumer = startConsumer(step, session, queue, prefetch, visibilityTimeoutMs, waitMs, claim)
+  consumer.reportsStarts = step.state.rules.tracksStarts && waitMs === undefined && fields.reportsStarts === true
+  const result = {
+    consumer: consumer.id,
+    ...(ofQueue !== undefined && { visibilityTimeoutMs }),
+    ...(consumer.reportsStarts && { reportsStarts: 1 }),
+  }
+  return { result }
 }
 
 function claimOf(state: State, session: Session, queue: Queue, fields: Fields): Claim | Rejection {

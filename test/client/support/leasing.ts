@@ -76,7 +76,9 @@ export class Leasing {
           const lease = this.#open.get(number)
           if (lease === undefined) stale.push([this.#consumer, number, 1])
           else if (outcome === SettleOutcome.extended) this.#extend(lease, ms)
-          else this.#open.delete(number)
+          else if (outcome === SettleOutcome.accepted) this.#open.delete(number)
+          // The message was given back, and comes again at once.
+          else lease.deadlineMs = 0
         }
       }
       this.#node.socket.say(FrameKind.settled, { tag, stale })
