@@ -108,7 +108,7 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Appli
       model.begin(entries.length + 1, timeMs, clockMs)
     }
     const end = () => {
-      const entry = entryOf(timeMs, frames, clockMs)
+      const entry = entryOf(timeMs, frames, clockMs, model.wallMs)
       frames = []
       entries.push(entry)
       versions.push(machine.version)

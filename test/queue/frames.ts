@@ -91,6 +91,11 @@ export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
 /** The wall clock of the tests runs a fixed time ahead of the machine's. */
 export const WALL_AHEAD_MS = 1_700_000_000_000
 
-export function entryOf(timeMs: number, frames: readonly Uint8Array[], clockMs = timeMs + WALL_AHEAD_MS): Uint8Array {
-  return encodeEntry({ timeMs, wallMs: timeMs + WALL_AHEAD_MS, clockMs }, frames)
+export function entryOf(
+  timeMs: number,
+  frames: readonly Uint8Array[],
+  clockMs = timeMs + WALL_AHEAD_MS,
+  wallMs = timeMs + WALL_AHEAD_MS,
+): Uint8Array {
+  return encodeEntry({ timeMs, wallMs, clockMs }, frames)
 }

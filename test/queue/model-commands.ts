@@ -180,8 +180,17 @@ function consume(
     return { code: 'Forbidden', message: ANY_TEXT }
   }
   const fields = { id, session, queue, prefetch, visibilityTimeoutMs, waitUntilMs, channel, priority, isExclusive }
-  model.consumers.push({ ...fields, served: false, lastDelivery: 0, makesRoom: false })
-  return { result: ofQueue === undefined ? { consumer: id } : { consumer: id, visibilityTimeoutMs } }
+  const reportsStarts = command.type === 'consume' && model.machineVersion >= 5 && command.reportsStarts === true
+  model.consumers.push({
+    ...fields,
+    reportsStarts,
+    isSuspended: false,
+    served: false,
+    lastDelivery: 0,
+    makesRoom: false,
+  })
+  const result = ofQueue === undefined ? { consumer: id } : { consumer: id, visibilityTimeoutMs }
+  return { result: reportsStarts ? { ...result, reportsStarts: 1 } : result }
 }
 
 function redrive(

@@ -64,7 +64,7 @@ function acceptOfQueue(
     .filter((each) => each.queue === queue && each.session.to !== undefined)
     .map((consumer): Taker => {
       const held = model.openOf(consumer)
-      const isClosed = isStopped || hasBeenServed(consumer) || held.some(isSuspect)
+      const isClosed = isStopped || consumer.isSuspended || hasBeenServed(consumer) || held.some(isSuspect)
       const own = consumer.prefetch - held.length
       const credit = isClosed ? 0 : isFull(consumer) ? Math.min(own, countOf(deliveries, consumer)) : own
       return { consumer, credit, held: held.length, got: [] }
@@ -181,7 +181,7 @@ function handOut(
 
 /**
  * With `singleActive` one consumer alone gets messages, until it is gone and nothing that it held is open any more. One
- * that is not attached and holds nothing counts as gone.
+ * that is detached or suspended and holds nothing counts as gone.
  */
 function takersOf(
   model: ModelState,
@@ -194,7 +194,8 @@ function takersOf(
   if (!isSingle) queue.active = undefined
   const { active } = queue
   const isThere = active !== undefined && model.consumers.includes(active.consumer)
-  const mayTake = isThere && (active.consumer.session.to !== undefined || model.openOf(active.consumer).length > 0)
+  const isAble = isThere && active.consumer.session.to !== undefined && !active.consumer.isSuspended
+  const mayTake = isThere && (isAble || model.openOf(active.consumer).length > 0)
   const [taker, second] = takers.filter(({ got }) => got.length > 0)
   if (isSingle && second !== undefined) problems.push('two consumers got messages')
   if (isSingle && taker !== undefined && taker.consumer !== active?.consumer) {

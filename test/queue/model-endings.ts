@@ -9,6 +9,7 @@ import {
   type ComingState,
   DEAD_LETTERS,
   type ErrorPlace,
+  type ModelConsumer,
   type ModelDeath,
   type ModelMessage,
   type ModelQueue,
@@ -27,6 +28,8 @@ export type Return =
   | 'postponed'
   /** The visibility timeout has passed. */
   | 'expired'
+  /** It has passed for a message that may only have waited in its client's buffer. */
+  | 'expiredUnstarted'
   /** The consumer has ended. */
   | 'returned'
   /** No handler had it in hand. */
@@ -52,11 +55,37 @@ export function settle(model: ModelState, message: OpenMessage, item: SettleItem
       return comeBack(model, message, 'failed', ms, error)
     case SettleOutcome.postponed:
       return comeBack(model, message, 'postponed', ms, error)
+    case SettleOutcome.started:
+      message.state.isStarted = true
+      return
+    case SettleOutcome.returned:
+      suspend(model, message.state.consumer)
+      return comeBack(model, message, 'untouched')
     case SettleOutcome.extended:
     case SettleOutcome.kept:
       message.state.deadlineMs = model.timeMs + ms
       if (outcome === SettleOutcome.kept) message.state.isKept = true
   }
+}
+
+/** Ends the deliveries of the consumer whose visibility timeout has passed. */
+export function timeOut(model: ModelState, consumer: ModelConsumer): void {
+  const open = model.openOf(consumer)
+  const oldest = consumer.isSuspended ? 0 : Math.min(...open.map(({ state }) => state.delivery))
+  for (const message of open) {
+    const { deadlineMs, delivery, isKept, isStarted } = message.state
+    if (deadlineMs > model.timeMs) continue
+    const isFailure = !consumer.reportsStarts || isKept || isStarted || (delivery === oldest && message.attempts >= 19)
+    suspend(model, consumer)
+    comeBack(model, message, isFailure ? 'expired' : 'expiredUnstarted')
+  }
+}
+
+function suspend(model: ModelState, consumer: ModelConsumer): void {
+  const { to } = consumer.session
+  if (to === undefined || !consumer.reportsStarts || consumer.isSuspended) return
+  consumer.isSuspended = true
+  model.expected.push({ type: 'suspended', to, consumer: consumer.id })
 }
 
 export function comeBack(model: ModelState, message: ModelMessage, why: Return, ms = 0, error?: ErrorPlace): void {

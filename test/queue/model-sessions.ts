@@ -82,6 +82,7 @@ function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession
   if (session !== undefined) detach(model, session, isOfFormerBoot ? 'nodeLost' : 'moved')
   if (session === undefined) session = openSession(model, command as never)
   if (command.type === 'attach') returnAllBut(model, session, command.held)
+  for (const consumer of model.consumers) if (consumer.session === session) consumer.isSuspended = false
   session.connection = connection
   session.to = { session: session.id, node, bootId, epoch: model.minted() }
   tellAttached(model, session, nonce, connection)

@@ -71,6 +71,8 @@ export interface OpenState {
   deadlineMs: number
   /** It stays open while the session is detached. */
   isKept: boolean
+  /** Its client has said that a handler has it. */
+  isStarted?: boolean
 }
 
 export type OpenMessage = ModelMessage & { readonly state: OpenState }
@@ -147,6 +149,9 @@ export interface ModelConsumer {
   lastDelivery: number
   /** It was seen to get nothing although there was something: a suspect waits until it holds nothing. */
   makesRoom: boolean
+  /** Its client says which deliveries a handler has, and when it is ready again after a timeout. */
+  readonly reportsStarts: boolean
+  isSuspended: boolean
 }
 
 export interface ModelSession {

@@ -18,7 +18,7 @@ import { isFull, overflowOf, refuses, roundedBytes } from './model-capacity.ts'
 import { judge } from './model-commands.ts'
 import { lastingPriority, rememberedBy } from './model-dead-letters.ts'
 import { acceptDeliveries, judgeReceives } from './model-deliveries.ts'
-import { arrive, bury, comeBack, continueRedrive, expire, join, joinLater, settle } from './model-endings.ts'
+import { arrive, bury, continueRedrive, expire, join, joinLater, settle, timeOut } from './model-endings.ts'
 import { queuesReached, refusalOfExchange } from './model-exchanges.ts'
 import { dropOldest, hasArrivals } from './model-limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './model-names.ts'
@@ -29,7 +29,6 @@ import {
   ANY_TEXT,
   DEAD_LETTERS,
   type ErrorPlace,
-  type ModelConsumer,
   type ModelQueue,
   type ModelSession,
   ModelState,
@@ -83,7 +82,7 @@ export class Model extends ModelState {
     this.index = index
     this.frame = -1
     this.timeMs = Math.max(this.timeMs, timeMs)
-    this.wallMs = this.timeMs + WALL_AHEAD_MS
+    this.wallMs = this.machineVersion >= 5 ? clockMs : this.timeMs + WALL_AHEAD_MS
     this.clockMs = clockMs
     this.expected = []
     this.failing = new Set()
@@ -180,7 +179,7 @@ export class Model extends ModelState {
       const { state } = message
       if (state.is === 'open') {
         const { consumer, deadlineMs } = state
-        all.push({ atMs: deadlineMs, rank: 2, id: consumer.id, happen: () => this.expire(consumer) })
+        all.push({ atMs: deadlineMs, rank: 2, id: consumer.id, happen: () => timeOut(this, consumer) })
       }
       const { id } = message.queue
       const release = () => {
@@ -225,12 +224,6 @@ export class Model extends ModelState {
     if (!isTarget(this, queue)) deleteQueue(this, queue)
     else if (this.machineVersion >= 5) queue.isSpared = true
     else use(this, queue)
-  }
-
-  private expire(consumer: ModelConsumer): void {
-    for (const message of this.openOf(consumer)) {
-      if (message.state.deadlineMs <= this.timeMs) comeBack(this, message, 'expired')
-    }
   }
 
   /**
@@ -481,7 +474,12 @@ export class Model extends ModelState {
     const stale: [number, number, number][] = []
     for (const item of items) {
       const consumer = this.consumers.find((each) => each.id === item.consumer && each.session === session)
-      const isKnown = this.machineVersion >= 4 || item.outcome <= SettleOutcome.extended
+      const lastKnown = this.machineVersion >= 4 ? SettleOutcome.kept : SettleOutcome.extended
+      const isKnown = consumer?.reportsStarts || item.outcome <= lastKnown
+      if (consumer !== undefined && isKnown && item.outcome === SettleOutcome.resumed) {
+        consumer.isSuspended = false
+        continue
+      }
       let staleRun: [number, number, number] | undefined
       for (let delivery = item.firstDelivery; delivery < item.firstDelivery + item.count; delivery++) {
         const open = isKnown && consumer !== undefined ? this.openOf(consumer) : []

@@ -77,6 +77,7 @@ export const commandRows: Rows<ControlCommand> = {
       channel: dice.maybe(0.4, 0, 1),
       exclusive: dice.maybe(0.2, true, true, false),
       priority: dice.maybe(0.3, -1, 0, 2),
+      reportsStarts: dice.maybe(0.7, true, true, true, false),
     }
   },
   limitChannel: ({ dice }) => ({ channel: dice.below(2), prefetch: dice.below(4) }),
