@@ -206,7 +206,9 @@ function redrive(
   const problem = name && queueNameProblem(name)
   if (problem) return invalid(problem)
   const to = name === undefined ? undefined : model.queueNamed(name)
-  if (name !== undefined && to === undefined) return { code: 'NotFound', message: ANY_TEXT }
+  if (name !== undefined && to === undefined) {
+    return { code: queueNameProblem(name) === undefined ? 'NotFound' : 'Validation', message: ANY_TEXT }
+  }
   if (to?.owner !== undefined && to.owner !== session) return foreign(to.name)
   if (to === queue) return { code: 'Precondition', message: ANY_TEXT }
   // Those that somebody holds now may be free when their turn comes.

@@ -49,7 +49,7 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
 const EFFECTS = [
   ...['attached', 'attachRefused Precondition', 'attachRefused SessionLost', 'bootRefused', 'staleFrame', 'gap'],
   ...['closed', 'moved', 'nodeLost', 'socketClosed'].map((reason) => `detached ${reason}`),
-  ...['confirm', 'deliver', 'received', 'settled', 'cancelled', 'audited', 'deadLettered', 'userChanged'],
+  ...['confirm', 'deliver', 'received', 'settled', 'suspended', 'cancelled', 'audited', 'deadLettered', 'userChanged'],
   ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound'].map((code) => `outcome ${code}`),
   ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),
 ]

@@ -89,13 +89,19 @@ export function frameOf(model: Model, { type, seed }: Operation): TestFrame | un
   const dice = new Dice(seed)
   if (type === 'node') return nodeFrame(model, dice)
   const session = sessionOf(model, dice, (each) => {
-    return each.to !== undefined && (type !== 'settle' || model.openOfSession(each).length > 0)
+    return (
+      each.to !== undefined && (type !== 'settle' || model.openOfSession(each).length > 0 || hasSuspended(model, each))
+    )
   })
   if (session === undefined) return nodeFrame(model, dice)
   const draw = { dice, model, session }
   if (type === 'publish') return publishFrame(draw)
   if (type === 'control') return { ...stamp(draw), kind: 'control', command: drawCommand(draw) }
   return { ...stamp(draw), kind: 'settle', tag: dice.below(15), items: some(dice, () => settleItem(draw)) }
+}
+
+function hasSuspended(model: Model, session: ModelSession): boolean {
+  return model.consumers.some((each) => each.session === session && each.isSuspended)
 }
 
 /** Mostly one that fits. */
@@ -153,10 +159,12 @@ function settleItem(draw: Draw): SettleItem {
   const firstDelivery =
     dice.pick(consumer === undefined ? [] : model.openOf(consumer))?.state.delivery ?? 1 + dice.below(9)
   const isNew = mayBeNew(draw)
-  const name = dice.rowOf(
-    SettleOutcome,
-    isNew ? { failed: 3, accepted: 2 } : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0 },
-  )
+  // For other consumers these outcomes mean nothing.
+  const reports = consumer?.reportsStarts
+    ? { started: 3, returned: 1, resumed: 1 }
+    : { started: 0.1, returned: 0.1, resumed: 0.1 }
+  const weights = isNew ? { failed: 3, accepted: 2 } : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0 }
+  const name = dice.rowOf(SettleOutcome, { ...weights, ...reports, ...(consumer?.isSuspended && { resumed: 10 }) })
   const isExtension = name === 'extended' || name === 'kept'
   const isFinal = name === 'accepted' || name === 'rejected'
   return {

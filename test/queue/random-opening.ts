@@ -16,21 +16,21 @@ export function* opening(model: Model): Iterable<TestFrame> {
   yield* newSession(model, 'n1', undefined, [
     { type: 'declareQueue', queue: 'a' },
     { type: 'bind', queue: 'a', pattern: 'x.#' },
-    { type: 'consume', queue: 'a', prefetch: 3, visibilityTimeoutMs: 1000 },
+    { type: 'consume', queue: 'a', prefetch: 3, visibilityTimeoutMs: 1000, reportsStarts: true },
     { type: 'consume', queue: 'a', prefetch: 2, visibilityTimeoutMs: 100 },
     { type: 'listen', pattern: 'x.*' },
   ])
   yield* newSession(model, 'n2', undefined, [
     { type: 'declareQueue', queue: 'b.c', durable: false },
     { type: 'bind', queue: 'b.c', pattern: '#' },
-    { type: 'consume', queue: 'a', prefetch: 4, visibilityTimeoutMs: 100 },
+    { type: 'consume', queue: 'a', prefetch: 4, visibilityTimeoutMs: 100, reportsStarts: true },
     { type: 'consume', queue: 'b.c', prefetch: 2, visibilityTimeoutMs: 1000 },
   ])
   yield* newSession(model, 'n1', undefined, [
     { type: 'declareQueue', queue: 'd', exclusive: true },
     { type: 'bind', queue: 'd', pattern: '*.y' },
     { type: 'bind', queue: 'd', pattern: 'x.*' },
-    { type: 'consume', queue: 'd', prefetch: 50, visibilityTimeoutMs: 1000 },
+    { type: 'consume', queue: 'd', prefetch: 50, visibilityTimeoutMs: 1000, reportsStarts: true },
   ])
 }
 
