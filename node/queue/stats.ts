@@ -31,7 +31,7 @@ export interface QueueFigures extends ChangeableSettings {
   readonly paused: boolean
   /** When the pause ends by itself, by the wall clock, milliseconds. */
   readonly resumesAtMs?: number
-  /** The settings that an operator has set. They win over those that a program declares. */
+  /** The settings that an operator has set, sorted. They win over those that a program declares. */
   readonly overridden?: readonly string[]
   /** Counters since the queue was declared. */
   readonly published: number
@@ -92,7 +92,7 @@ export function statsOf(state: State, queue: Queue): QueueStats {
 
 export function figuresOf(state: State, queue: Queue): QueueFigures {
   const overrides = state.overrides.of(queue)
-  const overridden = Object.keys(overrides)
+  const overridden = Object.keys(overrides).sort()
   const redrives = [...state.redrives.values()].filter((redrive) => redrive.queue === queue).map(redriveStats)
   return {
     queue: queue.name,
