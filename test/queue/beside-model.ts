@@ -122,9 +122,10 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Appli
       for (const part of model.needsOwnEntry(frame) ? partsOf(frame) : [frame]) {
         // The model must know how many messages wait, and the machine may hand some out at once. So this has an entry of its own.
         const isAlone = model.needsOwnEntry(part)
-        if (isAlone) {
+        for (let isBusy = isAlone; isBusy; begin()) {
           end()
-          begin()
+          // Timers that are due at once would run in the next entry, before its frame.
+          isBusy = nextDueMs() <= timeMs
         }
         sent.push(send(model, part))
         frames.push(encodeFrame(part))

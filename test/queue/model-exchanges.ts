@@ -2,7 +2,7 @@
 import type { ControlCommand, ExchangeBinding } from '../../wire/control-frame.ts'
 import type { ExchangeDestination } from '../../wire/destination.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
-import { patternProblem } from './model-names.ts'
+import { patternProblem, queueNameProblem } from './model-names.ts'
 import {
   ANY_TEXT,
   type ModelExchange,
@@ -73,7 +73,7 @@ function judgeWay(
 ): Verdict | undefined {
   const queue = name === undefined ? undefined : model.queueNamed(name)
   if (queue === undefined && (toExchange === undefined || exchangeNamed(model, toExchange) === undefined)) {
-    return refused('NotFound')
+    return refused(name !== undefined && queueNameProblem(name) ? 'Validation' : 'NotFound')
   }
   if (queue?.owner !== undefined && queue.owner !== session) return refused('Precondition')
   if (from === 'amq.topic' && queue !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {

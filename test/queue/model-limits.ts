@@ -12,8 +12,10 @@ import { expiryOrder } from './model-turns.ts'
 export function dropOldest(model: ModelState): boolean {
   const queues = model.queues.toSorted((a, b) => a.id - b.id)
   const changed = queues.filter(({ mayBeFull }) => mayBeFull)
+  const passed = queues.filter(({ isPassed }) => isPassed)
+  // What arrives from here on is for the next round, after consumers have had their turn.
+  for (const queue of queues) Object.assign(queue, { mayBeFull: false, isPassed: false })
   for (const queue of changed) {
-    queue.mayBeFull = false
     if (overflowOf(model, queue) !== 'drop-oldest') continue
     const { maxLength, maxBytes } = limitsOf(model, queue)
     const waiting = countedIn(model, queue)
@@ -21,9 +23,7 @@ export function dropOldest(model: ModelState): boolean {
       die(model, waiting.shift()!, 'length')
     }
   }
-  const passed = queues.filter(({ isPassed }) => isPassed)
   for (const queue of passed) {
-    queue.isPassed = false
     const late = model.waitingIn(queue, 'ready').filter((each) => model.expiryOf(each) <= model.timeMs + 0.5)
     late.sort((a, b) => model.expiryOf(a) - model.expiryOf(b) || expiryOrder(model, a) - expiryOrder(model, b))
     for (const message of late) die(model, message, 'expired')

@@ -173,7 +173,8 @@ export class Model extends ModelState {
       if (session.to !== undefined) continue
       all.push({ atMs: session.leaseEndMs, rank: 0, id, happen: () => endLease(this, session) })
       const graceEndMs = session.detachedAtMs + session.detachGraceMs
-      if (!session.graceOver) all.push({ atMs: graceEndMs, rank: 1, id, happen: () => endGrace(this, session) })
+      // What the session held comes back after the timers of queues and redrives have run.
+      if (!session.graceOver) all.push({ atMs: graceEndMs, rank: 5.5, id, happen: () => endGrace(this, session) })
     }
     for (const message of this.messages) {
       const { state } = message

@@ -31,8 +31,8 @@ export const commandRows: Rows<ControlCommand> = {
   }),
   deleteQueue: (draw) => ({
     queue: queueOf(draw),
-    ifUnused: draw.dice.maybe(0.4, true, true, false),
-    ifEmpty: draw.dice.maybe(0.4, true, true, false),
+    ifUnused: draw.dice.maybe(0.6, true, false),
+    ifEmpty: draw.dice.maybe(0.6, true, false),
   }),
   countQueue: (draw) => ({ queue: queueOf(draw) }),
   purgeQueue: (draw) => ({ queue: queueOf(draw) }),

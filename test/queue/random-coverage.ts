@@ -1,5 +1,6 @@
 /** What random logs must reach, by the tables of the product, and what they have reached so far. */
 import { Section } from '../../node/queue/checkpoint-format.ts'
+import { commandTypes } from '../../node/queue/commands/table.ts'
 import { Machine } from '../../node/queue/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { queueSettings } from '../../wire/queue-settings.ts'
@@ -126,6 +127,7 @@ function acceptedRows(): string[] {
   const draw = { dice: new Dice(1), model, session: model.sessions[0]! }
   const changeable = Object.entries(queueSettings).flatMap(([name, { isFixed }]) => (isFixed ? [] : [name]))
   return [
+    ...commandTypes.map((type) => `command ${type} type`),
     ...Object.entries(commandRows).flatMap(([type, row]) =>
       texts(`command ${type}`, ['type', ...Object.keys(row(draw))]),
     ),

@@ -16,7 +16,7 @@ export const exchangeRows: Rows<Extract<ControlCommand, { readonly exchange: str
     kind: dice.pick(exchangeKinds),
     durable: dice.maybe(0.3, true, false),
     autoDelete: dice.maybe(0.3, true, true, false),
-    internal: dice.maybe(0.2, true, false),
+    internal: dice.maybe(0.4, true, false, false),
     alternate: dice.maybe(0.3, ...EXCHANGES),
   }),
   deleteExchange: ({ dice }) => ({ exchange: dice.pick(EXCHANGES), ifUnused: dice.maybe(0.5, true, true, false) }),

@@ -163,7 +163,9 @@ function settleItem(draw: Draw): SettleItem {
   const reports = consumer?.reportsStarts
     ? { started: 3, returned: 1, resumed: 1 }
     : { started: 0.1, returned: 0.1, resumed: 0.1 }
-  const weights = isNew ? { failed: 3, accepted: 2 } : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0 }
+  const weights = isNew
+    ? { failed: 3, accepted: 2, kept: 2 }
+    : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0 }
   const name = dice.rowOf(SettleOutcome, { ...weights, ...reports, ...(consumer?.isSuspended && { resumed: 10 }) })
   const isExtension = name === 'extended' || name === 'kept'
   const isFinal = name === 'accepted' || name === 'rejected'
@@ -172,7 +174,7 @@ function settleItem(draw: Draw): SettleItem {
     firstDelivery,
     count: dice.oneOf(0, 1, 1, 1, 1, 2, 3, 9),
     outcome: SettleOutcome[name],
-    ms: isExtension ? dice.oneOf(0, 60, 3000) : isFinal ? 0 : dice.oneOf(0, 0, 30, 500),
+    ms: isExtension ? dice.oneOf(0, 60, 3000, 3000) : isFinal ? 0 : dice.oneOf(0, 0, 30, 500),
     error: isNew && !isExtension && name !== 'accepted' ? dice.maybe(0.6, 'boom', 'bang') : undefined,
   }
 }
@@ -212,7 +214,10 @@ export const nodeRows: NodeRows = {
     }
   },
   detach: (model, dice) => {
-    const session = sessionOf(model, dice, ({ to }) => to !== undefined)
+    const keepers = model.sessions.filter(
+      (each) => each.to && model.openOfSession(each).some(({ state }) => state.isKept),
+    )
+    const session = dice.pick(keepers) ?? sessionOf(model, dice, ({ to }) => to !== undefined)
     const epoch = (session?.to?.epoch ?? 1) - Number(dice.chance(0.03))
     return session && { session: session.id, epoch, isNodeDown: dice.maybe(0.5, true, true, false) }
   },

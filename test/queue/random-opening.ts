@@ -49,7 +49,11 @@ export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame
     ),
     ...mostly({ type: 'consume', queue: 'e', prefetch: 1, visibilityTimeoutMs: 300, channel: 0, priority: 1 }),
     ...mostly(
-      { type: 'configureQueue', queue: 'f', settings: { expiresMs: 2000, ...drawSettings(dice, 1) } },
+      {
+        type: 'configureQueue',
+        queue: 'f',
+        settings: { expiresMs: 2000, ...dice.maybe(0.3, { amqp: {} }), ...drawSettings(dice, 1) },
+      },
       { type: 'bind', queue: 'f', pattern: 'x.z' },
     ),
     ...mostly(
@@ -57,6 +61,7 @@ export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame
       { type: 'bindExchange', exchange: 'x', queue: 'a', key: 'x.y' },
     ),
     ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),
+    ...mostly({ type: 'overrideSettings', queues: dice.oneOf('b.c', 'd', 'f'), settings: drawSettings(dice, 0) }),
     ...users,
   ])
   if (users.length === 0) return
@@ -65,6 +70,17 @@ export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame
     ...subscription('sub.2', 'x.y'),
     { type: 'consume', queue: 'sub.2', prefetch: 2, visibilityTimeoutMs: 1000 },
   ])
+  if (dice.chance(0.4)) yield* beyondQuotas(model)
+}
+
+/** The user of the newest session tries to have more queues, dedup ids and connections than it may. */
+function* beyondQuotas(model: Model): Iterable<TestFrame> {
+  const { id, to, user, lastSequence } = model.sessions.at(-1)!
+  const sender = { session: id, epoch: to!.epoch, seen: 0 }
+  const attributes = ['i', 'j'].map((dedupId) => ({ dedupId, dedupMs: 50 }))
+  yield { kind: 'control', ...sender, sequence: lastSequence + 1, command: { type: 'declareQueue', queue: 'b.d' } }
+  yield { kind: 'publish', ...sender, sequence: lastSequence + 2, topics: ['x.y', 'x.y'], attributes }
+  for (const node of ['n1', 'n2']) yield* newSession(model, node, user, [])
 }
 
 function subscription(queue: string, pattern: string): ControlCommand[] {

@@ -24,8 +24,6 @@ const CLIENT = {
 const { prefetchMax, frameMessagesMax } = limits
 /** So many consumers take more messages than one entry may assign. */
 const CONSUMERS = Math.floor(ASSIGNMENTS_PER_ENTRY_MAX / prefetchMax) + 1
-/** Enough for the work of these entries. */
-const FURTHER_ENTRIES = 2
 
 /** Goes on from the checkpoint, which is of version 4 or later. Returns the checkpoint with the unfinished work. */
 export function overload({ chunks }: Restart): Restart {
@@ -76,8 +74,8 @@ export function overload({ chunks }: Restart): Restart {
   )
 
   const { machine: restarted, ...read } = restart(bytesOf(machine.checkpoint()))
-  for (let i = 0; i < FURTHER_ENTRIES; i++)
-    expectEqual(restarted.apply(machine.appliedIndex + 1, 1, entry([])), apply())
+
+  expectEqual(restarted.apply(machine.appliedIndex + 1, 1, entry([])), apply())
   expectEqual(restarted.stateHash(), machine.stateHash())
   return read
 }

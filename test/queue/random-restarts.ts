@@ -36,6 +36,7 @@ export function applyOne({ entries, versions }: Applied, machine: Machine, i: nu
 export interface Restart {
   readonly chunks: readonly Uint8Array[]
   readonly sections: ReadonlySet<number>
+  readonly version: number
 }
 
 /** Makes a machine from the checkpoint, and expects that it writes the same one. */
@@ -46,7 +47,7 @@ export function restart(chunks: readonly Uint8Array[]): Restart & { readonly mac
   machine.restore(reader.finish())
   expectEqual(machine.brokenInvariants(), [])
   expectEqual(hexOf(bytesOf(machine.checkpoint())), hexOf(chunks))
-  return { chunks, sections: reader.sections, machine }
+  return { chunks, sections: reader.sections, version: machine.version, machine }
 }
 
 /**
@@ -87,9 +88,6 @@ function outsideOf(machine: Machine): unknown[] {
     machine.totals,
     [...machine.bootsOf()],
     ['x.y', 'w'].map((topic) => machine.listeners(topic)),
-    machine.queueNames().map((name) => {
-      const stats = machine.queueStats(name)!
-      return { ...stats, overridden: new Set(stats.overridden) }
-    }),
+    machine.queueNames().map((name) => machine.queueStats(name)),
   ]
 }

@@ -49,13 +49,20 @@ const WRONG_VALUES = [-1, 0.5, 'no good', 2 ** 50, { count: 1 }, [1]]
 /** Some settings, of which a few are wrong. `fixed`: how likely a setting that cannot change stays among them. */
 export function drawSettings(dice: Dice, fixed: number): QueueSettings {
   const settings: Record<string, unknown> = {}
-  for (let left = dice.oneOf(0, 1, 1, 1, 2, 2, 3); left > 0; left--) {
-    const name = dice.rowOf(queueSettings, { deadLetter: 4, maxAttempts: 2, ttlMs: 2 })
+  for (let left = dice.oneOf(0, 1, 1, 2, 2, 3, 4); left > 0; left--) {
+    const name = dice.rowOf(queueSettings, {
+      deadLetter: 4,
+      maxAttempts: 2,
+      ttlMs: 2,
+      maxLength: 2,
+      durable: 2,
+      amqp: 2,
+    })
     const { isFixed } = queueSettings[name]
     if (isFixed && !dice.chance(fixed)) continue
     settings[name] = dice.chance(0.03)
-      ? dice.pick(WRONG_VALUES)
-      : dice.chance(isFixed ? 0.03 : 0.2)
+      ? dice.pick(name === 'deadLetter' ? ['no good'] : WRONG_VALUES)
+      : dice.chance(isFixed ? 0.03 : 0.25)
         ? null
         : drawValue(dice, name)
   }

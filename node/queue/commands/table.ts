@@ -64,6 +64,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   closeSession: { judge: () => undefined, afterwards: (step, session) => void closeSession(step, session, 'closed') },
 }
 
+export const commandTypes: readonly string[] = Object.keys(commands)
+
 /** Undefined for what is no command by the rules in force. */
 export function commandOf({ state }: Step, type: Value): CommandRow | undefined {
   if (typeof type !== 'string' || !Object.hasOwn(commands, type)) return undefined
