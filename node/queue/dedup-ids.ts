@@ -264,13 +264,13 @@ export class DedupIds {
     return visited
   }
 
-  /** Drops the first row of the group. An id that still counts gets a new row at the end of the group. */
+  /** Drops the first row of the group. An id that is not released gets a new row at the end of the group. */
   #sweepFirst(group: Group, nowMs: number): void {
     const page = this.#pages[group.first >>> PAGE_BITS]!
     const at = group.first & AT_MASK
     const account = page.accounts[at]
     this.#forgetFirst(group)
-    if ((account !== undefined && isReleased(account)) || !isValid(page, at, nowMs)) return
+    if (account !== undefined && isReleased(account)) return
     const bytes = page.names.subarray(page.nameStart(at), page.nameEnd(at))
     const [hash, characters] = [page.links[ROW_LINKS * at]!, page.links[ROW_LINKS * at + CHARACTERS]!]
     const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
@@ -326,8 +326,18 @@ export class DedupIds {
   #link(row: number, page: Page, { hash, bytes, length }: RowName): void {
     let rows = 0
     for (let next = this.#rowsToSearch(hash); next !== 0 && rows < BUCKET_ROWS_MAX; next = this.#nextOf(next)) rows++
-    if (rows === BUCKET_ROWS_MAX) this.#crowded.set(nameText(bytes, length), row)
+    if (rows === BUCKET_ROWS_MAX) this.#crowd(nameText(bytes, length), row)
     else putFirst(this.#buckets, row, page)
+  }
+
+  /** A sweep may copy an id whose time is over. It must not hide the same id that has come again since. */
+  #crowd(name: string, row: number): void {
+    const former = this.#crowded.get(name)
+    if (former === undefined || this.#untilMsOf(former) <= this.#untilMsOf(row)) this.#crowded.set(name, row)
+  }
+
+  #untilMsOf(row: number): number {
+    return this.#pages[row >>> PAGE_BITS]!.numbers[ROW_NUMBERS * (row & AT_MASK) + UNTIL_MS]!
   }
 
   #hashOf(row: number): number {

@@ -94,6 +94,16 @@ it('A sweep keeps every id that counts, leaves captures alone, and goes on alike
   expect(sweeps).toBeGreaterThan(0)
 })
 
+it('A sweep leaves an id whose time is over to the end of its second, as without a sweep', () => {
+  const ids = new DedupIds()
+  for (const queue of [1, 2]) {
+    ids.add(new DedupName(`#${queue} id`), { session: 7, sequence: queue }, 10, 0, ids.accounts.open('ann', queue))
+  }
+  ids.release(1)
+  ids.forget(500, 100)
+  expect([ids.size, ids.accounts.idsByUser.of('ann')]).toEqual([1, 1])
+})
+
 it('A sweep that takes several entries survives a checkpoint after each of them', () => {
   const world = new MirroredWorld()
   world.raise(MACHINE_VERSION)

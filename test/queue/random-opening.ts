@@ -69,6 +69,8 @@ export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame
   yield* newSession(model, 'n2', 'bob', [
     ...subscription('sub.2', 'x.y'),
     { type: 'consume', queue: 'sub.2', prefetch: 2, visibilityTimeoutMs: 1000 },
+    // One more than his quota allows.
+    ...(dice.chance(0.2) ? subscription('sub.3', 'x.y') : []),
   ])
   if (dice.chance(0.4)) yield* beyondQuotas(model)
 }
