@@ -180,7 +180,10 @@ export class Model extends ModelState {
       const { state } = message
       if (state.is === 'open') {
         const { consumer, deadlineMs } = state
-        all.push({ atMs: deadlineMs, rank: 2, id: consumer.id, happen: () => timeOut(this, consumer) })
+        const { to, graceOver, detachedAtMs, detachGraceMs } = consumer.session
+        // A grace that ends at the same time comes first.
+        const rank = to === undefined && !graceOver && detachedAtMs + detachGraceMs === deadlineMs ? 5.6 : 2
+        all.push({ atMs: deadlineMs, rank, id: consumer.id, happen: () => timeOut(this, consumer) })
       }
       const { id } = message.queue
       const release = () => {
