@@ -37,8 +37,8 @@ export interface QueueSettings {
   readonly deadLetter?: string | false | DeadLetterRoute
   /**
    * A message that has been in the queue for this long becomes a dead letter. One that a consumer holds is judged when it
-   * comes back. A change also applies to the messages that wait. Milliseconds, up to a year; default: messages stay. With 0, a
-   * message becomes a dead letter unless a consumer can have it at once.
+   * comes back. A change also applies to the messages that wait. Milliseconds, up to ten years; default: messages stay. With
+   * 0, a message becomes a dead letter unless a consumer can have it at once.
    */
   readonly ttlMs?: number
   /** The most messages that may wait in the queue. Those that a consumer holds do not count, nor do delayed ones. */
@@ -70,7 +70,7 @@ export interface QueueSettings {
   readonly maxPriority?: number
   /**
    * The queue is deleted, with its messages, when it was not used for this long: it had no consumer, nobody received from
-   * it, and nobody declared it. Milliseconds, up to a year; default: it stays.
+   * it, and nobody declared it. Milliseconds, up to ten years; default: it stays.
    */
   readonly expiresMs?: number
   /**

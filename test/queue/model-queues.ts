@@ -142,7 +142,7 @@ export function configure(
   given: FixedSettings & SettingChanges,
   mustMatch = false,
 ): Verdict | undefined {
-  const problem = queueNameProblem(name) ?? (areSettings(given) ? undefined : ANY_TEXT)
+  const problem = queueNameProblem(name) ?? (areSettings(given, model.machineVersion) ? undefined : ANY_TEXT)
   if (problem !== undefined) return { code: 'Validation', message: problem }
   const { durable, exclusive, ...changes } = given
   const known = model.queueNamed(name)
@@ -191,7 +191,7 @@ function circleRefusal(model: ModelState, queue: ModelQueue, settings: KeptSetti
 /** What operators set for all queues whose names match the pattern. */
 export function override(model: ModelState, pattern: string, changes: SettingChanges | null): Verdict | undefined {
   const hasFixed = FIXED_SETTINGS.some((name) => name in (changes ?? {}))
-  if (hasFixed || !areSettings(changes ?? {})) return { code: 'Validation', message: ANY_TEXT }
+  if (hasFixed || !areSettings(changes ?? {}, model.machineVersion)) return { code: 'Validation', message: ANY_TEXT }
   const former = model.overrides
   const known = former.find((each) => each.pattern === pattern)
   const settings = changes === null ? {} : changed(known?.settings, changes)

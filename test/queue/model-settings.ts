@@ -7,6 +7,7 @@ type Check = (value: unknown) => boolean
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const YEAR_MS = 366 * DAY_MS
+const DECADE_MS = 3653 * DAY_MS
 
 function integer(min: number, max: number): Check {
   return (value) => typeof value === 'number' && value % 1 === 0 && value >= min && value <= max
@@ -56,7 +57,7 @@ const checks: Readonly<Record<keyof QueueSettings, Check>> = {
     map({ topic: name(topicProblem) }, 'topic'),
     map({ drop: oneOf(true) }, 'drop'),
   ),
-  ttlMs: integer(0, YEAR_MS),
+  ttlMs: integer(0, DECADE_MS),
   maxLength: integer(0, 20_000_000),
   maxBytes: integer(0, 20_000_000 * 2 ** 20),
   overflow: oneOf('reject', 'drop-oldest', 'reject-dead-letter'),
@@ -64,7 +65,7 @@ const checks: Readonly<Record<keyof QueueSettings, Check>> = {
   rate: isRate,
   singleActive: isBoolean,
   maxPriority: integer(0, 255),
-  expiresMs: integer(1, YEAR_MS),
+  expiresMs: integer(1, DECADE_MS),
   amqp: (value) => isMap(value) && Object.values(value).every(isPlain) && JSON.stringify(value).length <= 1000,
 }
 
@@ -72,9 +73,10 @@ const checks: Readonly<Record<keyof QueueSettings, Check>> = {
 export const FIXED_SETTINGS: readonly string[] = ['durable', 'exclusive', 'maxPriority', 'amqp']
 
 /** Whether all are settings with values that they can have. Null takes a setting back, unless it is fixed. */
-export function areSettings(changes: object): boolean {
+export function areSettings(changes: object, machineVersion: number): boolean {
   return Object.entries(changes).every(([setting, value]) => {
     if (!Object.hasOwn(checks, setting)) return false
+    if (machineVersion < 5 && ['ttlMs', 'expiresMs'].includes(setting) && value > YEAR_MS) return false
     return value === null ? !FIXED_SETTINGS.includes(setting) : checks[setting as keyof QueueSettings](value)
   })
 }

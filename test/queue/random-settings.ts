@@ -28,7 +28,7 @@ const settingValues: Values<QueueSettings> = {
     { exchange: 'y', key: 'x.y' },
     { exchange: 'gone' },
   ],
-  ttlMs: [0, 40, 50, 90, 120, 200, 200],
+  ttlMs: [0, 40, 50, 90, 120, 200, 200, 2 ** 27 * 1000],
   maxLength: [0, 1, 2, 2, 4],
   maxBytes: [100, 200, 300, 1500],
   overflow: ['reject', 'drop-oldest', 'reject-dead-letter'],
@@ -39,7 +39,7 @@ const settingValues: Values<QueueSettings> = {
   ],
   singleActive: [true, true, false],
   maxPriority: [0, 3, 9],
-  expiresMs: [150, 2000],
+  expiresMs: [150, 150, 2000, 2000, 2 ** 27 * 1000],
   amqp: [{ 'x-queue-type': 'quorum' }, { 'x-queue-mode': 'lazy', autoDelete: true }],
 }
 
