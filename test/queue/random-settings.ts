@@ -67,7 +67,7 @@ export function drawSettings(dice: Dice, fixed: number): QueueSettings {
         : drawValue(dice, name)
   }
   const hasLimit = settings.maxLength !== undefined || settings.maxBytes !== undefined
-  if (hasLimit && dice.chance(0.85)) settings.overflow ??= drawValue(dice, 'overflow')
+  if (hasLimit && dice.chance(0.85) && !('overflow' in settings)) settings.overflow = drawValue(dice, 'overflow')
   return settings
 }
 
