@@ -358,21 +358,24 @@ export class Backlog {
 
   /** What `clear` and `setRule` look at one by one: keys, and messages that keep their keys busy. */
   get keyRows(): number {
-    return this.#keyed === undefined ? 0 : this.#keyed.size + this.#suspects.length + this.#delayed.length
+    const keys = this.#keyed?.size ?? 0
+    return keys === 0 ? 0 : keys + this.#suspects.length + this.#delayed.length
   }
 
+  /** Dead letters that wait for their routing stay, since they are on their way to other queues. */
   clear(): void {
     for (const rank of this.#ranks) rank.clear()
     this.#inOtherRanks = 0
     this.#rankOrder = undefined
-    this.#unrouted = 0
-    if (this.#keyed !== undefined) {
+    if (this.keyRows > 0) {
       while (this.#suspects.length > 0) this.release(this.#suspects.take(1).history, 1)
       for (const { run } of this.#delayed.rows()) this.release(run.history, run.count)
     }
     this.#suspects.clear()
     this.#delayed.clear()
+    const unrouted = this.#unrouted === 0 ? [] : [...this.#coming.rows()].filter(({ run }) => run.history?.isDead)
     this.#coming.clear()
+    for (const { dueMs, run } of unrouted) this.#coming.push(dueMs, run)
     this.#keyed = this.#keyed?.cleared()
     this.#scheduled = undefined
     this.#waitingBytes = 0
@@ -481,7 +484,11 @@ export class Backlog {
   }
 }
 
-/** Each run with a key uses a turn when it joins. Such messages join one by one, so that all nodes count the same turns. */
+/**
+ * Each run with a key uses a turn when it joins, and each run of dead letters is routed once. A checkpoint splits runs, so
+ * such messages join one by one. Then all nodes count the same turns and the same work.
+ */
 function takeJoining(messages: SortedMessages, most: number): MessageRun {
-  return messages.take(hasKey(messages.first!.history) ? 1 : most)
+  const { history } = messages.first!
+  return messages.take(hasKey(history) || history?.isDead ? 1 : most)
 }

@@ -132,7 +132,10 @@ function multipliesTooOften({ copies }: Transfer, queues: number): boolean {
  * its copy again, the copies are squared at once.
  */
 function feedEachOther(state: State, queues: readonly Queue[]): boolean {
-  const publishing = queues.filter((queue) => typeof settingOf(state, queue, 'deadLetter') === 'object')
+  const publishing = queues.filter((queue) => {
+    const route = settingOf(state, queue, 'deadLetter')
+    return typeof route === 'object' && !('drop' in route)
+  })
   return publishing.length ** 2 > DEAD_LETTER_COPIES_MAX
 }
 

@@ -86,11 +86,13 @@ export function deleteQueue(state: State, queue: Queue): void {
 
 /** Drops the messages that no consumer holds. Returns how many waited, and how many were delayed. */
 export function purgeQueue(state: State, queue: Queue): { readonly ready: number; readonly delayed: number } {
-  const { ready, suspects, delayed } = queue.backlog
+  const { ready, suspects, unrouted } = queue.backlog
+  const delayed = queue.backlog.delayed - unrouted
   state.totals.dropped += ready + suspects + delayed
-  state.walked += queue.backlog.keyRows
+  state.walked += queue.backlog.keyRows + (unrouted > 0 ? unrouted + delayed : 0)
   queue.backlog.clear()
-  state.timers.stop(queue.release)
+  if (unrouted > 0) state.timers.set(queue.release, queue.backlog.dueMs)
+  else state.timers.stop(queue.release)
   state.timers.stop(queue.expiry)
   state.timers.stop(queue.overflow)
   state.clockTimers.stop(queue.schedule)

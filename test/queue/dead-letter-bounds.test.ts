@@ -1,7 +1,8 @@
 /** Dead letters neither multiply without bound nor go round for ever, whatever the settings of the queues are. */
 import { expect, it } from 'vitest'
 import { DEAD_LETTER_COPIES_MAX } from '../../node/queue/constants.ts'
-import { CheckpointReader, type Machine } from '../../node/queue/index.ts'
+import { SettleOutcome } from '../../wire/settle-frame.ts'
+import { restoredFrom } from './checkpoints.ts'
 import { DEAD_LETTERS, scene } from './scene.ts'
 import { deliveriesOf, World } from './world.ts'
 
@@ -31,6 +32,7 @@ it.each([
 it.each([
   ['publish theirs too', { ttlMs: 100, deadLetter: { topic: 'orders.expired' } }, [0, 300]],
   ['only listen', {}, [2, 0]],
+  ['delete theirs', { deadLetter: { drop: true } }, [2, 0]],
 ] as const)(
   'Dead letters on a topic that 300 queues hear, which %s, are no more than the queues',
   (_, settings, expected) => {
@@ -97,29 +99,32 @@ it('A retry loop with a second queue beside it goes on as long as a consumer rej
   expect(ready('audit', DEAD_LETTERS)).toEqual([12, 0])
 })
 
-it('Dead letters that one entry cannot route arrive later, in their order, also if their queue is deleted meanwhile', () => {
-  const { world, client, configure, send, ready, runTimers } = scene(new World())
+it('Dead letters that one entry cannot route arrive later and in order, despite a delete, a purge and a restart', () => {
+  const { world, client, configure, send, ready } = scene(new World())
   const targets = names(100)
   for (const queue of targets) client.queue(queue, 'failed')
   configure('work', { maxPriority: 9, deadLetter: { topic: 'failed' } })
-  const count = 1500
-  for (let i = 0; i < count + 1; i++) send('work', {})
-  const first = world.entries.length - count
-  const { consumer } = client.consume('work', count + 1)
-  const reject = (firstDelivery: number, count: number) =>
-    client.settleFrame({ consumer, firstDelivery, count, outcome: 3, ms: 0 })
-  world.apply(reject(1, count), reject(count + 1, 1), client.controlFrame({ type: 'deleteQueue', queue: 'work' }))
-  expect(world.machine.queueStats(DEAD_LETTERS)!.delayed).toBeGreaterThan(0)
-  world.machine.restore(restoredState(world.machine))
-  runTimers(DAY_MS)
-  expect(world.machine.brokenInvariants()).toEqual([])
-  expect(ready(DEAD_LETTERS, ...targets)).toEqual([0, ...targets.map(() => count + 1)])
-  const { indexes } = deliveriesOf(client.consume('q7', 2000).effects)[0]!
-  expect(indexes).toEqual(Array.from({ length: count + 1 }, (_, i) => first + i))
+  const [alone, together] = [1500, 2000]
+  const first = world.entries.length + 1
+  for (let i = 0; i < alone; i++) send('work', {})
+  send('work', ...Array(together).fill({}))
+  const count = alone + together
+  const { consumer } = client.consume('work', count)
+  world.apply(
+    client.settleFrame({ consumer, firstDelivery: 1, count, outcome: SettleOutcome.rejected, ms: 0 }),
+    client.controlFrame({ type: 'deleteQueue', queue: 'work' }),
+    client.controlFrame({ type: 'purgeQueue', queue: DEAD_LETTERS }),
+  )
+  const twin = restoredFrom(world.machine.checkpoint().chunks())
+  let entries = 0
+  for (; world.machine.queueStats(DEAD_LETTERS)!.delayed > 0 && entries < 20; entries++) {
+    world.advance(1)
+    twin.apply(world.entries.length, 1, world.entries.at(-1)!)
+    expect(twin.queueStats('q7')).toEqual(world.machine.queueStats('q7'))
+  }
+  expect(entries).toBeGreaterThan(1)
+  expect(twin.stateHash()).toBe(world.machine.stateHash())
+  expect(ready(DEAD_LETTERS, ...targets)).toEqual([0, ...targets.map(() => count)])
+  const { indexes } = deliveriesOf(client.consume('q7', count).effects)[0]!
+  expect(indexes).toEqual(Array.from({ length: count }, (_, i) => first + Math.min(i, alone)))
 })
-
-function restoredState(machine: Machine) {
-  const reader = new CheckpointReader()
-  for (const chunk of machine.checkpoint().chunks()) reader.push(chunk)
-  return reader.finish()
-}

@@ -81,7 +81,8 @@ function acceptOfQueue(
       problems.push(`got ${taker.got.length} of ${taker.credit}`)
     }
   }
-  followTies(model, queue, [...got.keys()])
+  // The order of earlier deaths is known already.
+  if (ready.some(({ deaths }) => deaths[0]?.wallMs === model.wallMs)) followTies(model, queue, [...got.keys()])
   const order = handOut(model, queue, got, problems)
   for (const taker of takers) {
     const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))

@@ -64,6 +64,8 @@ export function applyWithRestarts(applied: Applied, dice: Dice): Restart[] {
     expectEqual(applyOne(applied, steady, i), effects)
     expectEqual(applyOne(applied, restarted, i), effects)
     expectEqual(restarted.nextTimerMs(), steady.nextTimerMs())
+    // The count decides what a full entry leaves undone, so it must not depend on a restart.
+    if (steady.version >= 5) expectEqual(restarted.lastWork, steady.lastWork)
     if (!dice.chance(0.1)) continue
     encodeLate()
     const { machine, ...read } = restart(bytesOf(restarted.checkpoint()))

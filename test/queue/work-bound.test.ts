@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import * as constants from '../../node/queue/constants.ts'
 import type { Machine } from '../../node/queue/index.ts'
 import { fc, runs } from '../support/property.ts'
+import { restoredFrom } from './checkpoints.ts'
 import { largeState } from './large-state.ts'
 import { scene } from './scene.ts'
 import { World } from './world.ts'
@@ -24,7 +25,7 @@ function expectBounded({ lastWork }: Machine, settleFrames = 0) {
   expect(Object.entries(lastWork!).filter(([kind, work]) => work > bounds[kind as keyof typeof bounds])).toEqual([])
 }
 
-it('No entry exceeds its allowances, whichever calls it holds, and however often each', () => {
+it('No entry exceeds its allowances, whichever calls it holds, and a restored machine counts the same', () => {
   const entry = fc.array(fc.record({ call: fc.nat(), times: fc.constantFrom(1, FRAMES_MAX) }), {
     minLength: 1,
     maxLength: 4,
@@ -33,10 +34,17 @@ it('No entry exceeds its allowances, whichever calls it holds, and however often
     const { world, calls, senders } = largeState(SIZE)
     for (const drawn of entries) {
       const frames = drawn.flatMap(({ call, times }) => Array.from({ length: times }, calls[call % calls.length]![1]))
+      const twin = restoredFrom(world.machine.checkpoint().chunks())
+      const follow = () => {
+        twin.apply(world.entries.length, 1, world.entries.at(-1)!)
+        expect(twin.lastWork).toEqual(world.machine.lastWork)
+      }
       world.apply(...frames)
+      follow()
       expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length)
       for (const each of senders) each.sequence = (world.machine.session(each.session)?.lastSequence ?? 0) + 1
       world.advance(1)
+      follow()
       expectBounded(world.machine)
     }
   })
