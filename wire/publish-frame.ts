@@ -300,8 +300,8 @@ export class PublishFrame {
   }
 
   /** The number of bytes in message `i`. */
-  size(i: number): number {
-    return this.#end(i) - (i === 0 ? 0 : this.#end(i - 1))
+  size(i: number, count = 1): number {
+    return this.#end(i + count - 1) - (i === 0 ? 0 : this.#end(i - 1))
   }
 
   /**

@@ -8,6 +8,7 @@ import { type Death, type ErrorPlace, type History, isSameDeath, withDeath, with
 import { joinQueue } from './joining.ts'
 import type { MessageRun } from './order.ts'
 import { reordered } from './priorities.ts'
+import { withEstimatedSize } from './size-estimate.ts'
 import { Queue, type State, settingOf } from './state.ts'
 import type { Step } from './step.ts'
 
@@ -74,7 +75,7 @@ export function makeDeadLetters(
     ...(to !== undefined && { to }),
     ...(origin !== undefined && { origin }),
   })
-  const died = withDeath(run.history, death)
+  const died = withDeath(withEstimatedSize(queue, run.history), death)
   const history = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.history, reason)) : died
   const common = commonQueue(state)
   if (to !== undefined && common !== undefined && mustDefer(step, common)) defer(step, queue, common, run, history)
@@ -97,7 +98,7 @@ function namedTargets(state: State, named: Queue | undefined, history: History):
   return target === undefined ? [] : [target]
 }
 
-/** If nobody can tell the way, or it is too long or too wide, the common queue keeps the message. So nothing is lost. */
+/** If the route is unknown, forbidden or exceeds the limit of hops or copies, the common queue keeps the message. */
 function routedTargets(step: Step, history: History): readonly Queue[] {
   const { queues, cost } = deadLetterRoute(step.state, history)
   step.deadLetterRouting -= cost

@@ -232,7 +232,7 @@ function publishUsual(
   }
   if (i === from) return from
   if (!frame.isOrdered) append(step, queues, frame, from, i - from)
-  joinAll(step, queues, i - from)
+  joinAll(step, queues, frame, from, i - from)
   return i
 }
 

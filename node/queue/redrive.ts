@@ -13,6 +13,7 @@ import { byOrder, isBefore, type MessageRun } from './order.ts'
 import { capacityOf } from './overflow.ts'
 import { mayHaveDeadLettersOf } from './permission.ts'
 import { reordered } from './priorities.ts'
+import { withEstimatedSize } from './size-estimate.ts'
 import type { Queue, Redrive, State } from './state.ts'
 import type { Step } from './step.ts'
 
@@ -100,14 +101,14 @@ function moveNext(step: Step, redrive: Redrive, target: Queue, first: MessageRun
   const { state } = step
   const { isMove, queue, at, reason } = redrive
   const fitting = state.rules.movesByQueueRules
-    ? Math.min(most, capacityOf(state, target, first.history?.bytes ?? 0))
+    ? Math.min(most, capacityOf(state, target, withEstimatedSize(queue, first.history)?.bytes ?? 0))
     : most
   if (fitting <= 0) return 0
   const run = isMove ? takeWaiting(state, queue, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
   const { index, position, count } = run
   state.totals[isMove ? 'moved' : 'redriven'] += count
   state.totals.joined += count
-  const moved = movedHistory(state, redrive, target, run.history)
+  const moved = movedHistory(state, redrive, target, withEstimatedSize(queue, run.history))
   const history = moved && reordered(state, queue, target, moved)
   joinQueue(step, target, { index, position, count, attempts: 0, ...step.join(count), history })
   return count

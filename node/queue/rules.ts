@@ -76,6 +76,8 @@ const firstVersions = {
    * consumer is suspended until its client is ready again.
    */
   tracksStarts: 5,
+  /** A message without a size that goes to another queue counts with the average size of those in its first queue. */
+  estimatesSizes: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -312,6 +312,9 @@ export class Queue {
   delivered = 0
   settled = 0
   redelivered = 0
+  /** The sums over the messages that were published without a size since it was last empty (size-estimate.ts). */
+  unsizedBytes = 0
+  unsizedCount = 0
   /** Messages that left this queue as dead letters. */
   deadLettered = 0
 

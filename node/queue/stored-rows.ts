@@ -205,6 +205,8 @@ export const storedQueues = stored<Queue>()(
     },
     schedule: since(4, timer, Number.POSITIVE_INFINITY),
     ttlSinceMs: since(5, real, Number.POSITIVE_INFINITY),
+    unsizedBytes: since(5, real, 0),
+    unsizedCount: since(5, integer, 0),
   },
   [
     'bindings',

@@ -13,6 +13,7 @@ import type { Rejection } from './outcomes.ts'
 import { countsBytes, findFull, runsBySize } from './overflow.ts'
 import { orderedIn } from './priorities.ts'
 import { schedule, scheduleRefusal } from './schedule.ts'
+import { countSizes } from './size-estimate.ts'
 import { type Queue, queuedCopies, type Route, type State } from './state.ts'
 import type { Step } from './step.ts'
 
@@ -91,6 +92,7 @@ export function put(
       putAll(queue, isWeighed ? runsBySize(published, part.first, run) : [run])
     }
   }
+  if (queues.length > 0 && !countsBytes(state, queues[0]!)) countSizes(state, queues, published, first, count)
   return runs
 }
 
@@ -151,7 +153,14 @@ export function append(
   for (const queue of queues) queue.backlog.append(run)
 }
 
-export function joinAll(step: Step, queues: readonly Queue[], count: number): void {
+export function joinAll(
+  step: Step,
+  queues: readonly Queue[],
+  published: PublishFrame,
+  first: number,
+  count: number,
+): void {
+  countSizes(step.state, queues, published, first, count)
   countPublished(step.state, queues, count)
   for (const queue of queues) joined(step, queue, count)
 }
@@ -209,8 +218,10 @@ function putAside(step: Step, queue: Queue, published: PublishFrame, i: number):
   const { state, index, frame } = step
   if (overflowOf(state, queue) !== 'reject-dead-letter') return
   const [part] = partsOf(published, i, 1, memoryOf(state, queue))
-  const isWeighed = state.rules.weighsForAllQueues && countsBytes(state, queue)
-  const history = withSize(historyIn(state, queue, published, part!), isWeighed ? roundedSize(published.weight(i)) : 0)
+  const history = withSize(
+    historyIn(state, queue, published, part!),
+    state.rules.weighsForAllQueues ? roundedSize(published.weight(i)) : 0,
+  )
   const place = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   makeDeadLetters(step, queue, { ...place, history }, 'length', undefined)
 }

@@ -9,6 +9,11 @@ export function roundedBytes(bytes: number): number {
   return Math.ceil(bytes / unit) * unit
 }
 
+/** The size with which a message comes to another queue: its own, or else the average of its queue. */
+export function sizeOnLeaving({ bytes, queue: { unsized = [] } }: Pick<ModelMessage, 'bytes' | 'queue'>): number {
+  return bytes > 0 || unsized.length === 0 ? bytes : roundedBytes(sumOf(unsized) / unsized.length)
+}
+
 /** What happens when the queue is full. */
 export function overflowOf(model: ModelState, queue: ModelQueue): Overflow | undefined {
   const overflow = model.settingOf(queue, 'overflow')

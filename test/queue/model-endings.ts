@@ -1,7 +1,7 @@
 /** How deliveries end in the naive model: messages come back, become dead letters, or are gone. */
 import type { DeathReason } from '../../wire/deliver-frame.ts'
 import { type SettleItem, SettleOutcome } from '../../wire/settle-frame.ts'
-import { isFull } from './model-capacity.ts'
+import { isFull, sizeOnLeaving } from './model-capacity.ts'
 import { graveOf, lastingPriority, trailAfter, withDeath } from './model-dead-letters.ts'
 import { mayHaveLettersOf } from './model-rights.ts'
 import { backoffMs } from './model-settings.ts'
@@ -176,7 +176,11 @@ function move(
   queue: ModelQueue,
   history: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail'>,
 ): void {
-  join(model, { ...message, ...history, priority: lastingPriority(model, message) }, queue)
+  join(
+    model,
+    { ...message, ...history, bytes: sizeOnLeaving(message), priority: lastingPriority(model, message) },
+    queue,
+  )
   model.totals.joined++
 }
 
@@ -247,7 +251,7 @@ export function continueRedrive(model: ModelState, redrive: ModelRedrive): void 
       break
     }
     if (!isMove) redrive.reached = originOf(letter)
-    if (model.machineVersion < 5 || !isFull(model, target, letter.bytes)) {
+    if (model.machineVersion < 5 || !isFull(model, target, sizeOnLeaving(letter))) {
       moveBack(model, redrive, letter, target)
       moved++
     } else if (moved > 0) mustWait = true

@@ -108,6 +108,8 @@ export interface ModelQueue {
   /** What programs have declared. */
   settings: KeptSettings
   deadLettered: number
+  /** The sizes that the machine has not stored, of the messages since it was last empty. */
+  unsized?: readonly number[]
   /** When somebody has used it last. A queue with a consumer is in use. */
   usedMs: number
   /** Its `expiresMs` has passed while other queues needed it. The time begins anew when none does. */

@@ -435,7 +435,7 @@ export class Model extends ModelState {
     }
     for (const queue of isShared ? full : full.slice(0, 1)) {
       if (overflowOf(this, queue) !== 'reject-dead-letter') continue
-      bury(this, this.messageFor(queue, topic, position, attributes, bytes, this.machineVersion >= 5), 'length')
+      bury(this, this.messageFor(queue, topic, position, attributes, bytes, true), 'length')
     }
   }
 
@@ -450,11 +450,18 @@ export class Model extends ModelState {
     for (const queue of queues) {
       const message = this.messageFor(queue, topic, position, attributes, bytes)
       this.totals.routedCopies++
+      if (this.machineVersion >= 5 && !this.limitsBytes()) {
+        queue.unsized = [...(this.messages.some((each) => each.queue === queue) ? (queue.unsized ?? []) : []), bytes]
+      }
       if (!this.isLater(attributes)) join(this, message, queue, ttlMs)
       else if (delayMs === undefined) {
         joinLater(this, message, queue, { is: 'scheduled', atMs: deliverAtMs, ttlMs })
       } else joinLater(this, message, queue, { is: 'coming', untilMs: this.timeMs + delayMs, ttlMs })
     }
+  }
+
+  private limitsBytes(): boolean {
+    return [...this.queues, ...this.overrides].some(({ settings }) => settings.maxBytes !== undefined)
   }
 
   private messageFor(
@@ -463,13 +470,14 @@ export class Model extends ModelState {
     position: number,
     { key, priority }: MessageAttributes,
     bytes: number,
-    mayBeWeighed = true,
+    isRefused = false,
   ) {
-    const hasLimit = [...this.queues, ...this.overrides].some(({ settings }) => settings.maxBytes !== undefined)
     const isWeighed =
-      mayBeWeighed && (this.machineVersion >= 5 ? hasLimit : this.settingOf(queue, 'maxBytes') !== undefined)
+      this.machineVersion >= 5
+        ? isRefused || this.limitsBytes()
+        : !isRefused && this.settingOf(queue, 'maxBytes') !== undefined
     const route = this.settingOf(queue, 'deadLetter')
-    const sent = rememberedBy(this, route, topic, mayBeWeighed ? bytes : 0)
+    const sent = rememberedBy(this, route, topic, bytes)
     const what = { key, priority, sent, bytes: isWeighed ? roundedBytes(bytes) : 0 }
     return { index: this.index, position, queue, ...what, deaths: [], isDead: false }
   }

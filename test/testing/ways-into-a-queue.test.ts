@@ -192,6 +192,27 @@ describe.each(Object.entries(ways))('%s', (name, way) => {
   })
 })
 
+it.each(['move', 'redrive', 'dead letter'])(
+  'maxBytes holds for a %s of messages that are older than the limit',
+  async (way) => {
+    await queue().declare()
+    await send(
+      'q',
+      Array.from({ length: 10 }, () => ['x'.repeat(1000)]),
+    )
+    if (way === 'redrive') await drain('q', 'reject')
+    await queue('small').declare({ maxBytes: 3500, overflow: way === 'dead letter' ? 'drop-oldest' : 'reject' })
+    await queue().declare({ deadLetter: 'small' })
+    if (way === 'dead letter') await drain('q', 'reject')
+    else {
+      const moving =
+        way === 'move' ? queue().move({ to: 'small' }) : queue('meshmq.dead-letters').redrive({ to: 'small' })
+      await expect(moving).rejects.toMatchObject({ code: 'QueueFull', moved: 3 })
+    }
+    expect(await ready('small')).toBe(3)
+  },
+)
+
 describe('a move', () => {
   it('tells the true number when its target is deleted', async () => {
     await Promise.all([queue().declare(), queue('to').declare()])
