@@ -18,7 +18,7 @@ import {
 import { Access, type User } from '../access.ts'
 import type { Bodies } from '../group/bodies.ts'
 import type { Group } from '../group/group.ts'
-import type { Destinations, ExchangeMessage, Machine, MessageCopy, QueueStats } from '../queue/index.ts'
+import type { Death, Destinations, ExchangeMessage, Machine, MessageCopy, QueueStats } from '../queue/index.ts'
 import type { ClientSession, QueryDesk } from './client-session.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
@@ -133,7 +133,9 @@ export class Queries implements QueryDesk {
       case 'peek':
         return async () => {
           const rights = this.#rightsFor(session, query)
-          const isVisible = rights.reads(name) ? undefined : (queue: string) => rights.seesOrigin(queue)
+          const isVisible = rights.reads(name)
+            ? undefined
+            : ({ queue, owner }: Death) => rights.seesOrigin(queue, owner)
           const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), { origin, reason, isVisible })
           if (peeked === undefined) throw noQueue(name)
           return await readPeeked(this.#bodies, peeked)

@@ -25,8 +25,9 @@ export class QueryRights {
       // Whoever publishes a message that must have a queue learns the same.
       case 'isRouted':
         return
-      // Each command of a dry run needs its own right.
+      // Each command of a dry run needs its own right. Whoever can set nothing up must not make the node copy its state.
       case 'dryRun':
+        if (!session.may('queues')) session.require('manage')
         return
       // The answer has what the user may use.
       case 'queues':
@@ -87,13 +88,15 @@ export class QueryRights {
   }
 
   /** Whether the user may have the dead letters that came from this queue, wherever they wait. */
-  seesOrigin(origin: string): boolean {
-    return this.#machine.mayHaveDeadLettersOf(this.#session.user.name, origin)
+  seesOrigin(origin: string, formerOwner?: string): boolean {
+    return this.#machine.mayHaveDeadLettersOf(this.#session.user.name, origin, formerOwner)
   }
 
   seesCopy({ queue, isDead, deaths: [last] }: MessageCopy): boolean {
     if (this.seesQueue(queue)) return true
-    return isDead && last !== undefined && this.#machine.keepsDeadLetters(queue) && this.seesOrigin(last.queue)
+    return (
+      isDead && last !== undefined && this.#machine.keepsDeadLetters(queue) && this.seesOrigin(last.queue, last.owner)
+    )
   }
 
   /** What the user may see of a queue. Of one that only keeps its dead letters, these are its own ones and its redrives. */

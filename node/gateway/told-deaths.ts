@@ -5,7 +5,7 @@ import type { Death } from '../queue/index.ts'
 
 /** `error` is the text of the death's error. `published`: the message as its publisher has sent it, if that is known. */
 export function toldDeath(
-  { error: _, from, to: __, origin: ___, ...death }: Death,
+  { error: _error, from, to: _to, origin: _origin, owner: _owner, ...death }: Death,
   error: string | undefined,
   published?: Pick<OutgoingDelivery, 'topic' | 'exchange'>,
 ): ToldDeath {

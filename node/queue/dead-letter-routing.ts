@@ -111,7 +111,9 @@ export function deadLetterRoute(
   const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS)
   const cost = 1 + (route.cost ?? 0)
   if ('code' in route) return { queues: [], cost }
-  if (route.reachesTopics && arrivesWithoutRight(state, { exchange, keys, headers })) return { queues: undefined, cost }
+  const way = { exchange, keys, headers }
+  if (route.reachesTopics && (arrivesWithoutRight(state, way) || exceedsCreator(state, deaths[0]!.queue, way)))
+    return { queues: undefined, cost }
   if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
   const passed = queuesPassed(history) ?? queuesSinceRejection(deaths)
   const queues = route.queues.filter(({ name }) => !passed.has(name))
@@ -120,6 +122,19 @@ export function deadLetterRoute(
     transfer !== undefined &&
     (multipliesTooOften(transfer, queues.length) || (leadsBack && feedEachOther(state, queues)))
   return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(history)) ? undefined : queues, cost }
+}
+
+/**
+ * Whether an exchange passes a dead letter on to topics on which the user who made its queue may not publish. A route that
+ * an operator has set, and one that names the topic, were checked when they were set.
+ */
+function exceedsCreator(state: State, name: string, { exchange, keys }: ExchangeDestination): boolean {
+  if (exchange === TOPICS_EXCHANGE || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
+  const queue = state.queues.get(name)
+  // The queue was deleted while the dead letter waited for its routing.
+  if (queue === undefined) return true
+  if (queue.creator === '' || state.overrides.of(queue).deadLetter !== undefined) return false
+  return !keys.every((key) => state.users.get(queue.creator)?.mayPublish(key))
 }
 
 /** The first fan-out of a dead letter is as free as that of a publish. */

@@ -74,6 +74,7 @@ export function makeDeadLetters(
     ...(error && { error }),
     ...(to !== undefined && { to }),
     ...(origin !== undefined && { origin }),
+    ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
   })
   const died = withDeath(withEstimatedSize(queue, run.history), death)
   const history = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.history, reason)) : died

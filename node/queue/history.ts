@@ -23,6 +23,8 @@ export interface Death extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
   readonly to?: string
   /** The message was a dead letter in this queue already, and had come from that one. */
   readonly origin?: string
+  /** The queue was exclusive to a session of this user. Empty: of a session without a user. */
+  readonly owner?: string
 }
 
 /** How a message came from another queue. Both numbers count from when it was last published, rejected or moved. */
@@ -302,6 +304,6 @@ export function isSameDeath(a: Death, b: Death): boolean {
   if (a === b) return true
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false
-  if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin) return false
+  if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin || a.owner !== b.owner) return false
   return a.error?.index === b.error?.index && a.error?.position === b.error?.position
 }

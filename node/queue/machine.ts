@@ -343,8 +343,8 @@ export class Machine {
   }
 
   /** Whether the user may have the dead letters that came from the queue `origin`, wherever they wait. */
-  mayHaveDeadLettersOf(user: string, origin: string): boolean {
-    return mayHaveDeadLettersOf(this.#state, user, origin)
+  mayHaveDeadLettersOf(user: string, origin: string, formerOwner?: string): boolean {
+    return mayHaveDeadLettersOf(this.#state, user, origin, formerOwner)
   }
 
   /** Copies what is set up, a row for each call of `next`, to try commands of the session. Undefined: it has ended. */

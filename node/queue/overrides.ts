@@ -12,11 +12,15 @@ export interface Override {
   /** Matches the names of queues. */
   readonly pattern: string
   readonly settings: ChangeableSettings
+  /** True: its `deadLetter` does not apply to exclusive queues, since whoever set it may not read their messages. */
+  readonly sparesExclusive: boolean
 }
 
 /** A queue. */
 interface Named {
   readonly name: string
+  /** Undefined unless the queue is exclusive. */
+  readonly owner?: unknown
 }
 
 export class Overrides {
@@ -92,10 +96,16 @@ export class Overrides {
     const age = (each: Override) => this.#numbers.get(each)!
     // A later one replaces the settings of those before.
     const ranked = [...this.#trie.match(queue.name)].sort((a, b) => difference(rankOf(a), rankOf(b)) || age(a) - age(b))
-    const found: ChangeableSettings = Object.assign({}, ...ranked.map(({ settings }) => settings))
+    const found: ChangeableSettings = Object.assign({}, ...ranked.map((each) => settingsFor(queue, each)))
     this.#found.set(queue, found)
     return found
   }
+}
+
+function settingsFor({ owner }: Named, { settings, sparesExclusive }: Override): ChangeableSettings {
+  if (!sparesExclusive || owner === undefined) return settings
+  const { deadLetter: _, ...others } = settings
+  return others
 }
 
 /** Infinity minus itself is no number. */

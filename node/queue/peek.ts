@@ -18,8 +18,8 @@ export interface DeadLetterFilter {
   /** The queue that they came from. */
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
-  /** Only dead letters that came from queues of which this is true. */
-  readonly isVisible?: ((origin: string) => boolean) | undefined
+  /** Only dead letters of whose latest death this is true. */
+  readonly isVisible?: ((death: Death) => boolean) | undefined
 }
 
 /** Messages whose delay is not over are left out. */
@@ -50,7 +50,7 @@ export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter 
 
 function fits({ history }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
   const death = history?.isDead ? history.deaths[0] : undefined
-  if (isVisible !== undefined && (death === undefined || !isVisible(death.queue))) return false
+  if (isVisible !== undefined && (death === undefined || !isVisible(death))) return false
   return (origin === undefined || death?.queue === origin) && (reason === undefined || death?.reason === reason)
 }
 

@@ -34,12 +34,18 @@ export function isOwn(state: State, session: Session, name: string): boolean {
 
 /**
  * Whether the user may have the dead letters that came from the queue of this name, without the right to the queue that
- * they wait in. Those of an exclusive queue are for its owner and for admins.
+ * they wait in. Those of an exclusive queue are for its owner and for admins. A dead letter remembers its
+ * `formerOwner`, since it outlasts such a queue.
  */
-export function mayHaveDeadLettersOf({ users, queues }: State, name: string, origin: string): boolean {
+export function mayHaveDeadLettersOf(
+  { users, queues }: State,
+  name: string,
+  origin: string,
+  formerOwner?: string,
+): boolean {
   const user = users.get(name)
-  const owner = queues.get(origin)?.owner
-  const isPrivate = owner !== undefined && owner.user !== name && !isAllowed(user, 'admin')
+  const owner = formerOwner ?? queues.get(origin)?.owner?.user
+  const isPrivate = owner !== undefined && owner !== name && !isAllowed(user, 'admin')
   return !isPrivate && isAllowed(user, 'queues', origin)
 }
 

@@ -84,12 +84,12 @@ export function hasRoomForRedrive({ redrives }: State): boolean {
 function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
   const { rules } = state
   const { queue, isMove, at, reason, user } = redrive
-  if (user !== '' && !mayHaveDeadLettersOf(state, user, at)) return undefined
   const { backlog } = queue
   const first = isMove
     ? older(rules.movesByQueueRules ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
     : backlog.deadLetters?.firstOf(at, reason)
-  return first !== undefined && isBefore(first, redrive) ? first : undefined
+  if (first === undefined || !isBefore(first, redrive)) return undefined
+  return user === '' || mayHaveDeadLettersOf(state, user, at, first.history?.deaths[0]?.owner) ? first : undefined
 }
 
 function older(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {

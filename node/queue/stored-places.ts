@@ -14,10 +14,10 @@
  * Priority and key are 2 × place among the priorities + 1 if a key follows, key. A death is:
  *
  *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs | from | to |
- *     origin
+ *     origin | owner
  *
- * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16, 32 and
- * 128. Flag 64 is for the first death.
+ * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16, 32,
+ * 128 and 256. Flag 64 is for the first death.
  *
  * Machine version 3 has neither order keys nor histories, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
@@ -39,7 +39,7 @@ export type Place = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orde
 /** Flags of a history, beside 1 for a dead letter and 2 for an order. */
 const [SENT, GIVEN, JOINED, TRANSFER] = [16, 32, 64, 128]
 /** Flags of a death. */
-const [AGAIN, FROM, TO, FIRST, ORIGIN] = [8, 16, 32, 64, 128]
+const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER] = [8, 16, 32, 64, 128, 256]
 
 function flag(isSet: boolean, value: number): number {
   return isSet ? value : 0
@@ -131,10 +131,29 @@ export class PlaceWriter {
 }
 
 function writeDeath(out: ChunkWriter, death: Death): void {
-  const { queue, reason, attempts, wallMs, error, count, firstWallMs = wallMs, isFirst, from, to, origin } = death
+  const {
+    queue,
+    reason,
+    attempts,
+    wallMs,
+    error,
+    count,
+    firstWallMs = wallMs,
+    isFirst,
+    from,
+    to,
+    origin,
+    owner,
+  } = death
   out.text(queue)
   const flags = flag(count > 1, AGAIN) + flag(from !== undefined, FROM) + flag(to !== undefined, TO)
-  out.number(deathReasons.indexOf(reason) + flags + flag(isFirst === true, FIRST) + flag(origin !== undefined, ORIGIN))
+  out.number(
+    deathReasons.indexOf(reason) +
+      flags +
+      flag(isFirst === true, FIRST) +
+      flag(origin !== undefined, ORIGIN) +
+      flag(owner !== undefined, OWNER),
+  )
   out.number(attempts)
   out.number(wallMs)
   out.number(error?.index ?? 0)
@@ -146,6 +165,7 @@ function writeDeath(out: ChunkWriter, death: Death): void {
   if (from !== undefined) out.text(from)
   if (to !== undefined) out.text(to)
   if (origin !== undefined) out.text(origin)
+  if (owner !== undefined) out.text(owner)
 }
 
 export class PlaceReader {
@@ -207,7 +227,7 @@ export class PlaceReader {
     const queue = from.text()
     const mixed = from.integer()
     const reason = deathReasons[mixed % AGAIN]
-    if (reason === undefined || mixed >= 2 * ORIGIN) {
+    if (reason === undefined || mixed >= 2 * OWNER) {
       throw new CheckpointFormatError('a message died for no known reason')
     }
     const attempts = from.integer()
@@ -224,6 +244,7 @@ export class PlaceReader {
       ...(hasFlag(mixed, FROM) && { from: from.text() }),
       ...(hasFlag(mixed, TO) && { to: from.text() }),
       ...(hasFlag(mixed, ORIGIN) && { origin: from.text() }),
+      ...(hasFlag(mixed, OWNER) && { owner: from.text() }),
       ...(hasFlag(mixed, FIRST) && { isFirst: true }),
     }
   }

@@ -232,6 +232,7 @@ export const storedOverrides = stored<Override>()(
   {
     pattern: text,
     settings,
+    sparesExclusive: since(5, flag, false),
   },
   [],
 )

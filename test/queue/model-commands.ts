@@ -51,7 +51,7 @@ export function judge(model: ModelState, session: ModelSession, command: Control
       return configure(model, session, command.queue, command.settings, command.mustMatch)
     case 'overrideSettings': {
       const problem = patternProblem(command.queues)
-      return problem === undefined ? override(model, command.queues, command.settings) : invalid(problem)
+      return problem === undefined ? override(model, session, command.queues, command.settings) : invalid(problem)
     }
     case 'cancel':
       return cancel(model, session, command)

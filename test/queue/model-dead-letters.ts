@@ -2,8 +2,9 @@
 
 import type { DeathReason } from '../../wire/deliver-frame.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../wire/queue-settings.ts'
-import { needsHeaders, queuesReached, smugglesKey } from './model-exchanges.ts'
+import { needsHeaders, queuesReached, reachesTopics, smugglesKey } from './model-exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './model-names.ts'
+import { has } from './model-rights.ts'
 import {
   DEAD_LETTERS,
   type ModelDeath,
@@ -89,6 +90,10 @@ function published(
   const isUnknown = headers === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
   const isGuarded = model.machineVersion >= 5 && model.users.length > 0
   if (isUnknown || (isGuarded && smugglesKey(model, { exchange, keys, headers }))) return { queues: common, to }
+  const isDeclared = model.settingOf(queue, 'deadLetter') === queue.settings.deadLetter
+  const isPassedOn = exchange !== 'amq.topic' && exchange !== '' && reachesTopics(model, { exchange, keys, headers })
+  const mayPublish = keys.every((key) => has(model, { user: queue.creator ?? '' }, 'publish', key))
+  if (isDeclared && isPassedOn && model.users.length > 0 && !mayPublish) return { queues: common, to }
   const trail = trailAfter(model, message, reason)
   if (trail !== undefined) {
     const queues = reached.filter(({ name }) => !trail.queues.includes(name))

@@ -159,6 +159,7 @@ export function bury(model: ModelState, message: DeadMessage, reason: DeathReaso
     count: 1,
     ...(error !== undefined && { error }),
     ...(to !== undefined && { to }),
+    ...(model.machineVersion >= 5 && queue.owner !== undefined && { owner: queue.owner.user }),
     ...(model.machineVersion >= 5 && message.isDead && { origin: originOf(message) }),
   }
   const deaths = withDeath(message.deaths, death)
@@ -279,10 +280,16 @@ function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | un
     return model.waitingIn(queue, 'ready').find((each) => letters.includes(each) && mayGo(each))
   }
   const left = deadLettersIn(model, queue).filter((each) => {
-    if (redrive.user !== undefined && !mayHaveLettersOf(model, redrive.user, originOf(each))) return false
     return letters.includes(each) && originOf(each) >= reached && targetOf(model, redrive, each) !== undefined
   })
-  return left.sort((a, b) => (originOf(a) < originOf(b) ? -1 : originOf(a) > originOf(b) ? 1 : 0))[0]
+  // A letter that the user may not have ends the redrive from its origin.
+  const isBarred = (origin: string) => {
+    const first = left.find((each) => originOf(each) === origin)!
+    return redrive.user !== undefined && !mayHaveLettersOf(model, redrive.user, origin, first.deaths[0]!.owner)
+  }
+  return left
+    .filter((each) => !isBarred(originOf(each)))
+    .sort((a, b) => (originOf(a) < originOf(b) ? -1 : originOf(a) > originOf(b) ? 1 : 0))[0]
 }
 
 /** A message that returns to a queue in which it was a dead letter is one again. */

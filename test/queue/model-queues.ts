@@ -8,6 +8,7 @@ import { comeBack, type Return } from './model-endings.ts'
 import { removeWays } from './model-exchanges.ts'
 import { queueNameProblem } from './model-names.ts'
 import { excessOf } from './model-quotas.ts'
+import { has } from './model-rights.ts'
 import { areSettings, FIXED_SETTINGS } from './model-settings.ts'
 import {
   ANY_TEXT,
@@ -189,7 +190,12 @@ function circleRefusal(model: ModelState, queue: ModelQueue, settings: KeptSetti
 }
 
 /** What operators set for all queues whose names match the pattern. */
-export function override(model: ModelState, pattern: string, changes: SettingChanges | null): Verdict | undefined {
+export function override(
+  model: ModelState,
+  session: ModelSession,
+  pattern: string,
+  changes: SettingChanges | null,
+): Verdict | undefined {
   const hasFixed = FIXED_SETTINGS.some((name) => name in (changes ?? {}))
   if (hasFixed || !areSettings(changes ?? {}, model.machineVersion)) return { code: 'Validation', message: ANY_TEXT }
   const former = model.overrides
@@ -197,7 +203,11 @@ export function override(model: ModelState, pattern: string, changes: SettingCha
   const settings = changes === null ? {} : changed(known?.settings, changes)
   const refusal = refusalOf(model, settings, model.queueNamed(pattern)?.settings.overflow)
   if (refusal !== undefined) return refusal
-  const mine: ModelOverride[] = Object.keys(settings).length === 0 ? [] : [{ pattern, settings }]
+  const isByOperator =
+    changes?.deadLetter === undefined
+      ? known?.isByOperator === true
+      : model.machineVersion >= 5 && !has(model, session, 'admin')
+  const mine: ModelOverride[] = Object.keys(settings).length === 0 ? [] : [{ pattern, settings, isByOperator }]
   model.overrides = [...former.filter((each) => each !== known), ...mine]
   // Taking a setting back is never refused.
   if (typeof settings.deadLetter === 'string' && hasCircle(model, settings.deadLetter)) {

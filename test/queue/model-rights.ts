@@ -25,7 +25,7 @@ export function has(model: ModelState, session: Pick<ModelSession, 'user'>, righ
   return isCovered(value, subject) && !denied?.some((name) => matches(subject.split('.'), name.split('.')))
 }
 
-export function mayHaveLettersOf(model: ModelState, user: string, origin: string): boolean {
-  const owner = model.queueNamed(origin)?.owner?.user ?? user
+export function mayHaveLettersOf(model: ModelState, user: string, origin: string, formerOwner?: string): boolean {
+  const owner = formerOwner ?? model.queueNamed(origin)?.owner?.user ?? user
   return has(model, { user }, 'queues', origin) && (owner === user || has(model, { user }, 'admin'))
 }

@@ -88,6 +88,7 @@ export interface ModelDeath {
   readonly from?: string
   readonly to?: string
   readonly origin?: string
+  readonly owner?: string
   readonly error?: ErrorPlace
 }
 
@@ -214,6 +215,8 @@ export interface ModelRedrive {
 export interface ModelOverride {
   readonly pattern: string
   readonly settings: ChangeableSettings
+  /** An operator who is no admin has set its `deadLetter`. */
+  readonly isByOperator: boolean
 }
 
 /** Stands for the text of a refusal that the machine may word as it likes. */
@@ -349,7 +352,8 @@ export class ModelState {
   settingOf<K extends keyof ChangeableSettings>(queue: ModelQueue, name: K): ChangeableSettings[K] {
     let found = queue.settings[name]
     let best = 0
-    for (const { pattern, settings } of this.overrides) {
+    for (const { pattern, settings, isByOperator } of this.overrides) {
+      if (name === 'deadLetter' && isByOperator && queue.owner !== undefined) continue
       if (settings[name] === undefined || !matches(pattern.split('.'), queue.name.split('.'))) continue
       const fixedWords = pattern.split('.').filter((word) => !/[*#]/.test(word)).length
       const rank = pattern === queue.name ? 100 : fixedWords

@@ -269,3 +269,50 @@ it('The audit log has removals and refusals, and nothing that changes nothing', 
     'overrideSettings sub.*',
   ])
 })
+
+describe('dead letters', () => {
+  it('reach no topic on which the maker of their queue may not publish, though an admin has bound the exchange', () => {
+    const { world, root, a, ready } = scene()
+    root.control({ type: 'declareExchange', exchange: 'a.out', kind: 'fanout' })
+    root.control({ type: 'bindExchange', exchange: 'a.out', toExchange: 'amq.topic', key: '' })
+    for (const key of ['b.orders', 'a.orders']) {
+      a.control({
+        type: 'configureQueue',
+        queue: 'a.wait',
+        settings: { ttlMs: 1, deadLetter: { exchange: 'a.out', key } },
+      })
+      a.publish('#a.wait')
+      world.advance(1)
+    }
+    expect(['b.q', 'a.q', COMMON].map(ready)).toEqual([0, 1, 1])
+  })
+
+  it.each([
+    ['an operator', { manage: true }, 1],
+    ['an admin', { manage: true, admin: true }, 2],
+  ])('of exclusive queues follow a pattern that %s has set only if it may read them', (_, rights, count) => {
+    const { world, root, a, ready } = scene()
+    root.control({ type: 'setUser', user: 'op', rights: { queues: ['#'], ...rights } })
+    root.control({ type: 'declareQueue', queue: 'tap' })
+    world.open({ user: 'op' }).control({ type: 'overrideSettings', queues: 'a.#', settings: { deadLetter: 'tap' } })
+    root.control({ type: 'overrideSettings', queues: 'a.#', settings: { ttlMs: 1 } })
+    a.control({ type: 'declareQueue', queue: 'a.private', exclusive: true })
+    a.publish('#a.private', '#a.q')
+    world.advance(1)
+    expect(ready('tap')).toBe(count)
+  })
+
+  it('of an exclusive queue stay with its user when the queue is gone', () => {
+    const { world, root, a, ready } = scene()
+    root.control({ type: 'setUser', user: 'other', rights: { queues: OWN } })
+    a.control({ type: 'configureQueue', queue: 'a.private', settings: { exclusive: true, ttlMs: 0 } })
+    a.publish('#a.private')
+    a.control({ type: 'closeSession' })
+    const counts = ['other', 'a'].map((user) => {
+      world.open({ user }).control({ type: 'redrive', queue: COMMON, origin: 'a.private', to: 'a.q' })
+      world.advance(1)
+      return ready('a.q')
+    })
+    expect(counts).toEqual([0, 1])
+  })
+})

@@ -7,6 +7,7 @@ import { type Fields, isFields } from '../command-reader.ts'
 import { mark } from '../credit.ts'
 import { countUse } from '../disuse.ts'
 import { overflowOf } from '../joining.ts'
+import { lack } from '../permission.ts'
 import { releaseDeadLetterQueue } from '../queues.ts'
 import { applyShares } from '../shares.ts'
 import type { Queue, Session, State } from '../state.ts'
@@ -15,10 +16,10 @@ import { TopicTrie } from '../topics.ts'
 import { changedSettings, changeProblem, circleRefusal, settingsRefusal } from './settings.ts'
 import { invalid, limitExceeded, type Verdict } from './verdict.ts'
 
-export function overrideSettings(step: Step, _session: Session, fields: Fields): Verdict {
+export function overrideSettings(step: Step, session: Session, fields: Fields): Verdict {
   const { state } = step
   const former = typeof fields.queues === 'string' ? state.overrides.get(fields.queues) : undefined
-  const verdict = changeOverrides(step, fields)
+  const verdict = changeOverrides(step, session, fields)
   if (verdict !== undefined) return verdict
   if (state.rules.appliesSettingsByMatch) {
     for (const queue of queuesMatching(state, fields.queues as string)) applySettings(step, queue)
@@ -43,7 +44,7 @@ function queuesMatching(state: State, pattern: string): Queue[] {
   return queues
 }
 
-function changeOverrides({ state }: Step, { queues: pattern, settings }: Fields): Verdict {
+function changeOverrides({ state }: Step, session: Session, { queues: pattern, settings }: Fields): Verdict {
   if (typeof pattern !== 'string') return invalid('the pattern is not a string')
   const problem = patternProblem(pattern)
   if (problem !== undefined) return invalid(problem)
@@ -69,7 +70,9 @@ function changeOverrides({ state }: Step, { queues: pattern, settings }: Fields)
   if (refusal !== undefined) return refusal
   const all = [...state.overrides]
   state.walked += all.length
-  state.overrides.set({ pattern, settings: changed })
+  const isNoAdmin = state.rules.protectsDeadLetterOrigins && lack(state, session, 'admin') !== undefined
+  const sparesExclusive = settings.deadLetter === undefined ? former?.sparesExclusive === true : isNoAdmin
+  state.overrides.set({ pattern, settings: changed, sparesExclusive })
   const circle = typeof changed.deadLetter === 'string' ? circleRefusal(state, changed.deadLetter) : undefined
   if (circle !== undefined) state.overrides.replaceAll(all)
   return circle
