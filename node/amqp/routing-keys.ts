@@ -14,7 +14,11 @@ export function encodeKey(key: string): string {
 
 /** Returns the keys in the header `CC` or `BCC`. Values of other types are ignored, as RabbitMQ does. */
 export function keysOfList(values: readonly Value[]): string[] {
-  return values.map(keyOfValue).filter((key) => typeof key === 'string')
+  // Bytes that are UTF-8 were sent as a byte array, and not as a string.
+  return values.flatMap((value) => {
+    const key = keyOfValue(value)
+    return typeof key === 'string' && (key === value || hasEscapes(key)) ? [key] : []
+  })
 }
 
 /** A key in a table is bytes if it is not UTF-8. Returns its text, and every other value unchanged. */

@@ -35,7 +35,7 @@ export function addBackupCommands(program: Command): void {
         'context',
       ]),
     )
-    .option('--accept-loss', 'with --data: back up what is left of a damaged directory')
+    .option('--accept-loss', 'back up what is left if messages are damaged on the disk')
     .option('--json', 'print a JSON object: file, bytes')
     .addHelpText(
       'after',
@@ -71,7 +71,6 @@ Run it for each member, with the same file and the same --cluster. Then start al
 
 async function makeBackup(given: string, options: BackupOptions): Promise<void> {
   const { acceptLoss = false, data, force = false, json, ...session } = options
-  if (acceptLoss && data === undefined) throw new MeshError('Validation', '--accept-loss needs --data')
   const file = expandHome(given)
   const out = await openBackupOutput(file, force)
   let bytes: number
@@ -79,7 +78,7 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
     // The node's code is loaded only when it is needed.
     const { backupNode, verifyBackup } = await import('../index.ts')
     const save = (parts: AsyncIterable<Uint8Array>, stop: AbortSignal) =>
-      write(parts, out, stop, async (written) => judge(await verifyBackup(written), options))
+      write(parts, out, stop, async (written) => checkVerification(await verifyBackup(written), options))
     bytes = await (data === undefined
       ? withStoppableClient(session, (client, stop) => save(client.admin.backup({ signal: stop }), stop))
       : save(backupNode(expandHome(data), { acceptLoss }), stopSignal()))
@@ -135,11 +134,14 @@ async function write(
   return bytes
 }
 
-function judge({ isStateVerified, missingEntries }: BackupVerdict, { acceptLoss, data }: BackupOptions): void {
+function checkVerification(
+  { isStateVerified, missingEntries }: BackupVerdict,
+  { acceptLoss, data }: BackupOptions,
+): void {
   if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
   if (missingEntries === 0) return
   if (acceptLoss) return printNote(lacks(missingEntries))
-  const advice = data === undefined ? 'try again, or ask another node' : 'back up the rest with --accept-loss'
+  const advice = `${data === undefined ? 'try again, ask another node, or ' : ''}back up the rest with --accept-loss`
   throw new MeshError('Precondition', `${lacks(missingEntries)}: ${advice}`)
 }
 
