@@ -9,7 +9,7 @@ import type { DefinedQueue, Definitions as Part } from '../wire/session-frames.t
 import { refuseUnknown } from './options.ts'
 import { checkSetting } from './queue-settings.ts'
 import type { Session } from './session.ts'
-import { checkLimits } from './users.ts'
+import { checkPermissions } from './users.ts'
 
 export interface Definitions {
   readonly queues?: readonly {
@@ -115,7 +115,7 @@ function checkUser(fields: Readonly<Record<string, unknown>>): void {
   ]
   const problem = problems.find((each) => each !== undefined)
   if (problem !== undefined) throw new MeshError('Validation', problem)
-  checkLimits({
+  checkPermissions({
     rights: fieldsOf('rights', rights),
     denied: fieldsOf('denied', denied),
     quotas: fieldsOf('quotas', quotas),

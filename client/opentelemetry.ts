@@ -160,7 +160,7 @@ function stopwatch(): () => number {
 
 /**
  * The attributes of metrics. The conventions define the consumer group only for consumers; `send` has it because
- * dashboards that were built for release a87c527 select by it.
+ * dashboards that were built for release 0.2.0 select by it.
  */
 function measuredBy(operation: string, type: 'send' | 'process', queue: string | undefined): Attributes {
   return {

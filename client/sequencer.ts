@@ -17,7 +17,7 @@
 import { type ControlCommand, encodeControlFrame } from '../wire/control-frame.ts'
 import { MeshError } from '../wire/errors.ts'
 import { restampLogFrame } from '../wire/frame.ts'
-import { limits } from '../wire/limits.ts'
+import { limits, outcomeFlow } from '../wire/limits.ts'
 import type { MessageAttributes } from '../wire/message-attributes.ts'
 import { PublishFrameBuilder } from '../wire/publish-frame.ts'
 import type { OutcomeNotice } from '../wire/session-frames.ts'
@@ -28,15 +28,6 @@ import { emptyFrame, splitFrame } from './refused-frame.ts'
 
 /** The most bytes in frames without an outcome. A socket that stands still may hold as much. */
 const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024
-
-/**
- * When the cluster keeps this many outcomes for this client, the client sends a frame to say that they were seen. This
- * is far below the cluster's bound.
- */
-const SEEN_WORTH_TELLING = 1024
-
-/** After many outcomes, this many further messages are sent with no more in flight than the cluster keeps outcomes. */
-const LIMITED_MESSAGES = 8 * limits.outcomesPerSessionMax
 
 /** The most withdrawn items that may stay in the queue of unsent items. */
 const WITHDRAWN_MAX = 1024
@@ -173,7 +164,7 @@ export class Sequencer {
    * say that they were seen.
    */
   get owesSeen(): boolean {
-    return this.#kept.length >= SEEN_WORTH_TELLING && this.#kept[0]! <= this.seen
+    return this.#kept.length >= outcomeFlow.reportedFrom && this.#kept[0]! <= this.seen
   }
 
   push(item: Outgoing): void {
@@ -310,7 +301,8 @@ export class Sequencer {
       this.#countedFrom = sequence
       this.#outcomes = 0
     }
-    if (++this.#outcomes >= SEEN_WORTH_TELLING) this.#limitedUntil = this.#lastSequence + LIMITED_MESSAGES
+    if (++this.#outcomes >= outcomeFlow.reportedFrom)
+      this.#limitedUntil = this.#lastSequence + outcomeFlow.limitedMessages
   }
 
   #sendAlone(frame: SentFrame, send: (frame: Uint8Array) => void): void {

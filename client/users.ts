@@ -39,7 +39,7 @@ export interface UserChanges {
 type Limits = Pick<UserChanges, 'rights' | 'denied' | 'quotas'>
 
 /** Throws MeshError Validation if a right, a denied pattern or a quota is not valid. */
-export function checkLimits({ rights, denied, quotas }: Limits): void {
+export function checkPermissions({ rights, denied, quotas }: Limits): void {
   refuseUnknown('rights', rights, RIGHTS)
   refuseUnknown('denied', denied, Object.keys(patternRights))
   refuseUnknown('quotas', quotas, QUOTAS)
@@ -83,7 +83,7 @@ export async function setUser(
   checkName('user', user)
   refuseUnknown('setUser', changes, ['password', 'tokens', 'rights', 'denied', 'quotas'], 'second')
   const { password, tokens, rights, denied, quotas } = changes ?? {}
-  checkLimits(changes ?? {})
+  checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = signalOf(options)
   await untilSupported(session, settings, signal)

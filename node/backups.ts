@@ -13,7 +13,7 @@ import { readLogIdentity } from './storage/start/log-identity.ts'
 import { LevelStore } from './storage/store/level-store.ts'
 import { packageVersion } from './version.ts'
 
-export interface BackupVerdict {
+export interface BackupVerification {
   /** False if the cluster runs a later release. Then only the checksums were verified. */
   readonly isStateVerified: boolean
   /** Number of log entries that messages refer to, and that the backup lacks. */
@@ -21,7 +21,7 @@ export interface BackupVerdict {
 }
 
 /** Reads a backup as a restore would, and writes nothing. Rejects if a restore would refuse it. Errors call it `name`. */
-export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerdict> {
+export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {
   const { state } = await readContents({ name, parts }, GROUP.id)
   return { isStateVerified: state !== undefined, missingEntries: state?.missingEntries ?? 0 }
 }

@@ -5,7 +5,7 @@ import type { NodeOptions } from './config.ts'
 import { Node } from './server.ts'
 
 export type { NodeStatus } from './admin/index.ts'
-export { type BackupVerdict, backupNode, verifyBackup } from './backups.ts'
+export { type BackupVerification, backupNode, verifyBackup } from './backups.ts'
 export type { NodeOptions } from './config.ts'
 export type { Logger, LogLevel } from './logging/logger.ts'
 export { repairNode } from './repair.ts'

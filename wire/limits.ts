@@ -95,6 +95,14 @@ export const limits = {
   dedupCharactersMax: 64 * 1024 * 1024,
 } as const
 
+/** How clients and nodes keep within `outcomesPerSessionMax`. The machine does not read these. */
+export const outcomeFlow = {
+  /** A client reports what it has seen once the cluster keeps this many outcomes for it. */
+  reportedFrom: limits.outcomesPerSessionMax / 4,
+  /** After many outcomes, this many further messages are sent with no more in flight than the cluster keeps outcomes. */
+  limitedMessages: 8 * limits.outcomesPerSessionMax,
+} as const
+
 /** Defaults that the SDK sends explicitly, so that the machine never reads a local setting. */
 export const defaults = {
   visibilityTimeoutMs: 30_000,

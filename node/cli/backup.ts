@@ -1,7 +1,7 @@
 /** `meshmq backup` writes a whole cluster to one file, and `meshmq restore` makes the members of a new one from it. */
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../wire/errors.ts'
-import type { BackupVerdict } from '../index.ts'
+import type { BackupVerification } from '../index.ts'
 import { type BackupOutput, openBackupOutput } from './backup-output.ts'
 import { printJson, printLine, printNote } from './output.ts'
 import { collectMembers } from './parse.ts'
@@ -135,7 +135,7 @@ async function write(
 }
 
 function checkVerification(
-  { isStateVerified, missingEntries }: BackupVerdict,
+  { isStateVerified, missingEntries }: BackupVerification,
   { acceptLoss, data }: BackupOptions,
 ): void {
   if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')

@@ -4,13 +4,8 @@
  * Frames beyond that limit would be written to the log without effect, again and again. So after a gap the router sends
  * only as many messages as there is capacity for their outcomes.
  */
-import { limits } from '../../wire/limits.ts'
+import { limits, outcomeFlow } from '../../wire/limits.ts'
 import type { OutcomeNotice } from '../../wire/session-frames.ts'
-
-/** Clients report what they have seen once the cluster keeps this many outcomes for them (client/sequencer.ts). */
-const OUTCOMES_REPORTED = limits.outcomesPerSessionMax / 4
-/** The window applies until this many messages were applied without a gap or a wait for the client. */
-const LIMITED_MESSAGES = 8 * limits.outcomesPerSessionMax
 
 export class SendWindow {
   #applied = 0
@@ -30,7 +25,7 @@ export class SendWindow {
 
   /** Whether the client is due to report the outcomes that it has seen. */
   get awaitsClient(): boolean {
-    return this.#kept.length >= OUTCOMES_REPORTED
+    return this.#kept.length >= outcomeFlow.reportedFrom
   }
 
   /** Whether the frame that ends with the sequence `last` may be sent. `isFirst`: no other frame is on its way. */
@@ -50,7 +45,7 @@ export class SendWindow {
   }
 
   onApplied(upTo: number): void {
-    if (this.isLimited && this.awaitsClient) this.#limitedUntil = upTo + LIMITED_MESSAGES
+    if (this.isLimited && this.awaitsClient) this.#limitedUntil = upTo + outcomeFlow.limitedMessages
     this.#applied = Math.max(this.#applied, upTo)
   }
 
@@ -61,6 +56,6 @@ export class SendWindow {
 
   onGap(expected: number): void {
     this.onApplied(expected - 1)
-    this.#limitedUntil = expected + LIMITED_MESSAGES
+    this.#limitedUntil = expected + outcomeFlow.limitedMessages
   }
 }

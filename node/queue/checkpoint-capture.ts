@@ -6,7 +6,6 @@
  * anything is (trap 31): of the boots, their openings and attachments, turns, work and unassigned queues; whatever is keyed by
  * minted ids is in their order by itself.
  */
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { CapturedBacklog } from './backlog.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './checkpoint-format.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './checkpoint-rows.ts'
@@ -82,7 +81,7 @@ export class Capture {
 
   #machine(group: number): Rows {
     const { machineVersion, timeMs, wallMs, clockMs, appliedIndex, totals } = this.#state
-    const clock = machineVersion === FIRST_MACHINE_VERSION ? [] : [clockMs]
+    const clock = this.#state.rules.hasClock ? [clockMs] : []
     const counted = totalNames(this.#state).map((name) => totals[name])
     const numbers = [CHECKPOINT_VERSION, machineVersion, group, timeMs, wallMs, ...clock, appliedIndex, ...counted]
     const machine = new TableRows(Section.machine, numbers.length)
@@ -178,7 +177,7 @@ export class Capture {
   #consumerRows(): Rows[] {
     const held = new TableRows(Section.held, 3)
     const open: Rows[] = []
-    const hasStarts = this.#state.machineVersion > FIRST_MACHINE_VERSION
+    const hasStarts = this.#state.rules.storesDeliveryTimes
     for (const consumer of this.#consumers) {
       for (const [first, count] of consumer.held ?? []) {
         held.row()

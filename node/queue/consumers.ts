@@ -177,12 +177,12 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
   // Since version 4, deliveries that are about to return for another reason cannot expire as well.
   const held = state.rules.countsFailures ? consumer.held : undefined
   const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
-  const blamedRow = blamedRowOf(consumer)
+  const forcedFailureRow = forcedFailureRowOf(consumer)
   let nextMs = Number.POSITIVE_INFINITY
   for (let row = open.startRow; row < end; row++) {
     const first = row
     while (row < end && isOpen(row) && open.deadlineAt(row) <= state.timeMs) row++
-    if (row > first) expireRows(step, consumer, first, row, blamedRow)
+    if (row > first) expireRows(step, consumer, first, row, forcedFailureRow)
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
@@ -193,10 +193,10 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
 }
 
 /** The time of these open deliveries is over. That is a failure, unless they only waited in their client's buffer. */
-function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: number, blamedRow: number): void {
+function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: number, forcedFailureRow: number): void {
   const { reportsStarts, started, kept, open } = consumer
   const isFailure = (row: number) =>
-    !reportsStarts || row === blamedRow || started.has(open.deliveryAt(row)) || kept.has(open.deliveryAt(row))
+    !reportsStarts || row === forcedFailureRow || started.has(open.deliveryAt(row)) || kept.has(open.deliveryAt(row))
   for (let row = firstRow; row < endRow; ) {
     const first = row
     const hasFailed = isFailure(first)
@@ -212,7 +212,7 @@ function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: nu
 }
 
 /** The row whose timeout is a failure even without a report, or -1. Later deliveries may only have waited behind it. */
-function blamedRowOf({ open, isSuspended }: Consumer): number {
+function forcedFailureRowOf({ open, isSuspended }: Consumer): number {
   return !isSuspended && open.size > 0 && open.attemptAt(open.startRow) >= UNSTARTED_ATTEMPTS_MAX ? open.startRow : -1
 }
 

@@ -19,7 +19,7 @@ import type { PublishFrame } from '../../wire/publish-frame.ts'
 import type { DeadLetterRoute } from '../../wire/queue-settings.ts'
 import { DEAD_LETTER_COPIES_MAX, DEATHS_KEPT_MAX } from './constants.ts'
 import { arrivesWithoutRight, routeExchange } from './exchange-routing.ts'
-import { BY_HAND, type Death, destinationOf, type History, type Transfer } from './history.ts'
+import { type Death, destinationOf, type History, NO_HOPS, type Transfer } from './history.ts'
 import { type Queue, type State, settingOf } from './state.ts'
 
 /** Characters of a destination that a message remembers. A message with more routing keys than fit in keeps the first ones. */
@@ -82,8 +82,8 @@ export function deadLetterDestination(
 
 /** Counts a death. A rejection is a consumer's doing, so the count begins anew with it. */
 export function nextHop(history: History | undefined, reason: DeathReason): Transfer {
-  const { hops, copies } = history?.transfer ?? BY_HAND
-  return reason === 'rejected' ? BY_HAND : { hops: hops + 1, copies }
+  const { hops, copies } = history?.transfer ?? NO_HOPS
+  return reason === 'rejected' ? NO_HOPS : { hops: hops + 1, copies }
 }
 
 /** The queues in which the dead letter has died since it was last published, rejected or moved. Undefined before machine version 5. */

@@ -64,7 +64,7 @@ const rules: { readonly [T in Due['type']]: (step: Step, due: DueOf<T>, most: nu
   disuse({ state }, { queue }) {
     // A queue that gets the dead letters of others stays.
     if (!isWanted(state, queue)) deleteQueue(state, queue)
-    else if (state.rules.restsWantedQueues) state.timers.stop(queue.disuse)
+    else if (state.rules.suspendsDeadLetterQueueExpiry) state.timers.stop(queue.disuse)
     else countUse(state, queue)
     return 1
   },

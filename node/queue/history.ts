@@ -36,7 +36,7 @@ export interface Transfer {
 }
 
 /** The transfer of a message that an operator has moved, or a consumer has rejected. */
-export const BY_HAND: Transfer = { hops: 0, copies: 1 }
+export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
 export interface History {
   /** Number of failures since the message joined its queue. */

@@ -90,7 +90,7 @@ export function capacityOf(state: State, queue: Queue, bytes: number): number {
 
 /** Whether the queue needs the sizes of its messages. Runs for each publish. */
 export function countsBytes(state: State, queue: Queue): boolean {
-  if (state.rules.weighsForAllQueues)
+  if (state.rules.tracksSizesInAllQueues)
     return state.byteLimits > 0 || (state.overrides.size > 0 && state.overrides.limitsBytes)
   const maxBytes = state.overrides.size === 0 ? queue.settings.maxBytes : settingOf(state, queue, 'maxBytes')
   return maxBytes !== undefined

@@ -51,7 +51,7 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): b
 
 /** These settings no longer apply. If nobody else needs their queue for dead letters, its stopped `expiresMs` runs again. */
 export function releaseDeadLetterQueue(state: State, settings: KeptSettings | undefined): void {
-  const name = state.rules.restsWantedQueues ? settings?.deadLetter : undefined
+  const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined
   const queue = typeof name === 'string' ? state.queues.get(name) : undefined
   if (queue !== undefined && queue.disuse.slot < 0 && !isWanted(state, queue)) countUse(state, queue)
 }

@@ -7,7 +7,7 @@
  */
 import { REDRIVES_MAX } from './constants.ts'
 import { endReservation, hasExpired, watchRemoval } from './credit.ts'
-import { BY_HAND, type History, isSuspect, returnedDead, revived, withTransfer } from './history.ts'
+import { type History, isSuspect, NO_HOPS, returnedDead, revived, withTransfer } from './history.ts'
 import { joinQueue } from './joining.ts'
 import { byOrder, isBefore, type MessageRun } from './order.ts'
 import { capacityOf } from './overflow.ts'
@@ -122,7 +122,7 @@ function movedHistory(
 ): History | undefined {
   if (!rules.tracksTransfers) return revived(history)
   const isBack = !isMove && target.name === at
-  return withTransfer((isBack ? returnedDead(history!) : undefined) ?? revived(history), BY_HAND)
+  return withTransfer((isBack ? returnedDead(history!) : undefined) ?? revived(history), NO_HOPS)
 }
 
 function takeWaiting(state: State, queue: Queue, first: MessageRun, most: number): MessageRun {

@@ -173,7 +173,7 @@ export class Restoration {
     this.group = from.integer()
     state.timeMs = from.number()
     state.wallMs = from.number()
-    state.clockMs = machine === FIRST_MACHINE_VERSION ? state.wallMs : from.number()
+    state.clockMs = state.rules.hasClock ? from.number() : state.wallMs
     state.appliedIndex = from.integer()
     for (const name of totalNames(state)) state.totals[name] = from.integer()
   }
@@ -378,7 +378,7 @@ export class Restoration {
     let delivery = 0
     let deadlineMs = 0
     let startMs = 0
-    const hasStarts = this.state.machineVersion > FIRST_MACHINE_VERSION
+    const hasStarts = this.state.rules.storesDeliveryTimes
     for (let row = 0; row < rows; row++) {
       delivery += from.integer()
       const place = places.read(from)
@@ -440,7 +440,7 @@ export class Restoration {
       const place = places.read(from)
       const attempts = from.integer()
       // A delivery that nobody had in hand does not count, so there may have been none that does.
-      const isUntouched = attempts === 0 && this.state.machineVersion >= 4
+      const isUntouched = attempts === 0 && this.state.rules.countsFailures
       const run = runOf(place, 1, isUntouched ? 0 : attemptsOf(attempts))
       queue.backlog.hold(run)
       queue.backlog.giveBack(run, dueMs)

@@ -60,13 +60,13 @@ const firstVersions = {
   /** Moves and redrives stop at a full or deleted queue and say so. A move leaves the messages of busy keys. */
   movesByQueueRules: 5,
   /** While any queue has `maxBytes`, all queues note the sizes of their messages, which may come to that queue. */
-  weighsForAllQueues: 5,
+  tracksSizesInAllQueues: 5,
   /** A message keeps a priority that equals the default of its queue when it goes to another queue. */
   keepsPriorities: 5,
   /** No queue keeps a copy of a refused message with a `dedupId`, since its publisher tries again. */
-  refusesDedupIdsWholly: 5,
+  keepsNoRefusedDedupCopy: 5,
   /** The `expiresMs` of a queue does not run while other queues need it for their dead letters. */
-  restsWantedQueues: 5,
+  suspendsDeadLetterQueueExpiry: 5,
   /** When the commands of an entry have done enough work, the later ones are left to be sent again. */
   boundsCommandWork: 5,
   /** Published messages that queues keep apart, by their sizes or headers, count one by one as work of their entry. */

@@ -24,7 +24,6 @@
  */
 import { deathReasons } from '../../wire/deliver-frame.ts'
 import { defaults } from '../../wire/limits.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './checkpoint-format.ts'
 import { DEATHS_KEPT_MAX } from './constants.ts'
 import type { EntrySet } from './entry-set.ts'
@@ -33,6 +32,7 @@ import { InvariantError } from './invariant-error.ts'
 import type { MessageRun } from './order.ts'
 import { PRIORITY_PLACE_MAX } from './priorities.ts'
 import type { References } from './references.ts'
+import { rulesOf } from './rules.ts'
 
 export type Place = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'history'>
 
@@ -78,7 +78,7 @@ export class PlaceWriter {
   write(out: ChunkWriter, { index, position, orderIndex, orderNumber, history }: Place, count: number): void {
     const ahead = index - this.#index
     this.#index = index
-    if (this.#format.machineVersion === FIRST_MACHINE_VERSION) {
+    if (!rulesOf(this.#format.machineVersion).extendsCheckpoints) {
       // The first release can't read entries with messages cut out.
       this.#references.addEntry(index)
       if (orderIndex !== 0 || history !== undefined) {
@@ -180,7 +180,7 @@ export class PlaceReader {
   }
 
   read(from: ChunkReader): Place {
-    const isFirst = this.#format.machineVersion === FIRST_MACHINE_VERSION
+    const isFirst = !rulesOf(this.#format.machineVersion).extendsCheckpoints
     this.#index += isFirst && this.#format.isReady ? from.integer() : from.signed()
     const index = this.#index
     if (index < 1 || !Number.isSafeInteger(index)) throw new CheckpointFormatError(`${index} is no log index`)

@@ -203,7 +203,7 @@ export function divide(
   i: number,
   attributes: CommonAttributes | undefined,
 ): void {
-  if (step.state.rules.refusesDedupIdsWholly && published.hasDedupId(i)) return
+  if (step.state.rules.keepsNoRefusedDedupCopy && published.hasDedupId(i)) return
   if (destinedExchange(published.topic(published.topicNumber(i))) === undefined) {
     return putAside(step, firstFull, published, i)
   }
@@ -220,7 +220,7 @@ function putAside(step: Step, queue: Queue, published: PublishFrame, i: number):
   const [part] = partsOf(published, i, 1, memoryOf(state, queue))
   const history = withSize(
     historyIn(state, queue, published, part!),
-    state.rules.weighsForAllQueues ? roundedSize(published.weight(i)) : 0,
+    state.rules.tracksSizesInAllQueues ? roundedSize(published.weight(i)) : 0,
   )
   const place = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   makeDeadLetters(step, queue, { ...place, history }, 'length', undefined)

@@ -7,7 +7,7 @@ import { every } from '../clock.ts'
 import type { Mesh } from '../peers/mesh.ts'
 
 /** Between two looks at the links, while any is missing. Milliseconds. */
-const LOOK_MS = 20
+const POLL_MS = 20
 /** A node that stops waits this long for missing links, which is more than a dialer's longest pause. Milliseconds. */
 const LEAVE_MS = 1_500
 
@@ -35,7 +35,7 @@ export class MissingLinks {
     const { clock, mesh, waitMs } = this.#options
     if (mesh.connected(node)) return
     this.#untilMs.set(node, clock.now() + waitMs)
-    this.#endLooks ??= every(clock, LOOK_MS, () => this.#look())
+    this.#endLooks ??= every(clock, POLL_MS, () => this.#poll())
   }
 
   get nodes(): string[] {
@@ -50,26 +50,26 @@ export class MissingLinks {
         cancel()
         resolve()
       }
-      this.#rest()
+      this.#stopIfIdle()
     })
   }
 
   stop(): void {
     this.#untilMs.clear()
-    this.#rest()
+    this.#stopIfIdle()
   }
 
-  #look(): void {
+  #poll(): void {
     const { clock, mesh, onLinked } = this.#options
     for (const [node, untilMs] of [...this.#untilMs]) {
       const isLinked = mesh.connected(node)
       if (isLinked || clock.now() >= untilMs) this.#untilMs.delete(node)
       if (isLinked) onLinked(node)
     }
-    this.#rest()
+    this.#stopIfIdle()
   }
 
-  #rest(): void {
+  #stopIfIdle(): void {
     if (this.#untilMs.size > 0) return
     this.#endLooks?.()
     this.#endLooks = undefined
