@@ -141,12 +141,18 @@ export function startReturn(state: State, consumer: Consumer, held: Runs, loss: 
   state.work.push({ type: 'return', about: consumer })
 }
 
-/** Does what `startReturn` promised. Returns how many rows it looked at. */
+/** What a walk through the consumer's open deliveries counts. It must be the same on a replica that was restored. */
+function walkWork({ rules }: State, { open }: Consumer): number {
+  return rules.countsNoHoles ? open.size : open.endRow
+}
+
+/** Does what `startReturn` promised. Returns its work. */
 export function finishReturn(step: Step, consumer: Consumer): number {
   const { state } = step
   const { open, queue } = consumer
   const held = consumer.held ?? NOTHING
   const end = open.endRow
+  const work = walkWork(state, consumer)
   const how = { why: 'returned', dueMs: 0, fault: consumer.isDead ? 'death' : 'none', isByRule: false } as const
   for (let row = open.startRow; row < end; row++) {
     const first = row
@@ -159,11 +165,11 @@ export function finishReturn(step: Step, consumer: Consumer): number {
   queue.returning--
   lighten(state, consumer)
   mark(state, queue)
-  return end
+  return work
 }
 
 /**
- * Brings back the deliveries whose deadline has passed and sets the timer for the next one. Returns how many rows it looked at.
+ * Brings back the deliveries whose deadline has passed and sets the timer for the next one. Returns its work.
  */
 export function expireDeliveries(step: Step, consumer: Consumer): number {
   const { state } = step
@@ -174,6 +180,7 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
     return 0
   }
   const end = open.endRow
+  const work = walkWork(state, consumer)
   // Since version 4, deliveries that are about to return for another reason cannot expire as well.
   const held = state.rules.countsFailures ? consumer.held : undefined
   const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
@@ -189,7 +196,7 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
   else state.timers.set(consumer.visibility, nextMs)
   lighten(state, consumer)
   mark(state, queue)
-  return end
+  return work
 }
 
 /** The time of these open deliveries is over. That is a failure, unless they only waited in their client's buffer. */

@@ -78,6 +78,8 @@ const firstVersions = {
   tracksStarts: 5,
   /** A message without a size that goes to another queue counts with the average size of those in its first queue. */
   estimatesSizes: 5,
+  /** The work on open deliveries is counted without the holes among them, which a checkpoint does not keep. */
+  countsNoHoles: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -91,8 +91,8 @@ export function isHeld({ open, held }: Consumer, delivery: number): boolean {
 }
 
 /**
- * Settles the open deliveries of one run, and lists the others in `stale`. Returns the number of rows that it looked
- * at. It stops behind the last open row. The limit for such rows is part of the machine version.
+ * Settles the open deliveries of one run, and lists the others in `stale`. Returns its work, in rows.
+ * It stops behind the last open row. The limit for such rows is part of the machine version.
  */
 export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, stale: StaleRun[]): number {
   const { open, held } = consumer
@@ -122,8 +122,9 @@ export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, 
     lighten(step.state, consumer)
     mark(step.state, consumer.queue)
   }
-  step.settled += row - firstRow + 1
-  return row - firstRow + 1
+  const work = 1 + (step.state.rules.countsNoHoles ? Math.min(item.count, consumer.prefetch) : row - firstRow)
+  step.settled += work
+  return work
 }
 
 /** Settles these deliveries, which must all be open. */
