@@ -81,8 +81,9 @@ function acceptOfQueue(
       problems.push(`got ${taker.got.length} of ${taker.credit}`)
     }
   }
-  // The order of earlier deaths is known already.
-  if (ready.some(({ deaths }) => deaths[0]?.wallMs === model.wallMs)) followTies(model, queue, [...got.keys()])
+  // The deliveries of several consumers do not show their order, so they count only for deaths of this moment.
+  const showsOrder = deliveries.length === 1 || ready.some(({ deaths }) => deaths[0]?.wallMs === model.wallMs)
+  if (showsOrder) followTies(model, queue, [...got.keys()])
   const order = handOut(model, queue, got, problems)
   for (const taker of takers) {
     const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
