@@ -6,6 +6,8 @@
 import type { Clock } from '../../client/clock.ts'
 import { type Client, type ConnectOptions, connectWith } from '../../client/index.ts'
 import type { OpenSocket } from '../../client/socket.ts'
+import { FrameKind, viewOf } from '../../wire/frame.ts'
+import { readSettleItem, SettleOutcome, settleItemCount } from '../../wire/settle-frame.ts'
 import { NodeClock } from '../simulation/node-clock.ts'
 import type { Random } from '../support/random.ts'
 import type { Network } from './network.ts'
@@ -14,10 +16,21 @@ import type { Host, SimulatedSocket } from './socket.ts'
 /** As a TCP stack would, roughly: who dials into nothing is told after this. */
 const DIAL_MS = 10_000
 
+function returnsMessages(frame: Uint8Array): boolean {
+  if (frame[0] !== FrameKind.settle) return false
+  const view = viewOf(frame)
+  const items = Array.from({ length: settleItemCount(view, 0, frame.length, true) ?? 0 }, (_, i) =>
+    readSettleItem(view, 0, i),
+  )
+  return items.some(({ outcome }) => outcome === SettleOutcome.returned)
+}
+
 export class SimulatedClient {
   readonly name: string
   readonly host: Host
   readonly clock: Clock
+  /** Is called when the client gives messages back that no handler has had. */
+  onReturn = () => {}
   readonly #network: Network
 
   constructor(name: string, network: Network, random: Random, clockSkew: number) {
@@ -62,7 +75,10 @@ export class SimulatedClient {
       onClose: () => handlers.onClose(reason),
     })
     return {
-      send: (frame) => socket?.send(frame),
+      send: (frame) => {
+        if (returnsMessages(frame)) this.onReturn()
+        socket?.send(frame)
+      },
       close: () => {
         isOver = true
         socket?.close()

@@ -69,6 +69,8 @@ export class Ledger {
   readonly #queues = new Map<string, QueueBook>()
   /** Message id → value, of everything that was acknowledged or received. */
   readonly #ids = new Map<string, string>()
+  /** Messages that a client may have given back before a handler had them. They are delivered again as first attempts. */
+  readonly #mayHaveReturned = new Set<string>()
   acked = 0
   unknown = 0
   refused = 0
@@ -160,8 +162,13 @@ export class Ledger {
     }
     // Messages with options come later, or wait in the client until it knows that the cluster has the newest rules.
     const isPlain = Object.keys(sent.options).length === 0
-    if (message.attempt === 1 && isPlain) this.#checkOrder(where, value, last)
+    if (message.attempt === 1 && isPlain && !this.#mayHaveReturned.has(name)) this.#checkOrder(where, value, last)
     if (queue !== undefined) this.#enter(this.#queues.get(queue)!, sent, message)
+  }
+
+  /** A client gives its buffer back. It can hold only messages that were published before. */
+  returned(): void {
+    for (const name of this.#sent.keys()) this.#mayHaveReturned.add(name)
   }
 
   rejects(queue: string, id: string): void {

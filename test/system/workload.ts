@@ -177,6 +177,7 @@ export class Workload {
   #play(role: Role): void {
     const { network, random, clockSkew } = this.#options
     const process = new SimulatedClient(`${role.name}.${++role.plays}`, network, random.fork(), clockSkew)
+    process.onReturn = () => this.#options.scene.ledger.returned()
     role.actor = role.cast(process, random.fork())
     role.actor.start()
   }
