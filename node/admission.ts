@@ -21,9 +21,15 @@ export class Admission implements GroupObserver {
   /** Why the node will never serve again. */
   #over: Error | undefined
   #cancelLeaderless: (() => void) | undefined
+  #hasServed = false
 
   constructor(options: AdmissionOptions) {
     this.#options = options
+  }
+
+  /** Whether the node has caught up with a leader since it started. */
+  get hasServed(): boolean {
+    return this.#hasServed
   }
 
   /** Resolves when the node serves clients. Rejects when the node fails or stops first. */
@@ -81,6 +87,7 @@ export class Admission implements GroupObserver {
 
   #open(): void {
     if (!this.#options.group.ready || this.#over !== undefined) return
+    this.#hasServed = true
     this.#options.gateway.open()
     this.#wake()
   }

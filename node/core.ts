@@ -249,6 +249,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       checkpointing: this.checkpointing,
       machineUpgrade: this.machineUpgrade,
       wal: storage.wal,
+      hasServed: () => this.admission.hasServed,
       standsStill: () => standsStill?.() ?? false,
       memoryBytes,
       failure: () => this.#failure,

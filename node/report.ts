@@ -42,6 +42,7 @@ export interface ReportOptions {
   readonly checkpointing: Checkpointing
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
+  readonly hasServed: () => boolean
   /** A write of the log does not come back. */
   readonly standsStill: () => boolean
   /** How far the wall clock is ahead of the other members', milliseconds; undefined while that is not known. */
@@ -65,6 +66,10 @@ export class NodeReport implements AdminSource, StatusReport {
   healthy(): Verdict {
     const failure = this.#options.failure()
     return failure === undefined ? { ok: true } : { ok: false, reason: failure.message }
+  }
+
+  knowsUsers(): Verdict {
+    return this.#options.hasServed() ? { ok: true } : this.ready()
   }
 
   ready(): Verdict {

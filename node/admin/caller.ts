@@ -10,7 +10,7 @@ export function callerOf(request: IncomingMessage, access: Access): Promise<User
 }
 
 /**
- * Returns the error for a caller whose credentials or rights were refused. A node that is not ready may lack users and
+ * Returns the error for a caller whose credentials or rights were refused. A node that has not been ready yet may lack users and
  * rights, for example after its disk was emptied. Callers give up after 401 and 403, so such a node answers 503.
  */
 export function refusalFor(error: unknown, { ok, reason }: Verdict): unknown {

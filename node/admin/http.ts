@@ -86,7 +86,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           access.require(user, right, subject)
           if (!access.isCurrent(user)) throw new MeshError('Forbidden', 'the credentials are no longer accepted')
         } catch (error) {
-          throw refusalFor(error, source.ready())
+          throw refusalFor(error, source.knowsUsers())
         }
       }
       if (changes) {
@@ -129,7 +129,7 @@ interface GuardedCall {
 /** Answers with 401 if the caller has not logged in, and with 403 if the caller lacks the right. */
 async function serveCaller({ request, response, access, source, right, serve }: GuardedCall): Promise<void> {
   // This comes first, because the node may catch up while it checks a password against the users that it had before.
-  const readiness = request.headers.authorization === undefined ? { ok: true } : source.ready()
+  const readiness = request.headers.authorization === undefined ? { ok: true } : source.knowsUsers()
   let user: User
   try {
     user = await callerOf(request, access)

@@ -19,6 +19,8 @@ export interface AdminSource {
   healthy(): Verdict
   /** Whether the node serves clients: it knows an established leader and has caught up with it. */
   ready(): Verdict
+  /** Whether the node has been ready since it started. Before that it may lack users and rights. */
+  knowsUsers(): Verdict
   /** The hash is made only on request, because it walks the whole state. */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
   metrics(): MetricsSnapshot

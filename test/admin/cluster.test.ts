@@ -14,7 +14,7 @@ afterEach(async () => {
   for (const server of servers.splice(0)) await new Promise((resolve) => server.close(resolve))
 })
 
-const noSource = { ready: () => ({ ok: true }) } as AdminSource
+const noSource = { knowsUsers: () => ({ ok: true }) } as AdminSource
 
 async function serve(answer: OperationAnswer | Error, tokens: string[] = []) {
   const audit: unknown[] = []

@@ -81,6 +81,10 @@ class HandMadeSource implements AdminSource {
     return this.well
   }
 
+  knowsUsers() {
+    return this.ready()
+  }
+
   ready() {
     return this.serving
   }
