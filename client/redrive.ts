@@ -73,7 +73,7 @@ export async function redrive(
   const { to } = options
   if (to !== undefined) checkQueueName(to)
   const fields = { ...readFilter(options), ...(to !== undefined && { to }), ...paceOf(options) }
-  return await carryOut({ type: 'redrive', queue, ...fields }, options, session, timeoutMs)
+  return await carryOut({ type: 'redrive', queue, ...fields, mayStop: true }, options, session, timeoutMs)
 }
 
 export async function move(queue: string, options: MoveOptions, session: Session, timeoutMs: number): Promise<number> {
@@ -83,7 +83,7 @@ export async function move(queue: string, options: MoveOptions, session: Session
   if (to === undefined) throw new MeshError('Validation', 'move needs the option `to`, the name of a queue')
   checkQueueName(to)
   const fields = { to, ...(max !== undefined && { max: integer('max', max, 1, MOVED_MAX) }), ...paceOf(options) }
-  return await carryOut({ type: 'move', queue, ...fields }, options, session, timeoutMs)
+  return await carryOut({ type: 'move', queue, ...fields, mayStop: true }, options, session, timeoutMs)
 }
 
 function paceOf({ perSecond }: Pace): Pick<Pace, 'perSecond'> {

@@ -110,6 +110,8 @@ export type ControlCommand =
       readonly origin?: string
       readonly reason?: DeathReason
       readonly perSecond?: number
+      /** As for `move`. */
+      readonly mayStop?: boolean
     }
   /**
    * Moves the messages that wait in the queue now to the queue `to`, `max` at most. Result: { redrive }, the number of the
@@ -121,6 +123,11 @@ export type ControlCommand =
       readonly to: string
       readonly perSecond?: number
       readonly max?: number
+      /**
+       * True: it stops at a full target, and leaves the messages of busy keys. Since machine version 5. Older clients would
+       * take such an end for a success.
+       */
+      readonly mayStop?: boolean
     }
   /** Ends a redrive or a move before it is done. Since machine version 4. */
   | { readonly type: 'endRedrive'; readonly queue: string; readonly redrive: number }

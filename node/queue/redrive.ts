@@ -82,11 +82,10 @@ export function hasRoomForRedrive({ redrives }: State): boolean {
 
 /** Returns the message that goes next, that of a redrive from the present origin. Undefined if there are no more. */
 function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
-  const { rules } = state
   const { queue, isMove, at, reason, user } = redrive
   const { backlog } = queue
   const first = isMove
-    ? older(rules.movesByQueueRules ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
+    ? older(redrive.mayStop ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
     : backlog.deadLetters?.firstOf(at, reason)
   if (first === undefined || !isBefore(first, redrive)) return undefined
   return user === '' || mayHaveDeadLettersOf(state, user, at, first.history?.deaths[0]?.owner) ? first : undefined
@@ -100,11 +99,11 @@ function older(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun
 function moveNext(step: Step, redrive: Redrive, target: Queue, first: MessageRun, most: number): number {
   const { state } = step
   const { isMove, queue, at, reason } = redrive
-  const fitting = state.rules.movesByQueueRules
+  const fitting = redrive.mayStop
     ? Math.min(most, capacityOf(state, target, withEstimatedSize(queue, first.history)?.bytes ?? 0))
     : most
   if (fitting <= 0) return 0
-  const run = isMove ? takeWaiting(state, queue, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
+  const run = isMove ? takeWaiting(state, redrive, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
   const { index, position, count } = run
   state.totals[isMove ? 'moved' : 'redriven'] += count
   state.totals.joined += count
@@ -125,10 +124,9 @@ function movedHistory(
   return withTransfer((isBack ? returnedDead(history!) : undefined) ?? revived(history), NO_HOPS)
 }
 
-function takeWaiting(state: State, queue: Queue, first: MessageRun, most: number): MessageRun {
+function takeWaiting(state: State, { queue, mayStop }: Redrive, first: MessageRun, most: number): MessageRun {
   const { backlog } = queue
-  if (!isSuspect(first.history))
-    return state.rules.movesByQueueRules ? backlog.takeMovable(most) : backlog.takeOldest(most)
+  if (!isSuspect(first.history)) return mayStop ? backlog.takeMovable(most) : backlog.takeOldest(most)
   const suspect = backlog.takeSuspect()
   backlog.release(suspect.history, suspect.count)
   if (backlog.suspects === 0) endReservation(state, queue)

@@ -348,6 +348,8 @@ export class Redrive {
   readonly queue: Queue
   /** True: all messages go, in their order. False: only dead letters. */
   readonly isMove: boolean
+  /** True: it stops at a full target, and leaves the messages of busy keys. Its client can tell that from a success. */
+  readonly mayStop: boolean
   /** Undefined: each goes to the queue that it came from, or the target was deleted. */
   to: Queue | undefined
   /** Only those that came from the queue of this name; empty: all. */
@@ -378,6 +380,7 @@ export class Redrive {
     this.id = fields.id
     this.queue = fields.queue
     this.isMove = fields.isMove
+    this.mayStop = fields.mayStop
     this.to = fields.to
     this.origin = fields.origin
     this.user = fields.user

@@ -282,6 +282,7 @@ export const storedRedrives = stored<Redrive>()(
     isMove: flag,
     max: real,
     isTargetDeleted: since(5, flag, false),
+    mayStop: since(5, flag, false),
   },
   [],
 )

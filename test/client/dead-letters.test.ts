@@ -34,7 +34,7 @@ async function redriving(options: { signal?: AbortSignal } = {}) {
 
 it('A redrive tells its progress, and resolves with the number of moved messages when the cluster is done', async () => {
   const { node, clock, filter, progress, redriving: call, tell } = await redriving()
-  expect(node.controls[0]!.command).toEqual({ type: 'redrive', queue: 'dead', ...filter })
+  expect(node.controls[0]!.command).toEqual({ type: 'redrive', queue: 'dead', ...filter, mayStop: true })
   await tell({ redrive: 6, moved: 99, isDone: true }, { redrive: 7, moved: 3, isDone: false })
   await clock.advance(1_000)
   await tell({ redrive: 7, moved: 3, isDone: false })
@@ -54,7 +54,14 @@ it('A move of messages is followed in the same way', async () => {
   node.auto.control = false
   const call = watched(queue.move({ to: 'parking', max: 10, perSecond: 5 }))
   await clock.settle()
-  expect(node.controls[0]!.command).toEqual({ type: 'move', queue: 'billing', to: 'parking', max: 10, perSecond: 5 })
+  expect(node.controls[0]!.command).toEqual({
+    type: 'move',
+    queue: 'billing',
+    to: 'parking',
+    max: 10,
+    perSecond: 5,
+    mayStop: true,
+  })
   node.socket.outcome({ sequence: 1, result: { redrive: 7 } })
   await clock.settle()
   await answer(scene, { queue: 'billing', redrives: [{ redrive: 7, moved: 10, isDone: true }] })

@@ -84,7 +84,7 @@ export function largeState(size: number) {
     removeUser: [{ user: 'ann' }],
     move: [
       { queue: 'priorities', to: 'target', max: size / 4 },
-      { queue: 'keys', to: 'target', max: size / 4 },
+      { queue: 'keys', to: 'target', max: size / 4, mayStop: true },
     ],
     configureQueue: [
       { queue: 'keys', settings: { perKey: { concurrency: 2 } } },

@@ -219,7 +219,8 @@ function redrive(
     return (origin ?? latest.queue) === latest.queue && (reason ?? latest.reason) === latest.reason
   })
   const user = isMove || mayRedriveAll(model, session, command) ? undefined : session.user
-  const choice = { queue, user, isMove, max, to, origin, reason, perSecond, letters }
+  const mayStop = model.machineVersion >= 5 && command.mayStop === true
+  const choice = { queue, user, isMove, mayStop, max, to, origin, reason, perSecond, letters }
   model.redrives.push({ id: model.minted(), ...choice, reached: '', moved: 0, nextMs: model.timeMs, isDone: false })
   return { result: { redrive: model.minted() } }
 }

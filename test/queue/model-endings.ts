@@ -252,7 +252,7 @@ export function continueRedrive(model: ModelState, redrive: ModelRedrive): void 
       break
     }
     if (!isMove) redrive.reached = originOf(letter)
-    if (model.machineVersion < 5 || !isFull(model, target, sizeOnLeaving(letter))) {
+    if (!redrive.mayStop || !isFull(model, target, sizeOnLeaving(letter))) {
       moveBack(model, redrive, letter, target)
       moved++
     } else if (moved > 0) mustWait = true
@@ -276,7 +276,7 @@ function targetOf(model: ModelState, redrive: ModelRedrive, letter: ModelMessage
 function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | undefined {
   const { queue, isMove, letters, reached } = redrive
   if (isMove) {
-    const mayGo = (each: ModelMessage) => model.machineVersion < 5 || isSuspect(each) || busy(model, each) === 0
+    const mayGo = (each: ModelMessage) => !redrive.mayStop || isSuspect(each) || busy(model, each) === 0
     return model.waitingIn(queue, 'ready').find((each) => letters.includes(each) && mayGo(each))
   }
   const left = deadLettersIn(model, queue).filter((each) => {

@@ -101,6 +101,18 @@ it('A move takes no more than it was told, keeps to its rate, and can be ended',
   ])
 })
 
+it.each([
+  ['a client that can report it', true, [1, 2]],
+  ['an older client, which would take it for a success', undefined, [0, 3]],
+])('A move stops at a full queue for %s, or does not', (_, mayStop, expected) => {
+  const { world, client, counts } = moving()
+  client.control({ type: 'configureQueue', queue: 'parking', settings: { maxLength: 2, overflow: 'reject' } })
+  client.publish('#jobs', '#jobs', '#jobs')
+  client.control({ type: 'move', queue: 'jobs', to: 'parking', ...(mayStop && { mayStop }) })
+  world.advance(1)
+  expect(counts()).toEqual(expected)
+})
+
 it('A long move takes several entries', () => {
   const { world, client, move, counts } = moving()
   for (let i = 0; i < 5; i++) client.publish(...new Array<string>(8_000).fill('#jobs'))

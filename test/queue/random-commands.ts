@@ -48,6 +48,7 @@ export const commandRows: Rows<ControlCommand> = {
     return {
       queue: letter?.queue.name ?? queueOf(draw),
       to: dice.maybe(0.4, queueOf(draw)),
+      mayStop: dice.maybe(0.8, true),
       origin: dice.maybe(0.3, latest?.queue ?? 'b.c'),
       reason: dice.maybe(0.3, latest?.reason ?? dice.pick(deathReasons)),
       perSecond: dice.maybe(0.5, 3, 40),
@@ -60,6 +61,7 @@ export const commandRows: Rows<ControlCommand> = {
       to: queueOf(draw),
       perSecond: dice.maybe(0.5, 3, 40),
       max: dice.maybe(0.4, 1, 3),
+      mayStop: dice.maybe(0.8, true),
     }
   },
   endRedrive: (draw) => {

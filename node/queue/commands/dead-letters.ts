@@ -15,14 +15,14 @@ const PER_SECOND_MAX = 1_000_000
 /** The highest number of messages that a move can be told. */
 const MOVED_MAX = 1_000_000_000
 
-export const redrive = onQueue((step, queue, session, { to, origin, reason, perSecond }) => {
-  return begin(step, queue, session, { to, origin, reason, perSecond }, false)
+export const redrive = onQueue((step, queue, session, { to, origin, reason, perSecond, mayStop }) => {
+  return begin(step, queue, session, { to, origin, reason, perSecond, mayStop }, false)
 })
 
-export const move = onQueue((step, queue, session, { to, perSecond, max }) => {
+export const move = onQueue((step, queue, session, { to, perSecond, max, mayStop }) => {
   if (to === undefined) return invalid('a move has no queue to go to')
   if (max !== undefined && !isIn(max, MOVED_MAX)) return invalid(`max is not from 1 to ${MOVED_MAX}`)
-  return begin(step, queue, session, { to, perSecond, max }, true)
+  return begin(step, queue, session, { to, perSecond, max, mayStop }, true)
 })
 
 function begin(step: Step, queue: Queue, session: Session, fields: Fields, isMove: boolean): Verdict {
@@ -48,6 +48,7 @@ function begin(step: Step, queue: Queue, session: Session, fields: Fields, isMov
     id: step.mint(),
     queue,
     isMove,
+    mayStop: state.rules.movesByQueueRules && fields.mayStop === true,
     to,
     origin: (origin as string | undefined) ?? '',
     user: isMove ? '' : redriveUser(state, session, { ...fields, queue: queue.name }),
