@@ -80,7 +80,7 @@ it('with --amqp-port each node takes programs that speak AMQP, and dev says wher
   await dev.printed(new RegExp(`RabbitMQ's clients: amqp://127\\.0\\.0\\.1:${port + 2}, ${port + 3}$`, 'm'))
   for (const amqpPort of [port + 2, port + 3]) {
     const connection = await amqp.connect(`amqp://127.0.0.1:${amqpPort}`)
-    expect(connection.connection.serverProperties).toMatchObject({ product: 'meshmq' })
+    expect(connection.connection.serverProperties).toMatchObject({ information: expect.stringContaining('meshmq') })
     await connection.close()
   }
 })
