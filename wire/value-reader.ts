@@ -298,7 +298,9 @@ function characters(first: number, length: number): string | Uint8Array {
       read++
     }
     const isWhole = lead >= 0xc2 && lead < 0xf5 && read === more && point >= [0x80, 0x800, 0x10000][more - 1]!
-    if (isWhole && point < 0x110000) text += String.fromCodePoint(point)
+    // The machine refuses lone surrogates, so frames replace them.
+    const isAllowed = point < 0x110000 && !(isPlain && point >= 0xd800 && point < 0xe000)
+    if (isWhole && isAllowed) text += String.fromCodePoint(point)
     else if (isForeign) return bytes.subarray(first, end)
     else text += '\ufffd'
   }
