@@ -177,7 +177,7 @@ describe('random histories', () => {
       }),
       { numRuns: runs(3000) },
     )
-    expect(Math.min(valid, invalid)).toBeGreaterThan(200)
+    expect(Math.min(valid, invalid)).toBeGreaterThan(runs(200))
   })
 
   it('of a register get the same verdict as by trying every order', () => {
