@@ -116,18 +116,24 @@ async function checkHealth(options: SessionOptions): Promise<Finding> {
   const view = await viewOf(options)
   if ('state' in view) return view
   const { seen, members } = view
-  if (seen.leader === undefined) return { state: 2, text: 'the cluster has no leader' }
+  if (seen.leader === undefined) {
+    const causes = members.flatMap(({ id, status }) => (status === undefined ? [] : alarmsOf(id, status)))
+    return { state: 2, text: ['the cluster has no leader', ...causes].join(', ') }
+  }
   const problems = members.flatMap(({ id, role, status }) => {
     if (role === 'none') return []
     if (status === undefined) return [`${id} does not answer`]
-    // Nodes of 0.1.0 report no alarms. A `|` would begin the figures.
-    const alarms = (status.alarms ?? []).map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
-    return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarms]
+    return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarmsOf(id, status)]
   })
   const isFull = members.some(({ status }) => status?.role === 'leader' && status.diskFull)
   const figures = { members: [members.length], silent: [members.filter(({ status }) => !status).length] }
   if (problems.length === 0) return { state: 0, text: `${seen.leader} leads, and every member serves`, figures }
   return { state: isFull ? 2 : 1, text: problems.join(', '), figures }
+}
+
+/** Nodes of 0.1.0 report no alarms. A `|` would begin the figures. */
+function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
+  return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }
 
 function problemsOf({ diskFull, doubt, installing, leader, missingBodies }: NodeStatus): string[] {

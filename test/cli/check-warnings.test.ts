@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { issue, TlsFiles } from '../support/company-ca.ts'
+import { eventually } from '../support/eventually.ts'
 import { runCli } from './run-cli.ts'
 
 const files = new TlsFiles()
@@ -15,5 +16,16 @@ it('`check health` reports the warnings of /readyz, and keeps `|` for its figure
     stdout: expect.stringMatching(
       /^WARNING: n1: the CA certificate 'CN=a b' in [^|]* ends in 2 days [^|]*\| members=1/,
     ),
+  })
+})
+
+it('`check health` reports them also while there is no leader', async () => {
+  const ca = await issue('ending', { days: [-1, 2.5] })
+  const tls = files.write('member', [await issue('member', { by: ca })], [ca])
+  const mesh = closeAfterTest(await TestMesh.start({ tls }, 2))
+  await mesh.stopNode('n2')
+  await eventually(async () => {
+    const { stdout } = await runCli(['check', 'health', '--server', mesh.node('n1').url, '--tls-ca', tls.ca!])
+    return /^CRITICAL: the cluster has no leader, .*n1: the CA certificate/.test(stdout)
   })
 })
