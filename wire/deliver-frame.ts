@@ -149,6 +149,7 @@ function encodeExtras(deliveries: readonly OutgoingDelivery[], fence: number | u
   const { length } = deliveries
   for (let row = 0; row < length; row++) {
     const { deaths, key, priority, exchange, dispatchTopic } = deliveries[row]!
+    if ((deaths ?? key ?? priority ?? exchange ?? dispatchTopic) === undefined) continue
     if (deaths !== undefined) extras.deaths = withFact(extras.deaths, length, row, deaths)
     if (key !== undefined) extras.key = withFact(extras.key, length, row, key)
     if (priority !== undefined) extras.priority = withFact(extras.priority, length, row, priority)

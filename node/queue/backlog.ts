@@ -217,7 +217,7 @@ export class Backlog {
     const rank = this.#rankOf(run)
     if (this.#turns > 0 && rank.length === 0) rank.turn = ++this.#turns
     rank.append(run)
-    this.#count(rank, run, 1)
+    if (this.#turns > 0) this.#count(rank, run, 1)
   }
 
   /** Keeps messages that were published with a delay until they join. */

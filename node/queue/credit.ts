@@ -6,7 +6,7 @@
  * that come back have older places.
  */
 import { ATTEMPTS_MAX } from './constants.ts'
-import { type Death, isSuspect } from './history.ts'
+import { type Death, type History, isSuspect } from './history.ts'
 import type { MessageRun } from './order.ts'
 import { countHandedOut, roomOf, setRest } from './shares.ts'
 import { type Channel, type Consumer, inForce, type Queue, type State } from './state.ts'
@@ -158,7 +158,7 @@ export function isAssignable(state: State, queue: Queue): boolean {
   if ((taker === undefined && reserved === undefined) || queue.deleted || queue.returning > 0) return false
   if (queue.isPaused) return false
   // Delayed messages that are due but not yet back have older places too. Expired ones must leave before.
-  if (Math.min(backlog.returnsMs, backlog.expiresMs) <= state.timeMs) return false
+  if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
   if (taker !== undefined && backlog.hasNext && roomOf(queue, state.timeMs) > 0) return true
   return backlog.suspects > 0 && (reserved === undefined ? taker !== undefined : isIdle(reserved))
 }
@@ -225,7 +225,8 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
   }
   let batch: Batch | undefined
   let room = roomOf(queue, state.timeMs)
-  while (used < allowance && room > 0 && backlog.hasNext && !hasExpired(state, queue)) {
+  const mayExpire = queue.expiry.slot >= 0
+  while (used < allowance && room > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue))) {
     const consumer = takerOf(queue)
     if (consumer === undefined) break
     if (batch?.consumer !== consumer) batch = batchFor(state, consumer, batches)
@@ -244,13 +245,13 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
       used += given
       room -= given
       most -= given
-    } while (most > 0 && backlog.hasNext && !hasExpired(state, queue))
+    } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
     if (consumer.open.size >= consumer.prefetch) leaveTurns(consumer)
     // A full channel has stopped all of its consumers.
     else passTurn(consumer)
   }
   count(state, queue, figures)
-  if (queue.expiry.slot >= 0) watchExpiry(state, queue)
+  if (mayExpire) watchExpiry(state, queue)
   if (queue.shares !== undefined) setRest(state, queue)
   for (const made of batches.values()) {
     emit(step, made)
@@ -281,15 +282,14 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
 
 /** Hands the messages out. Returns their number. */
 function give(state: State, batch: Batch, run: MessageRun, figures: Figures): number {
-  const { consumer, indexes, positions, attempts, deaths, transferred } = batch
+  const { consumer, indexes, positions, attempts } = batch
   const { index, position, count, history } = run
   const attempt = Math.min(run.attempts + 1, ATTEMPTS_MAX)
   const startMs = state.rules.storesDeliveryTimes ? state.timeMs : 0
   consumer.open.add(consumer.nextDelivery, run, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
+  if (history !== undefined) describeRows(batch, history, count)
   for (let i = 0; i < count; i++) {
-    if (history !== undefined && history.deaths.length > 0) deaths[indexes.length] = history.deaths
-    if (history?.transfer !== undefined) transferred[indexes.length] = true
     indexes.push(index)
     positions.push(position + i)
     attempts.push(attempt)
@@ -298,6 +298,12 @@ function give(state: State, batch: Batch, run: MessageRun, figures: Figures): nu
   figures.delivered += count
   if (run.attempts > 0) figures.redelivered += count
   return count
+}
+
+/** Fills the rare columns for the next `count` rows. */
+function describeRows({ indexes, deaths, transferred }: Batch, history: History, count: number): void {
+  for (let i = 0; i < count && history.deaths.length > 0; i++) deaths[indexes.length + i] = history.deaths
+  for (let i = 0; i < count && history.transfer !== undefined; i++) transferred[indexes.length + i] = true
 }
 
 function useRoom(state: State, channel: Channel, consumer: Consumer, count: number): void {

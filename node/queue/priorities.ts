@@ -17,6 +17,7 @@ export function orderedIn(
   key: string | undefined,
   priority: number | undefined,
 ): History | undefined {
+  if (priority === undefined) return ordered(key)
   return ordered(key, placeIn(maxPriority, priority), hiddenIn(state, maxPriority, priority))
 }
 

@@ -22,7 +22,7 @@ import { Fifo } from './fifo.ts'
 import { OpenDeliveries } from './open-deliveries.ts'
 import { Overrides } from './overrides.ts'
 import type { Pace } from './pace.ts'
-import { type Rules, rulesOf } from './rules.ts'
+import { rulesOf } from './rules.ts'
 import type { Runs } from './runs.ts'
 import { Timer, TimerHeap } from './timers.ts'
 import { TopicCache } from './topic-cache.ts'
@@ -468,8 +468,9 @@ export function totalNames({ totals, rules }: State): (keyof Totals)[] {
 }
 
 export class State {
-  /** The rules that hold: a membership entry raises them. */
-  machineVersion = FIRST_MACHINE_VERSION
+  #machineVersion = FIRST_MACHINE_VERSION
+  /** Follows from the machine version. */
+  rules = rulesOf(FIRST_MACHINE_VERSION)
   timeMs = 0
   /** The wall-clock time that stamps messages. Before machine version 5 it never goes back. */
   wallMs = 0
@@ -534,8 +535,14 @@ export class State {
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
   readonly heard = new TopicCache<readonly Listener[]>()
 
-  get rules(): Rules {
-    return rulesOf(this.machineVersion)
+  /** A membership entry raises it. */
+  get machineVersion(): number {
+    return this.#machineVersion
+  }
+
+  set machineVersion(version: number) {
+    this.#machineVersion = version
+    this.rules = rulesOf(version)
   }
 }
 

@@ -178,7 +178,9 @@ function publishedRun(
   first: number,
   count: number,
 ): MessageRun {
-  const history = orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
+  const history = published.isOrdered
+    ? orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
+    : undefined
   // Field by field: a spread object takes several times as long as all the rest of `put`.
   return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, history }
 }
