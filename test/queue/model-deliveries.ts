@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../node/queue/index.ts'
 import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } from './model-state.ts'
-import { countTurn, isSuspect, nextOf } from './model-turns.ts'
+import { countTurn, groupOf, isSuspect, nextOf } from './model-turns.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
 type Received = Extract<Effect, { type: 'received' }>
@@ -83,7 +83,10 @@ function acceptOfQueue(
   }
   // The deliveries of several consumers do not show their order, so they count only for deaths of this moment.
   const showsOrder = deliveries.length === 1 || ready.some(({ deaths }) => deaths[0]?.wallMs === model.wallMs)
-  if (showsOrder) followTies(model, queue, [...got.keys()])
+  // They show it only among messages with the same key or priority.
+  for (const group of new Set(showsOrder ? [...got.keys()].map(groupOf) : [])) {
+    followTies(model, queue, [...got.keys()], (each) => groupOf(each) === group)
+  }
   const order = handOut(model, queue, got, problems)
   for (const taker of takers) {
     const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
@@ -139,9 +142,15 @@ function take(
 
 /**
  * Of messages that died at the same time, perhaps in several queues, the machine chooses which one is the older. So those
- * that stand side by side in the queue are put into the order of `seen`. Those that are not among these come last.
+ * that stand side by side in the queue are put into the order of `seen`. Of the others, only those for which `isFollowed` is
+ * true change their places, and come last.
  */
-export function followTies(model: ModelState, queue: ModelQueue, seen: readonly ModelMessage[]): void {
+export function followTies(
+  model: ModelState,
+  queue: ModelQueue,
+  seen: readonly ModelMessage[],
+  isFollowed = (each: ModelMessage) => seen.includes(each),
+): void {
   const ties: ModelMessage[][] = []
   for (const message of model.messages.filter((each) => each.queue === queue)) {
     const last = ties.at(-1)?.[0]?.deaths[0]
@@ -152,8 +161,9 @@ export function followTies(model: ModelState, queue: ModelQueue, seen: readonly 
   const placeOf = (each: ModelMessage) => (seen.includes(each) ? seen.indexOf(each) : seen.length)
   // Those that do not wait were seen when they did, and stay where they are.
   const followed = ties.flatMap((tie) => {
-    const waiting = tie.filter(({ state }) => state.is === 'ready').sort((a, b) => placeOf(a) - placeOf(b))
-    return tie.map((each) => (each.state.is === 'ready' ? waiting.shift()! : each))
+    const mayMove = (each: ModelMessage) => each.state.is === 'ready' && isFollowed(each)
+    const waiting = tie.filter(mayMove).sort((a, b) => placeOf(a) - placeOf(b))
+    return tie.map((each) => (mayMove(each) ? waiting.shift()! : each))
   })
   model.messages = model.messages.map((each) => (each.queue === queue ? followed.shift()! : each))
 }

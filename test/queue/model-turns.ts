@@ -11,7 +11,7 @@ const USUAL_PRIORITY = 4
  * The messages that take turns as one. Messages without a key count as one key for each priority. So do dead letters,
  * with the usual priority: they are handed out by age, whatever key and priority they had at work.
  */
-function groupOf(message: ModelMessage): string {
+export function groupOf(message: ModelMessage): string {
   return hasKey(message) ? `key ${message.key}` : `priority ${priorityOf(message)}`
 }
 
