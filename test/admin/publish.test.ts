@@ -28,7 +28,7 @@ async function serve({ error, tokens = [] }: { error?: MeshError; tokens?: strin
     accepts: (origin) => origin === 'http://localhost:3000',
   }
   const server = createServer(
-    createAdminHandler({ ready: () => ({ ok: true }) } as AdminSource, { publisher, access: new Access(tokens) }),
+    createAdminHandler({ knowsUsers: () => ({ ok: true }) } as AdminSource, { publisher, access: new Access(tokens) }),
   )
   servers.push(server)
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
