@@ -39,7 +39,7 @@ const projects = [
     name: 'scale',
     include: files(
       'node/send-window',
-      'queue/{bounded-work,checkpoint,dead-letter-bounds,dedup-release,limits,rest,work-bound}',
+      'queue/{bounded-work,checkpoint,dead-letter-bounds,dedup-release,limits,machine.property,rest,work-bound}',
       'releases/machine',
       'storage/{compaction-bound,compaction-cuts,level-store}',
     ),
