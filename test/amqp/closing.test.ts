@@ -181,6 +181,8 @@ describe('a client that has left its deliveries unread', () => {
     client.socket.pause()
     client.send(1, consume(films, false))
     await eventually(hasSlowClient)
+    // A reset would discard what Nagle's algorithm still holds back.
+    client.socket.setNoDelay(true)
     return [client, films]
   }
 
