@@ -131,7 +131,7 @@ async function checkHealth(options: SessionOptions): Promise<Finding> {
   return { state: isFull ? 2 : 1, text: problems.join(', '), figures }
 }
 
-/** Nodes of 0.1.0 report no alarms. A `|` would begin the figures. */
+/** Nodes of 0.1.0 report no alarms. A `|` would start the performance data. */
 function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
   return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }

@@ -82,7 +82,7 @@ export const FAILURES_REPORTED = 20
 /** In how many ways a message can have died, by queue and reason, before the oldest one but the first is forgotten. */
 export const DEATHS_KEPT_MAX = 64
 
-/** The most copies that dead letters become by being published again several times, with no rejection in between. */
+/** The maximum number of copies of a dead letter that is republished repeatedly, with no rejection in between. */
 export const DEAD_LETTER_COPIES_MAX = 256
 
 /** Redrives that are under way or remembered. */

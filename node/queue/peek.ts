@@ -18,7 +18,7 @@ export interface DeadLetterFilter {
   /** The queue that they came from. */
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
-  /** Only dead letters of whose latest death this is true. */
+  /** Selects dead letters by their latest death. */
   readonly isVisible?: ((death: Death) => boolean) | undefined
 }
 
