@@ -10,7 +10,7 @@ import { type QueueSettingName, queueSettings } from '../wire/queue-settings.ts'
 import type { DryRunResult, Query } from '../wire/session-frames.ts'
 import { askNewer } from './ask-newer.ts'
 import type { Definitions } from './definitions.ts'
-import type { Settings } from './options.ts'
+import { defined, type Settings } from './options.ts'
 import type { Session } from './session.ts'
 import { refuseLockout, untilLimitsApply } from './users.ts'
 
@@ -161,8 +161,4 @@ function userPart({ password, ...rest }: User): Part {
 
 function isAdmin({ password, tokens = {}, rights }: User): boolean {
   return rights?.admin === true && (Boolean(password) || Object.keys(tokens).length > 0)
-}
-
-function defined<T extends object>(values: T): { [K in keyof T]: Exclude<T[K], undefined> } {
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never
 }

@@ -13,7 +13,7 @@ import {
 } from '../wire/rights.ts'
 import type { UserInfo } from '../wire/session-frames.ts'
 import { type CallOptions, signalOf } from './abort.ts'
-import { refuseUnknown, type Settings } from './options.ts'
+import { defined, refuseUnknown, type Settings } from './options.ts'
 import type { Session } from './session.ts'
 
 /** The machine version that brought users. */
@@ -49,7 +49,7 @@ export function checkPermissions({ rights, denied, quotas }: Limits): void {
     [quotas, quotaProblem],
   ] as const
   for (const [part, problemOf] of parts) {
-    for (const [name, value] of Object.entries(given(part ?? {}))) {
+    for (const [name, value] of Object.entries(defined(part ?? {}))) {
       const problem = problemOf(name, value)
       if (problem !== undefined) throw new MeshError('Validation', problem)
     }
@@ -63,7 +63,7 @@ export async function untilLimitsApply(
   { denied = {}, quotas = {} }: Limits,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  if (Object.keys({ ...given(denied), ...given(quotas) }).length === 0) return
+  if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
   await session.machineVersion.until(QUOTAS_VERSION, 'quotas and denied patterns', settings.publishTimeoutMs, signal)
 }
 
@@ -98,9 +98,9 @@ export async function setUser(
     user,
     ...(password !== undefined && { password: await hash('hashPassword', password) }),
     ...(tokens !== undefined && { tokens: digests }),
-    ...(rights !== undefined && { rights: given(rights) }),
-    ...(denied !== undefined && { denied: given(denied) }),
-    ...(quotas !== undefined && { quotas: given(quotas) }),
+    ...(rights !== undefined && { rights: defined(rights) }),
+    ...(denied !== undefined && { denied: defined(denied) }),
+    ...(quotas !== undefined && { quotas: defined(quotas) }),
   })
 }
 
@@ -144,10 +144,6 @@ async function usersOf(session: Session, signal: AbortSignal | undefined) {
 
 async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {
   await session.machineVersion.until(USERS_VERSION, 'users', settings.publishTimeoutMs, signal)
-}
-
-function given<T extends object>(values: T): T {
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as T
 }
 
 function checkName(noun: 'user' | 'token', name: unknown): void {

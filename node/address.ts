@@ -29,6 +29,11 @@ export function formatHostPort({ host, port }: HostPort): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
+/** The host of a URL, without the brackets of an IPv6 address. */
+export function hostOf(url: string): string {
+  return new URL(url).hostname.replace(/^\[|\]$/g, '')
+}
+
 /** The same host and port with the other scheme. Without a port, each scheme means a port of its own. */
 export function withScheme(scheme: 'ws' | 'wss', url: string): string {
   const { hostname, port, protocol } = new URL(url)

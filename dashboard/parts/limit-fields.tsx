@@ -1,5 +1,6 @@
 /** The inputs for what limits a user: quotas, and patterns that are denied in spite of its rights. */
 import type { DeniedPatterns, QuotaChanges, UserQuotas } from '../../client/browser.ts'
+import { PatternField, patternsFrom, textOf } from './right-fields.tsx'
 
 export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   queues: 'Queues',
@@ -40,17 +41,9 @@ export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns 
   return (
     <>
       {DENIABLE.map((right) => (
-        <label key={right}>
+        <PatternField key={right} name={right} value={denied[right]}>
           {right}
-          <input
-            name={right}
-            placeholder="none"
-            autocomplete="off"
-            autocapitalize="none"
-            spellcheck={false}
-            defaultValue={denied[right]?.join(' ') ?? ''}
-          />
-        </label>
+        </PatternField>
       ))}
     </>
   )
@@ -58,6 +51,6 @@ export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns 
 
 /** The lists that differ from the former ones. */
 export function changedDenied(values: FormData, former: DeniedPatterns = {}): DeniedPatterns {
-  const all = DENIABLE.map((right) => [right, String(values.get(right)).match(/\S+/g) ?? []] as const)
-  return Object.fromEntries(all.filter(([right, patterns]) => patterns.join(' ') !== (former[right] ?? []).join(' ')))
+  const all = DENIABLE.map((right) => [right, patternsFrom(values, right)] as const)
+  return Object.fromEntries(all.filter(([right, patterns]) => textOf(patterns) !== textOf(former[right])))
 }

@@ -1,4 +1,5 @@
 /** The inputs for the rights of a user, and how they are read. */
+import type { ComponentChildren } from 'preact'
 import type { UserRights } from '../../client/browser.ts'
 
 type Right = keyof UserRights
@@ -32,31 +33,48 @@ export function RightFields({ rights }: { readonly rights: UserRights }) {
         Write spaces between several names. <code>*</code> stands for one word, <code>#</code> for any number.
       </p>
       {Object.entries(patterns).map(([right, text]) => (
-        <label key={right}>
+        <PatternField key={right} name={right} value={rights[right as Right]}>
           <span>
             <b>{right}</b> <span class="quiet">{text}</span>
           </span>
-          <input
-            name={right}
-            placeholder="none"
-            autocomplete="off"
-            autocapitalize="none"
-            spellcheck={false}
-            defaultValue={textOf(rights[right as Right])}
-          />
-        </label>
+        </PatternField>
       ))}
     </fieldset>
   )
 }
 
+interface PatternFieldProps {
+  readonly name: string
+  readonly value: UserRights[Right]
+  /** The label. */
+  readonly children: ComponentChildren
+}
+
+/** A list of patterns, separated by spaces. `patternsFrom` reads it. */
+export function PatternField({ name, value, children }: PatternFieldProps) {
+  return (
+    <label>
+      {children}
+      <input
+        name={name}
+        placeholder="none"
+        autocomplete="off"
+        autocapitalize="none"
+        spellcheck={false}
+        defaultValue={textOf(value)}
+      />
+    </label>
+  )
+}
+
+export function patternsFrom(values: FormData, name: string): string[] {
+  return String(values.get(name)).match(/\S+/g) ?? []
+}
+
 /** The rights that differ from the former ones. So what somebody else has changed meanwhile stays. */
 export function changedRights(values: FormData, former: UserRights = {}): UserRights {
   const plainOnes = Object.keys(plain).map((right) => [right, values.has(right)] as const)
-  const lists = Object.keys(patterns).map((right) => {
-    const text = String(values.get(right)).trim()
-    return [right, text === '' ? [] : text.split(/\s+/)] as const
-  })
+  const lists = Object.keys(patterns).map((right) => [right, patternsFrom(values, right)] as const)
   const changed = [...plainOnes, ...lists].filter(([right, value]) => textOf(value) !== textOf(former[right as Right]))
   return Object.fromEntries(changed)
 }

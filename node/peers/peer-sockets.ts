@@ -6,7 +6,7 @@
 import type { Socket as NetSocket } from 'node:net'
 import { checkServerIdentity, TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
-import { withScheme } from '../address.ts'
+import { hostOf, withScheme } from '../address.ts'
 import { WebFrameSocket } from '../socket.ts'
 import { PEER_MESSAGE_BYTES_MAX } from './link.ts'
 import type { DialHandlers, PeerSocket } from './mesh-options.ts'
@@ -125,7 +125,6 @@ function checkCertificate(socket: TLSSocket, url: string): void {
   const { authorizationError, authorized } = socket
   if (!authorized)
     throw new Error(`the certificate of the caller is refused: ${authorizationError ?? 'it has shown none'}`)
-  const host = new URL(url).hostname.replace(/^\[|\]$/g, '')
-  const problem = checkServerIdentity(host, socket.getPeerCertificate())
+  const problem = checkServerIdentity(hostOf(url), socket.getPeerCertificate())
   if (problem !== undefined) throw new Error(`the caller has a certificate for another host: ${problem.message}`)
 }

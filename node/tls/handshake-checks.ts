@@ -7,6 +7,7 @@
  */
 import { duplexPair } from 'node:stream'
 import { type ConnectionOptions, checkServerIdentity, connect, createServer, type TLSSocket } from 'node:tls'
+import { hostOf } from '../address.ts'
 import type { CheckedCredentials, Credentials } from './credentials.ts'
 
 export interface Problem {
@@ -53,7 +54,7 @@ async function checkTrust({ credentials }: CheckedCredentials): Promise<Problem 
 
 function checkHost({ leaf }: CheckedCredentials, url: string | undefined): Problem | undefined {
   if (url === undefined) return undefined
-  const host = new URL(url).hostname.replace(/^\[|\]$/g, '')
+  const host = hostOf(url)
   return problemOf(`is not for the host ${host}`, checkServerIdentity(host, leaf.toLegacyObject())?.message)
 }
 
