@@ -29,17 +29,18 @@ const projects = [
       'jepsen/{cluster,files,workers,workloads}/**/*',
       'jepsen/end-to-end',
       'sim/{selftest,sim}',
-      'system/{breaks,system}',
+      'system/{mutations,system}',
     ),
     ...withProcesses,
   },
   // These fill the machine or the log to its limits, or count the work of that. Each takes seconds of CPU time.
-  { name: 'scale-isolated', include: files('queue/{growth,work-count}', 'storage/stalls') },
+  { name: 'scale-isolated', include: files('machine/{growth,apply/work-count}', 'storage/stalls') },
   {
     name: 'scale',
     include: files(
-      'node/send-window',
-      'queue/{bounded-work,checkpoint,dead-letter-bounds,dedup-release,limits,machine.property,rest,work-bound}',
+      'group/send-window',
+      'machine/{limits,machine.property,rest,checkpoint/checkpoint}',
+      'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'releases/machine',
       'storage/{compaction-bound,compaction-cuts,level-store}',
     ),
@@ -49,9 +50,10 @@ const projects = [
   {
     name: 'processes-exceptions',
     include: files(
-      'client/{frame-writer,read-in-turns,read-small-frames,sockets}',
-      'node/{certificate-renewal,dialer,frame-sockets,mesh,peer-sockets,slow-lines}',
-      'storage/{kill,patience,volume-space}',
+      'client/{ws/{direct-read,frame-writer,read-small-frames},connection/sockets}',
+      'net/{certificate-renewal,frame-sockets}',
+      'peers/{dialer,mesh,peer-sockets,slow-links}',
+      'storage/{kill,shortage-retry,volume-space}',
       'testing/process',
       'integration/disk',
     ),
@@ -60,14 +62,19 @@ const projects = [
   // These watch or change their whole process.
   {
     name: 'quick-isolated',
-    include: files('client/{closing-from-within,floating,logging}', 'node/bodies', '{config,testing}/**/*'),
+    include: files(
+      'client/{closing-from-within,base/{logging,unawaited-promises}}',
+      'group/body-reader',
+      '{config,logging,testing}/**/*',
+    ),
   },
   {
     name: 'quick',
     include: files(
-      '{client,node,queue,raft,sim,storage,tidy,wire}/**/*',
+      '{client,machine,raft,sim,storage,tidy,wire}/**/*',
+      '{auth,checkpointing,core,disk,gateway,group,listeners,members,net,peers,requests}/**/*',
       'tidy',
-      'amqp/{ack-timeouts,answers,codec,large-bodies,login,message,names,queue-arguments,refusals,unknown-arguments}',
+      'adapters/amqp/{ack-timeouts,codec,errors,large-bodies,local-replies,login,message,names,queue-arguments,unknown-arguments}',
       'cli/{body,config-file,parse}',
       // The one file with three real nodes.
       'integration/messaging',

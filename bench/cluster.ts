@@ -5,7 +5,7 @@ import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync } from
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { NodeStatus } from '../node/admin/index.ts'
-import { refuseUsedPorts } from '../node/cli/dev-ports.ts'
+import { refuseUsedPorts } from '../node/cli/local/dev-ports.ts'
 import { sleep } from './figures.ts'
 import type { BenchOptions } from './options.ts'
 

@@ -9,7 +9,7 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { defaults, limits } from '../wire/limits.ts'
-import type { MessageAttributes } from '../wire/message-attributes.ts'
+import type { MessageAttributes } from '../wire/message/attributes.ts'
 import { cpuMs, FRAME_MESSAGES, MachineDriver } from './machine-driver.ts'
 
 const HOUR_MS = 60 * 60 * 1000

@@ -1,10 +1,10 @@
 /** Drives the queue machine alone, without nodes: one session that publishes, consumes and settles. */
-import { type Effect, encodeEntry, encodeNodeCommand, Machine } from '../node/queue/index.ts'
-import { type ControlCommand, encodeControlFrame } from '../wire/control-frame.ts'
+import { type Effect, encodeEntry, encodeNodeCommand, Machine } from '../node/machine/index.ts'
+import { type ControlCommand, encodeControlFrame } from '../wire/frames/control.ts'
+import { PublishFrameBuilder } from '../wire/frames/publish.ts'
+import { encodeSettleFrame, SettleOutcome } from '../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../wire/machine-version.ts'
-import type { MessageAttributes } from '../wire/message-attributes.ts'
-import { PublishFrameBuilder } from '../wire/publish-frame.ts'
-import { encodeSettleFrame, SettleOutcome } from '../wire/settle-frame.ts'
+import type { MessageAttributes } from '../wire/message/attributes.ts'
 
 export const FRAME_MESSAGES = 100
 const message = new Uint8Array(128)

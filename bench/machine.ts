@@ -5,7 +5,7 @@
  * It measures CPU time, not wall time, so that other processes on the machine do not count. Publish entries are built
  * before the clock starts. Settle entries answer deliveries, so their encoding is part of the measured cycle.
  */
-import type { MessageAttributes } from '../wire/message-attributes.ts'
+import type { MessageAttributes } from '../wire/message/attributes.ts'
 import { cpuMs, FRAME_MESSAGES, MachineDriver } from './machine-driver.ts'
 
 const FRAMES = 20_000

@@ -1,13 +1,13 @@
 /** The client's entry point for browsers. It has the same API as client/index.ts, on the browser's own WebSocket. */
 import { MeshError } from '../wire/errors.ts'
-import { openBrowserSocket } from './browser-socket.ts'
+import type { Connectable, ConnectOptions } from './base/options.ts'
+import type { ClientTlsOptions } from './base/tls-options.ts'
 import type { Client } from './client.ts'
 import { connectByUrl, localServers } from './connect.ts'
-import type { Connectable, ConnectOptions } from './options.ts'
-import type { OpenSocket } from './socket.ts'
-import type { ClientTlsOptions } from './tls-options.ts'
+import { openBrowserSocket } from './connection/browser-socket.ts'
+import type { OpenSocket } from './connection/socket.ts'
 
-export * from './surface.ts'
+export * from './public-api.ts'
 
 /**
  * See client/index.ts. A browser has no environment variables: without servers the client connects to the cluster that

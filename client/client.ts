@@ -1,32 +1,32 @@
 /** The client, as programs use it. */
 
 import { MeshError } from '../wire/errors.ts'
-import { type CallOptions, onAbort, signalOf } from './abort.ts'
-import { Admin } from './admin.ts'
-import { type BatchMessage, type BatchResult, type PublishBatchOptions, publishBatch } from './batch.ts'
-import { throwWithCaller } from './caller-stack.ts'
-import type { Clock } from './clock.ts'
-import { countDeadLetters, type LocatedDeadLetterCount } from './dead-letter-counts.ts'
-import { findMessage, type MessageWhereabouts } from './find.ts'
-import { HandlerSubscription } from './handler-subscription.ts'
-import { IterableSubscription } from './iterable-subscription.ts'
-import type { Body, Message } from './message.ts'
-import { isOptions, positive, refuseUnknown, type Settings } from './options.ts'
-import type { PubAck } from './outgoing.ts'
-import type { PublishOptions } from './publish-options.ts'
-import { Queue } from './queue.ts'
-import type { RequestOptions } from './requests.ts'
-import { checkSchema, type StandardSchema } from './schema.ts'
+import { Admin } from './admin/admin.ts'
+import { countDeadLetters, type LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
+import { type CallOptions, onAbort, signalOf } from './base/abort.ts'
+import { throwWithCaller } from './base/caller-stack.ts'
+import type { Clock } from './base/clock.ts'
+import { callers, closedFor, handlerDone, type Task, type Tasks } from './base/handler-context.ts'
+import { isOptions, positive, refuseUnknown, type Settings } from './base/options.ts'
+import type { Status } from './base/status.ts'
+import { within } from './base/timeouts.ts'
+import type { OpenSocket } from './connection/socket.ts'
+import type { Body, Message } from './message/message.ts'
+import { checkSchema, type StandardSchema } from './message/schema.ts'
+import { type Exactly, partsOf, type Topic } from './message/topic.ts'
+import { type BatchMessage, type BatchResult, type PublishBatchOptions, publishBatch } from './publish/batch.ts'
+import type { PubAck } from './publish/pending-items.ts'
+import type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
+import type { PublishOptions } from './publish/publish-options.ts'
+import { findMessage, type MessageWhereabouts } from './queue/find.ts'
+import { Queue } from './queue/queue.ts'
+import { type Transaction, transact } from './queue/transaction.ts'
+import type { RequestOptions } from './request/requester.ts'
 import { closedError, Session } from './session.ts'
-import type { OpenSocket } from './socket.ts'
-import type { Status } from './status.ts'
-import { readSubscribeOptions, type SubscribeOptions } from './subscribe-options.ts'
-import type { Handler, MessageIterator, Subscription } from './subscription.ts'
-import { callers, closedFor, handlerDone, type Task, type Tasks } from './tasks.ts'
-import { type Exactly, partsOf, type Topic } from './topic.ts'
-import { type Transaction, transact } from './transaction.ts'
-import type { TransactionOptions, TransactionResult } from './transaction-item.ts'
-import { within } from './within.ts'
+import { HandlerSubscription } from './subscribe/handler-subscription.ts'
+import { IterableSubscription } from './subscribe/iterable-subscription.ts'
+import { readSubscribeOptions, type SubscribeOptions } from './subscribe/subscribe-options.ts'
+import type { Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
 
 export interface DrainOptions {
   /** How long handlers and the cluster may take. Default 30 000. */
@@ -77,7 +77,7 @@ export class Client implements AsyncDisposable {
     return [{ title: 'the responders', tasks: responders.tasks }, ...handled]
   }
 
-  /** The session of the client. A door of a node works with it (direct.ts). */
+  /** The session of the client. A door of a node works with it (client/raw/raw-client.ts). */
   static sessionOf(client: Client): Session {
     return client.#session
   }

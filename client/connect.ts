@@ -1,10 +1,11 @@
 /** Creates a client from its options, on any kind of socket. */
+
+import { type Clock, systemClock } from './base/clock.ts'
+import { type Connectable, type ConnectOptions, readOptions, withOptions } from './base/options.ts'
+import type { ClientTlsOptions } from './base/tls-options.ts'
 import { Client } from './client.ts'
-import { type Clock, systemClock } from './clock.ts'
-import { type Connectable, type ConnectOptions, readOptions, withOptions } from './options.ts'
-import { clientUrl } from './server-url.ts'
-import type { OpenSocket } from './socket.ts'
-import type { ClientTlsOptions } from './tls-options.ts'
+import { clientUrl } from './connection/server-url.ts'
+import type { OpenSocket } from './connection/socket.ts'
 
 /**
  * The same as `connect`, on another kind of socket, for example to a node in this process or in a test. `openSocket`

@@ -1,12 +1,13 @@
 /** The client's entry point for Node. */
+
+import type { Connectable, ConnectOptions } from './base/options.ts'
+import type { ClientTlsOptions } from './base/tls-options.ts'
 import type { Client } from './client.ts'
 import { connectByUrl, localServers } from './connect.ts'
-import type { Connectable, ConnectOptions } from './options.ts'
-import type { OpenSocket } from './socket.ts'
-import type { ClientTlsOptions } from './tls-options.ts'
-import { openWebSocket } from './ws-socket.ts'
+import type { OpenSocket } from './connection/socket.ts'
+import { openWebSocket } from './connection/ws-socket.ts'
 
-export * from './surface.ts'
+export * from './public-api.ts'
 
 /**
  * Connects to a cluster through any of its nodes. `target` is one address, a list of addresses, or the options. The

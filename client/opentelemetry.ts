@@ -19,12 +19,19 @@ import {
   type TracerProvider,
   trace,
 } from '@opentelemetry/api'
-import { MessagingMeasures } from './messaging-measures.ts'
-import type { Processing, SendOperation, SettleOperation, Telemetry, Traceable, TracedMessage } from './telemetry.ts'
-import { type Trace, traceOf } from './trace.ts'
-import { isThenable } from './within.ts'
+import { isThenable } from './base/timeouts.ts'
+import { MessagingMeasures } from './tracing/metrics.ts'
+import type {
+  Processing,
+  SendOperation,
+  SettleOperation,
+  Telemetry,
+  Traceable,
+  TracedMessage,
+} from './tracing/telemetry.ts'
+import { type Trace, traceOf } from './tracing/trace-context.ts'
 
-export type { Telemetry } from './telemetry.ts'
+export type { Telemetry } from './tracing/telemetry.ts'
 
 export interface OpenTelemetryOptions {
   /** Default: the global one, which a program registers at its start. */

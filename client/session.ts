@@ -3,10 +3,11 @@
  * frames on to them. It outlives sockets. If the cluster loses the session, the same parts go on under another one.
  * Encoding and promises are the business of the parts.
  */
-import { decodeDeliverFrame } from '../wire/deliver-frame.ts'
+
 import { MeshError } from '../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../wire/frame.ts'
-import { decodeRowFrame } from '../wire/row-frames.ts'
+import { decodeDeliverFrame } from '../wire/frames/deliver.ts'
+import { decodeRowFrame } from '../wire/frames/rows.ts'
 import {
   type Answer,
   type CancelledNotice,
@@ -23,27 +24,27 @@ import {
   type SettledNotice,
   type SuspendedNotice,
   type Welcome,
-} from '../wire/session-frames.ts'
-import type { Clock } from './clock.ts'
-import { Connection, type ConnectionUser } from './connection.ts'
-import type { Consumer } from './consumer.ts'
-import { FloatingPromises } from './floating.ts'
-import { Identity } from './identity.ts'
-import { MachineVersion } from './machine-version.ts'
-import type { Settings } from './options.ts'
-import { OwnBindings } from './own-bindings.ts'
-import { Publisher } from './publisher.ts'
-import { PunctualClock } from './punctual-clock.ts'
-import type { QueueFacts } from './queue-facts.ts'
-import { Receives } from './receives.ts'
-import { Requests } from './requests.ts'
-import { Responders } from './responders.ts'
-import { Settles } from './settles.ts'
-import { SharedQueue } from './shared-queue.ts'
-import type { OpenSocket } from './socket.ts'
-import { type LostMessage, type Status, StatusFeed } from './status.ts'
-import type { BaseSubscription, SubscriptionHost } from './subscription.ts'
-import { Watchdog } from './watchdog.ts'
+} from '../wire/frames/session.ts'
+import type { Clock } from './base/clock.ts'
+import type { Settings } from './base/options.ts'
+import { type LostMessage, type Status, StatusFeed } from './base/status.ts'
+import { FloatingPromises } from './base/unawaited-promises.ts'
+import { Connection, type ConnectionUser } from './connection/connection.ts'
+import { MachineVersion } from './connection/feature-gate.ts'
+import { PunctualClock } from './connection/hidden-tab-clock.ts'
+import { Identity } from './connection/session-identity.ts'
+import type { OpenSocket } from './connection/socket.ts'
+import type { Consumer } from './consume/consumer.ts'
+import { OwnBindings } from './consume/own-bindings.ts'
+import type { QueueFacts } from './consume/queue-info.ts'
+import { Receives } from './consume/receive.ts'
+import { Settles } from './consume/settle-sender.ts'
+import { Watchdog } from './consume/watchdog.ts'
+import { Publisher } from './publish/publisher.ts'
+import { Requests } from './request/requester.ts'
+import { Responders } from './request/responders.ts'
+import { SharedQueue } from './subscribe/dispatcher.ts'
+import type { BaseSubscription, SubscriptionHost } from './subscribe/subscription.ts'
 
 export class Session implements ConnectionUser {
   readonly feed: StatusFeed
@@ -189,7 +190,7 @@ export class Session implements ConnectionUser {
     }
   }
 
-  /** Returns the same promise, which nobody has to await (floating.ts). */
+  /** Returns the same promise, which nobody has to await (client/base/unawaited-promises.ts). */
   mayFloat<T>(what: string, promise: Promise<T>, isVital = false): Promise<T> {
     return this.#floating.watch(what, promise, isVital)
   }
@@ -437,7 +438,7 @@ export class Session implements ConnectionUser {
     this.#consumers.get(incarnation)?.cancelled(new MeshError('Cancelled', reason))
   }
 
-  /** Ends the consumers that are left. They are those of a door, which hears of every end in the same way (direct.ts). */
+  /** Ends the consumers that are left. They are those of a door, which hears of every end in the same way (client/raw/raw-client.ts). */
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)
   }

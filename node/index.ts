@@ -1,15 +1,15 @@
 /** The entry point for services that embed a node: `import { startNode } from 'meshmq/node'`. */
 import type { Client, ConnectOptions } from '../client/index.ts'
 import type { NodeStatus } from './admin/index.ts'
-import type { NodeOptions } from './config.ts'
+import type { NodeOptions } from './config/config.ts'
 import { Node } from './server.ts'
 
 export type { NodeStatus } from './admin/index.ts'
-export { type BackupVerification, backupNode, verifyBackup } from './backups.ts'
-export type { NodeOptions } from './config.ts'
+export type { NodeOptions } from './config/config.ts'
 export type { Logger, LogLevel } from './logging/logger.ts'
-export { repairNode } from './repair.ts'
-export { restoreNode } from './restore.ts'
+export { type BackupVerification, backupNode, verifyBackup } from './offline/backups.ts'
+export { repairNode } from './offline/repair.ts'
+export { restoreNode } from './offline/restore.ts'
 
 export interface MeshNode {
   readonly id: string

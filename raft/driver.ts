@@ -1,23 +1,23 @@
 /**
  * Runs the pure core on real ports: gathers the work of one turn, writes, sends, applies, and reports back to the core.
  *
- * ready.ts says what must be written before what is sent. Several writes may be under way. Storage finishes them in
+ * raft/base/ready.ts says what must be written before what is sent. Several writes may be under way. Storage finishes them in
  * order, and the messages that wait for them leave in the same order.
  *
  * The driver decides nothing about consensus, and creates no promise per message. After a failed write or a broken
  * invariant it stops and says so once (trap 21).
  */
-import { invariant } from './invariant.ts'
-import type { ChangeRefusal, MembershipChange } from './membership-change.ts'
-import type { Message } from './message.ts'
-import { RAFT_DEFAULTS, type RaftOptions } from './options.ts'
-import type { Clock, LogStorage, SnapshotMark, StateMachine, Transport } from './ports.ts'
+import { invariant } from './base/invariant.ts'
+import type { Message } from './base/message.ts'
+import { RAFT_DEFAULTS, type RaftOptions } from './base/options.ts'
+import type { Clock, LogStorage, SnapshotMark, StateMachine, Transport } from './base/ports.ts'
+import type { LoadRequest, PersistToken, Ready } from './base/ready.ts'
+import type { Entry, LogIndex, NodeId } from './base/types.ts'
+import { Readers, ReadUnavailable } from './pending-reads.ts'
 import { type Proposed, Raft } from './raft.ts'
-import { Readers, ReadUnavailable } from './readers.ts'
-import type { LoadRequest, PersistToken, Ready } from './ready.ts'
+import type { ChangeRefusal, MembershipChange } from './roles/membership-change.ts'
 import type { RaftStatus } from './status.ts'
 import { Ticker } from './ticker.ts'
-import type { Entry, LogIndex, NodeId } from './types.ts'
 
 const TICK_MS = 10
 

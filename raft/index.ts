@@ -2,10 +2,9 @@
  * The only file of raft/ that other folders import. It exports the pure core (Raft) and the driver that runs the core
  * on real ports (RaftDriver).
  */
-export { RaftDriver, type RaftDriverOptions } from './driver.ts'
-export { InvariantError, invariant, isInvariantError } from './invariant.ts'
-export { decodeMembership, encodeMembership, type Member, type Membership } from './membership.ts'
-export type { ChangeRefusal, MembershipChange } from './membership-change.ts'
+
+export { InvariantError, invariant, isInvariantError } from './base/invariant.ts'
+export { decodeMembership, encodeMembership, type Member, type Membership } from './base/membership.ts'
 export type {
   AppendRequest,
   AppendResponse,
@@ -18,8 +17,8 @@ export type {
   TimeoutNow,
   VoteRequest,
   VoteResponse,
-} from './message.ts'
-export type { RaftOptions, RaftTuning } from './options.ts'
+} from './base/message.ts'
+export type { RaftOptions, RaftTuning } from './base/options.ts'
 export type {
   Clock,
   InstallOffer,
@@ -30,12 +29,9 @@ export type {
   SnapshotMark,
   StateMachine,
   Transport,
-} from './ports.ts'
-export { type Electorate, reachedByQuorum } from './quorum.ts'
-export { type Proposed, Raft } from './raft.ts'
-export { ReadUnavailable } from './readers.ts'
-export type { LoadRequest, PersistToken, ReadResult, Ready } from './ready.ts'
-export type { PeerStatus, RaftStatus } from './status.ts'
+} from './base/ports.ts'
+export { type Electorate, reachedByQuorum } from './base/quorum.ts'
+export type { LoadRequest, PersistToken, ReadResult, Ready } from './base/ready.ts'
 export {
   type Entry,
   EntryType,
@@ -45,4 +41,9 @@ export {
   type LogIndex,
   type NodeId,
   type Term,
-} from './types.ts'
+} from './base/types.ts'
+export { RaftDriver, type RaftDriverOptions } from './driver.ts'
+export { ReadUnavailable } from './pending-reads.ts'
+export { type Proposed, Raft } from './raft.ts'
+export type { ChangeRefusal, MembershipChange } from './roles/membership-change.ts'
+export type { PeerStatus, RaftStatus } from './status.ts'

@@ -5,20 +5,21 @@
  * This is the only file that decides by role which module handles a message. The core uses no clock, dice, disk,
  * sockets or promises, so the same state and the same input give the same output.
  */
-import { campaign, countOwnVote, handleVoteResponse, takeOver } from './candidate.ts'
-import * as follower from './follower.ts'
-import * as install from './install.ts'
-import * as leader from './leader.ts'
-import { isImpostor } from './membership.ts'
-import { type ChangeRefusal, changeMembership, type MembershipChange, remind } from './membership-change.ts'
-import type { Message } from './message.ts'
-import type { RaftOptions } from './options.ts'
-import type { RoleChange, SnapshotMark } from './ports.ts'
-import type { LoadRequest, PersistToken, Ready } from './ready.ts'
-import { RaftState } from './state.ts'
+
+import { isImpostor } from './base/membership.ts'
+import type { Message } from './base/message.ts'
+import type { RaftOptions } from './base/options.ts'
+import type { RoleChange, SnapshotMark } from './base/ports.ts'
+import type { LoadRequest, PersistToken, Ready } from './base/ready.ts'
+import type { Entry, HardState, LogIndex, NodeId, Term } from './base/types.ts'
+import { campaign, countOwnVote, handleVoteResponse, takeOver } from './roles/candidate.ts'
+import * as follower from './roles/follower.ts'
+import * as install from './roles/install.ts'
+import * as leader from './roles/leader.ts'
+import { type ChangeRefusal, changeMembership, type MembershipChange, remind } from './roles/membership-change.ts'
+import { beginTransfer } from './roles/transfer.ts'
+import { RaftState } from './state/state.ts'
 import { type RaftStatus, statusOf } from './status.ts'
-import { beginTransfer } from './transfer.ts'
-import type { Entry, HardState, LogIndex, NodeId, Term } from './types.ts'
 
 /**
  * The place of a proposal in the log. The proposal is committed if an entry of this index *and* this term is applied
@@ -175,7 +176,7 @@ export class Raft {
   }
 
   /**
-   * Begins a change of the members, see membership-change.ts. The change is done when the newest membership is
+   * Begins a change of the members, see raft/roles/membership-change.ts. The change is done when the newest membership is
    * committed and not joint.
    */
   changeMembership(change: MembershipChange): Proposed | ChangeRefusal {
@@ -184,7 +185,7 @@ export class Raft {
   }
 
   /**
-   * Begins to hand leadership over, see transfer.ts. Returns false if nothing was begun. The next change of leadership
+   * Begins to hand leadership over, see raft/roles/transfer.ts. Returns false if nothing was begun. The next change of leadership
    * shows whether the hand-over worked.
    */
   transferLeadership(to?: NodeId): boolean {

@@ -2,11 +2,11 @@
  * What a member reports of itself to operators, metrics and tests. The status is a snapshot: nothing in it changes
  * later.
  */
-import { allMembers, isAmong, isVoter, type Membership } from './membership.ts'
-import type { RoleChange } from './ports.ts'
-import type { PeerMode, Progress } from './progress.ts'
-import type { RaftState } from './state.ts'
-import type { Incarnation, LogIndex, NodeId } from './types.ts'
+import { allMembers, isAmong, isVoter, type Membership } from './base/membership.ts'
+import type { RoleChange } from './base/ports.ts'
+import type { Incarnation, LogIndex, NodeId } from './base/types.ts'
+import type { PeerMode, Progress } from './state/progress.ts'
+import type { RaftState } from './state/state.ts'
 
 export interface PeerStatus {
   readonly id: NodeId

@@ -2,7 +2,7 @@
  * Counts time in ticks for the driver, and wakes the driver when a tick is due. Ticks at which nothing is due need no
  * timer. They are counted together, at the driver's next input or when the timer fires.
  */
-import type { Clock } from './ports.ts'
+import type { Clock } from './base/ports.ts'
 
 export class Ticker {
   readonly #clock: Clock

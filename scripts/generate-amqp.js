@@ -1,5 +1,5 @@
 /**
- * Writes node/amqp/codec/specification.ts: the methods, properties and reply codes of AMQP 0-9-1 as data.
+ * Writes node/adapters/amqp/codec/specification.ts: the methods, properties and reply codes of AMQP 0-9-1 as data.
  *
  *     npm run amqp:generate amqp0-9-1.stripped.extended.xml
  *
@@ -17,7 +17,7 @@ if (xml === undefined) {
   console.error('usage: npm run amqp:generate XML')
   process.exit(1)
 }
-const target = path.join(root, 'node/amqp/codec/specification.ts')
+const target = path.join(root, 'node/adapters/amqp/codec/specification.ts')
 const domains = new Map()
 const codes = []
 const properties = []

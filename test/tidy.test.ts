@@ -1,16 +1,16 @@
 import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { parseNodeOptions } from '../node/config.ts'
-import { ParcelKind } from '../node/peers/parcel.ts'
-import { CutFormat } from '../node/queue/entry.ts'
-import { storedBoots, storedConsumers, storedQueues, storedSessions } from '../node/queue/stored-rows.ts'
+import { parseNodeOptions } from '../node/config/config.ts'
+import { storedBoots, storedConsumers, storedQueues, storedSessions } from '../node/machine/checkpoint/columns.ts'
+import { CutFormat } from '../node/machine/entry/entry.ts'
+import { ParcelKind } from '../node/peers/envelope.ts'
 import { errorKinds } from '../wire/errors.ts'
 import { FrameKind } from '../wire/frame.ts'
 import { limits } from '../wire/limits.ts'
-import { queueSettings } from '../wire/queue-settings.ts'
-import { Extension } from '../wire/value-types.ts'
-import { areas, checkArrows } from './tidy/arrows.ts'
+import { queueSettings } from '../wire/model/queue-settings.ts'
+import { Extension } from '../wire/values/value-types.ts'
+import { areas, checkArrows, checkFolderSizes } from './tidy/arrows.ts'
 import { checkAnchors, checkPaths, checkQuotes, checkTable, tableRows } from './tidy/documents.ts'
 import { optionLists } from './tidy/options.ts'
 import { checkPurity } from './tidy/purity.ts'
@@ -76,19 +76,25 @@ function markdownIn(folder: string): string[] {
 }
 
 describe('the imports', () => {
-  it('follow the table: each folder imports only what the table allows, through its door, and without cycles', () => {
+  it('follow the table: each folder imports only what the table allows, through index files, and without cycles', () => {
     expect(checkArrows(sources)).toEqual([])
   })
 
   it('have a table that goes one way, and whose folders exist', () => {
     const below: string[] = []
-    for (const { name, holds, may, packages = {}, door } of areas) {
+    for (const { name, folder, may, layers = [], packages = {}, index = folder } of areas) {
       for (const other of may) expect(below, `${name} imports ${other}`).toContain(other)
       below.push(name)
-      for (const place of [...holds, ...Object.values(packages).flat(), ...(door === undefined ? [] : [door])]) {
+      for (const place of [index, ...layers.map((layer) => `${folder}/${layer}`), ...Object.values(packages).flat()]) {
         expect(existsSync(path.join(import.meta.dirname, '..', place)), place).toBe(true)
       }
     }
+  })
+})
+
+describe('every folder of the product', () => {
+  it('has about twenty files at most', () => {
+    expect(checkFolderSizes(sources)).toEqual([])
   })
 })
 
@@ -154,12 +160,12 @@ describe('the documents', () => {
     const versions = {
       'client protocol': versionIn('wire/frame.ts', 'PROTOCOL_VERSION'),
       'log frames': versionIn('wire/frame.ts', 'LOG_FRAME_VERSION'),
-      'log entries': versionIn('node/queue/entry.ts', 'ENTRY_VERSION'),
+      'log entries': versionIn('node/machine/entry/entry.ts', 'ENTRY_VERSION'),
       'cut entries': String(CutFormat.numbered),
-      'membership entries': versionIn('raft/membership.ts', 'FORMAT_VERSION'),
+      'membership entries': versionIn('raft/base/membership.ts', 'FORMAT_VERSION'),
       machine: versionIn('wire/machine-version.ts', 'MACHINE_VERSION'),
-      checkpoints: versionIn('node/queue/checkpoint-format.ts', 'CHECKPOINT_VERSION'),
-      peers: versionIn('node/peers/parcel.ts', 'PEER_VERSION'),
+      checkpoints: versionIn('node/machine/checkpoint/format.ts', 'CHECKPOINT_VERSION'),
+      peers: versionIn('node/peers/envelope.ts', 'PEER_VERSION'),
       segments: versionIn('node/storage/log/segment.ts', 'VERSION'),
       backups: versionIn('node/backup/format.ts', 'BACKUP_FORMAT'),
     }
@@ -189,7 +195,7 @@ describe('the documents', () => {
 
   it('list every option of every call of the SDK with its type', () => {
     const guide = readText('docs/GUIDE.md')
-    const lists = optionLists(sources, 'client/surface.ts')
+    const lists = optionLists(sources, 'client/public-api.ts')
     expect([...lists.keys()]).toContain('ConnectOptions')
     for (const [name, options] of lists) {
       const expected = Object.entries(options).map(([option, type]) => [option, [type]] as const)

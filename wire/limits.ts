@@ -3,7 +3,7 @@
  *
  * The machine reads bounds when it applies entries, so they belong to the machine version: changing one that the
  * machine reads makes a new machine version (traps 31, 32). Bounds that only one node reads are options of that node
- * (node/config.ts).
+ * (node/config/config.ts).
  */
 export const limits = {
   /** Body and properties of one message, bytes: a body of 16 MiB, and room for its properties. */

@@ -1,5 +1,5 @@
 /** Three nodes of the built package, used through AMQP. */
-import { packageVersion } from '../../node/version.ts'
+import { packageVersion } from '../../node/base/version.ts'
 import { BenchCluster } from '../cluster.ts'
 import type { BenchOptions } from '../options.ts'
 import { AmqpBroker } from './amqp.ts'

@@ -1,6 +1,6 @@
 /** Nodes of the built package, used through the SDK. */
 import type { Client, QueueOptions } from '../../client/index.ts'
-import { packageVersion } from '../../node/version.ts'
+import { packageVersion } from '../../node/base/version.ts'
 import { loadSdk } from '../clients/meshmq.ts'
 import { BenchCluster, type ClusterOptions } from '../cluster.ts'
 import type { Broker } from './broker.ts'

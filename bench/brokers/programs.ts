@@ -1,7 +1,7 @@
 /** Finds and starts the peers that are installed on this machine. */
 import { existsSync } from 'node:fs'
 import path from 'node:path'
-import { refuseUsedPorts } from '../../node/cli/dev-ports.ts'
+import { refuseUsedPorts } from '../../node/cli/local/dev-ports.ts'
 import type { BenchOptions, PeerName } from '../options.ts'
 import type { Broker } from './broker.ts'
 import { startNats } from './nats.ts'

@@ -5,8 +5,8 @@
 import { randomFillSync } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
+import { atTurnEnd } from './flush-queue.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
-import { atTurnEnd } from './turn-end.ts'
 
 /** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` leaves out gathered bytes. */
 const GATHERED_BYTES_MAX = 4095

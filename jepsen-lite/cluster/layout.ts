@@ -5,8 +5,8 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { CLIENTS, type LinkPlan } from './links.ts'
 import { claimPorts } from './ports.ts'
+import { CLIENTS, type LinkPlan } from './proxy/links.ts'
 
 export interface NodePlan {
   readonly id: string

@@ -1,5 +1,5 @@
 /**
- * The network between the nodes of a cluster and their clients: proxies on loopback (proxy-network.ts) or network
+ * The network between the nodes of a cluster and their clients: proxies on loopback (jepsen-lite/cluster/proxy/proxy-network.ts) or network
  * namespaces (namespaces/network.ts). It gives the cluster its layout.
  */
 import type { Links } from '../nemesis.ts'

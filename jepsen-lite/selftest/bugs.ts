@@ -42,8 +42,8 @@ export interface PlantedBug {
 }
 
 /**
- * A bug that is left to the simulators: its name, and that of the same break in test/sim/breaks.ts or
- * test/system/breaks.ts.
+ * A bug that is left to the simulators: its name, and that of the same break in test/sim/mutations.ts or
+ * test/system/mutations.ts.
  */
 export interface SimulatedBug {
   readonly name: string
@@ -78,7 +78,11 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'ack before commit',
     rule: 'an entry is committed when a majority has it',
     edits: [
-      { file: 'raft/quorum.js', find: 'if (count > half)\n            reached = value', replace: 'reached = value' },
+      {
+        file: 'raft/base/quorum.js',
+        find: 'if (count > half)\n            reached = value',
+        replace: 'reached = value',
+      },
     ],
     // This seed first cuts the leader off from its peers, but not from its clients.
     finder: { workload: 'queue', nemesis: 'partition', seconds: 10, seed: 1055, rate: 500 },
@@ -90,7 +94,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a consistent answer is current: the leader asks a majority before it answers',
     edits: [
       {
-        file: 'node/gateway/queries.js',
+        file: 'node/gateway/queries/queries.js',
         find: 'if (query.consistent !== true)',
         replace: 'if (query.consistent !== undefined)',
       },
@@ -104,7 +108,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a node whose write or sync has failed stops itself',
     edits: [
       {
-        file: 'node/core.js',
+        file: 'node/core/core.js',
         find: 'this.#options.onFailed(failure);',
         replace: "if (failure.code !== 'StorageFailed') this.#options.onFailed(failure);",
       },
@@ -118,7 +122,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'an ack that comes too late is reported as stale',
     edits: [
       {
-        file: 'node/queue/settle.js',
+        file: 'node/machine/apply/settle.js',
         find: 'notice: { tag: logHeader.sequence(view, at), stale }',
         replace: 'notice: { tag: logHeader.sequence(view, at), stale: [] }',
       },
@@ -132,7 +136,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a checkpoint holds the last sequence number of each session',
     edits: [
       {
-        file: 'node/queue/restore.js',
+        file: 'node/machine/checkpoint/restore.js',
         find: 'session.lastSequence = row.lastSequence;',
         replace: 'session.lastSequence = Math.min(0, row.lastSequence);',
       },
@@ -146,7 +150,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a repeated publish is not applied again',
     edits: [
       {
-        file: 'node/queue/publish.js',
+        file: 'node/machine/apply/publish.js',
         find: 'const repeats = Math.min(expected - first, count)',
         replace: 'const repeats = Math.min(0, count)',
       },
@@ -160,7 +164,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a message that is given back returns to its queue once',
     edits: [
       {
-        file: 'node/queue/deliveries.js',
+        file: 'node/machine/delivery/end-delivery.js',
         find: 'queue.backlog.giveBack(run, untilMs, isUndone);',
         replace: 'for (let i = 0; i < 2; i++)\n        queue.backlog.giveBack(run, untilMs, isUndone);',
       },
@@ -174,7 +178,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'the unsettled messages of a session return to their queues when the session is gone',
     edits: [
       {
-        file: 'node/queue/deliveries.js',
+        file: 'node/machine/delivery/end-delivery.js',
         find: 'row < endRow && !queue.deleted',
         replace: "row < endRow && how.why !== 'returned'",
       },
@@ -188,7 +192,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a returned message goes back to its old place',
     edits: [
       {
-        file: 'node/queue/message-heap.js',
+        file: 'node/machine/backlog/message-heap.js',
         find: 'if (!this.#isAfter(parent, spare))\n                break;',
         replace: 'break;',
       },
@@ -235,7 +239,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a message that fails too often is kept as a dead letter',
     edits: [
       {
-        file: 'node/queue/dead-letters.js',
+        file: 'node/machine/delivery/dead-letters.js',
         find: 'joinQueue(step, to, {',
         replace: 'if (step.index % 8 !== 0)\n        joinQueue(step, to, {',
       },
@@ -249,7 +253,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'messages with the same key are handed out one after the other',
     edits: [
       {
-        file: 'node/queue/keyed-messages.js',
+        file: 'node/machine/backlog/keyed-messages.js',
         find: 'group.busy < concurrency &&',
         replace: 'group.busy <= concurrency &&',
       },
@@ -263,7 +267,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a transaction acknowledges and publishes, or does neither',
     edits: [
       {
-        file: 'node/queue/transaction.js',
+        file: 'node/machine/apply/transaction.js',
         find: 'put(step, queues, frame, i, 1, attributes);',
         replace: 'if (step.index % 7 !== 0)\n                put(step, queues, frame, i, 1, attributes);',
       },
@@ -277,7 +281,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a publish is in all bound queues or in none',
     edits: [
       {
-        file: 'node/queue/publish.js',
+        file: 'node/machine/apply/publish.js',
         find: 'const { queues } = way;',
         replace: 'const queues = way.queues.filter((_, i) => i !== 1 || step.index % 7 !== 0);',
       },
@@ -291,7 +295,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'what a channel of AMQP has not acknowledged goes back to its queue when the channel ends',
     edits: [
       {
-        file: 'node/amqp/consumers.js',
+        file: 'node/adapters/amqp/methods/consumers.js',
         find: "this.settle(delivery, 'requeue');",
         replace: "this.settle(delivery, 'ack');",
       },

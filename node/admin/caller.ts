@@ -1,7 +1,7 @@
 /** Finds out who sends an HTTP request: a holder of a token (`Bearer`), or a user with a password (`Basic`). */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
-import type { Access, Credentials, User } from '../access.ts'
+import type { Access, Credentials, User } from '../auth/access.ts'
 import type { Verdict } from './source.ts'
 
 /** Rejects with MeshError: Unauthorized or Overloaded. */

@@ -14,8 +14,8 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
-import type { Right } from '../../wire/rights.ts'
-import { Access, type User } from '../access.ts'
+import type { Right } from '../../wire/model/rights.ts'
+import { Access, type User } from '../auth/access.ts'
 import { tellAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import { send, sendError, sendJson, sendMeshError } from './answers.ts'

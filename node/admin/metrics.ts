@@ -6,9 +6,9 @@
  * queues is served meanwhile.
  */
 import { Histogram, Registry } from 'prom-client'
-import { deathReasons } from '../../wire/deliver-frame.ts'
-import { systemClock } from '../clock.ts'
-import { nextTurn } from '../turns.ts'
+import { deathReasons } from '../../wire/frames/deliver.ts'
+import { systemClock } from '../base/clock.ts'
+import { nextTurn } from '../base/time-slice.ts'
 import { LoopStall } from './loop-stall.ts'
 import { addLoopDelays, addProcess, type DescriptorFigures } from './process-metrics.ts'
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'

@@ -18,10 +18,10 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
-import { JsonEncoder } from '../../wire/json-encoder.ts'
 import { limits } from '../../wire/limits.ts'
-import { systemClock } from '../clock.ts'
-import { nextTurn, TimeSlice } from '../turns.ts'
+import { JsonEncoder } from '../../wire/values/json-encoder.ts'
+import { systemClock } from '../base/clock.ts'
+import { nextTurn, TimeSlice } from '../base/time-slice.ts'
 import { sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
 

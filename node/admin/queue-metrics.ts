@@ -3,8 +3,8 @@
  * each series costs memory here and in Prometheus.
  */
 import type { Registry } from 'prom-client'
-import { systemClock } from '../clock.ts'
-import { inSlices, nextTurn } from '../turns.ts'
+import { systemClock } from '../base/clock.ts'
+import { inSlices, nextTurn } from '../base/time-slice.ts'
 import { addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { QueueMetrics, StateMetrics } from './source.ts'
 

@@ -1,5 +1,5 @@
 /**
- * What a node reports about itself: the answers behind /healthz, /readyz, /status and /metrics. node/report.ts implements
+ * What a node reports about itself: the answers behind /healthz, /readyz, /status and /metrics. node/core/status-report.ts implements
  * `AdminSource`; the CLI and tests read the same shapes.
  *
  * All of it is the state of one moment, copied out of the node.

@@ -5,7 +5,7 @@
 import { createHash, type Hash } from 'node:crypto'
 import { decodeMembership, type LogIndex, type Membership } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { CheckpointFormatError, CheckpointReader, EntrySet, Machine } from '../queue/index.ts'
+import { CheckpointFormatError, CheckpointReader, EntrySet, Machine } from '../machine/index.ts'
 import { type BackupFacts, decodeEntryBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 

@@ -7,12 +7,12 @@
  */
 import type { Clock, LogIndex } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { BackupPart, BackupPlace, Definitions } from '../../wire/session-frames.ts'
-import type { Access, User } from '../access.ts'
+import type { BackupPart, BackupPlace, Definitions } from '../../wire/frames/session.ts'
+import type { Access, User } from '../auth/access.ts'
 import type { InForce } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import type { CheckpointInfo, CheckpointStore, HeldEntries, LiveEntries } from '../checkpointing/ports.ts'
-import type { Machine } from '../queue/index.ts'
+import type { Machine } from '../machine/index.ts'
 import { encodeEntryBody, encodeHead, encodeRecordHead, factsOf, RecordType } from './format.ts'
 import { Part } from './part.ts'
 

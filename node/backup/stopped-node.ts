@@ -8,7 +8,7 @@ import { decodeMembership, type Entry, EntryType, type SnapshotMark } from '../.
 import { MeshError } from '../../wire/errors.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
-import { Machine } from '../queue/index.ts'
+import { Machine } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
 import { encodeEntryBody, encodeHead, factsOf, RecordType } from './format.ts'
 import { Part } from './part.ts'

@@ -12,8 +12,8 @@
  *    for peers that do not answer.
  */
 import { invariant, type RaftStatus } from '../../raft/index.ts'
-import { every } from '../clock.ts'
-import { nextTurn, TimeSlice } from '../turns.ts'
+import { every } from '../base/clock.ts'
+import { nextTurn, TimeSlice } from '../base/time-slice.ts'
 import { entryCutter } from './entry-cutter.ts'
 import type {
   CheckpointInfo,

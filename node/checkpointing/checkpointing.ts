@@ -6,11 +6,11 @@
  * raft/ decides when an install is due, and queue/ what is in a state.
  */
 import type { RaftDriver, SnapshotMark } from '../../raft/index.ts'
-import type { EntrySource } from '../group/bodies.ts'
+import type { EntrySource } from '../group/body-reader.ts'
 import type { CheckpointKeeper } from '../group/ports.ts'
+import { CheckpointReader, EntrySet, type Machine, type RestoredState } from '../machine/index.ts'
 import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
-import { CheckpointReader, EntrySet, type Machine, type RestoredState } from '../queue/index.ts'
 import { BodyFetcher } from './body-fetcher.ts'
 import { BodyRepair } from './body-repair.ts'
 import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'

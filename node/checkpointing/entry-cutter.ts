@@ -2,7 +2,7 @@
  * Tells compactions which messages of an entry are needed: those that some checkpoint in use refers to. All others were
  * settled or dropped in the committed history.
  */
-import { cutEntry, normalizeRuns, References, type Run } from '../queue/index.ts'
+import { cutEntry, normalizeRuns, References, type Run } from '../machine/index.ts'
 import type { EntryCutter, LiveEntries, LogIndex } from './ports.ts'
 
 /**

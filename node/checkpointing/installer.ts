@@ -9,7 +9,7 @@
  *
  * Bounded: PULLS_MAX chunks are in flight. The Raft core decides whether an install is needed.
  */
-import { CheckpointFormatError } from '../queue/index.ts'
+import { CheckpointFormatError } from '../machine/index.ts'
 import type { BodyFetcher } from './body-fetcher.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import type { FetchClient } from './fetch-client.ts'

@@ -1,7 +1,7 @@
 /** Reads back the state of the checkpoint in force, chunk by chunk, when a node starts. */
 import { invariant } from '../../raft/index.ts'
 import type { RecoveredState } from '../group/group.ts'
-import { CheckpointFormatError, CheckpointReader } from '../queue/index.ts'
+import { CheckpointFormatError, CheckpointReader } from '../machine/index.ts'
 import type { CheckpointStore } from './ports.ts'
 
 /**

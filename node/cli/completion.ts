@@ -3,8 +3,8 @@
  * hidden command `completion words`, which reads the definitions of the commands themselves. So they never get old.
  */
 import { type Argument, type Command, type Option, Argument as Positional } from 'commander'
-import { example, printLine } from './output.ts'
-import { addSessionOptions, type SessionOptions, withClient } from './session.ts'
+import { addSessionOptions, type SessionOptions, withClient } from './connect/connect.ts'
+import { example, printLine } from './io/output.ts'
 
 /** A word, and what it means. */
 type Word = readonly [word: string, meaning: string]

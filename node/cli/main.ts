@@ -6,12 +6,12 @@
  *
  * This file imports nothing that takes time to load, and uses no syntax that an old Node cannot read.
  */
-import { problemOfNode } from './node-version.ts'
+import { problemOfNode } from './process/node-version.ts'
 
 const problem = problemOfNode(process.versions.node)
 if (problem === undefined) {
   const args = process.argv.slice(2)
-  const { stopRequest } = await import('./stop-request.ts')
+  const { stopRequest } = await import('./process/signals.ts')
   if (args[0] === 'start') stopRequest()
   const { runProgram } = await import('./program.ts')
   await runProgram(args)

@@ -3,9 +3,10 @@
  * `Protocol`, which ends the client's socket. The code that acts on the frame then checks whether names, sizes and
  * times are allowed.
  */
-import type { DeathReason } from '../../wire/deliver-frame.ts'
+
 import { MeshError } from '../../wire/errors.ts'
-import { decodeRowFrame, isRows } from '../../wire/row-frames.ts'
+import type { DeathReason } from '../../wire/frames/deliver.ts'
+import { decodeRowFrame, isRows } from '../../wire/frames/rows.ts'
 import {
   type BackupPlace,
   decodeSessionFrame,
@@ -15,8 +16,8 @@ import {
   type RequestItem,
   readThrownFacts,
   type SoughtMessage,
-} from '../../wire/session-frames.ts'
-import { boundedText } from '../../wire/texts.ts'
+} from '../../wire/frames/session.ts'
+import { boundedText } from '../../wire/values/truncate.ts'
 
 /** Longest name of a question, characters. All names that exist are shorter. */
 const WHAT_CHARS_MAX = 64

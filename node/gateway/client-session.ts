@@ -4,15 +4,11 @@
  * machine's.
  */
 
-import { atTurnEnd } from '../../client/ws/turn-end.ts'
+import { atTurnEnd } from '../../client/ws/flush-queue.ts'
 import { type Clock, isInvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
-import { inFrames, rowBytes } from '../../wire/in-frames.ts'
-import { limits } from '../../wire/limits.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import type { Right } from '../../wire/rights.ts'
-import { encodeRowFrame } from '../../wire/row-frames.ts'
+import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import {
   encodeConfirmFrame,
   encodeSessionFrame,
@@ -24,17 +20,21 @@ import {
   type RequestedItem,
   type RequestItem,
   type Resumed,
-} from '../../wire/session-frames.ts'
-import type { Access, User } from '../access.ts'
-import type { Bodies } from '../group/bodies.ts'
+} from '../../wire/frames/session.ts'
+import { inFrames, rowBytes } from '../../wire/frames/split.ts'
+import { limits } from '../../wire/limits.ts'
+import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
+import type { Right } from '../../wire/model/rights.ts'
+import type { Access, User } from '../auth/access.ts'
+import type { Bodies } from '../group/body-reader.ts'
 import type { Router } from '../group/router.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { Attachment, Effect } from '../queue/index.ts'
-import type { FrameSocket } from '../socket.ts'
+import type { Attachment, Effect } from '../machine/index.ts'
+import type { FrameSocket } from '../net/frame-socket.ts'
 import { readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
 import { DeliveryPump } from './delivery-pump.ts'
 import type { Bindings } from './dispatch-topic.ts'
-import { QueryTurns } from './query-turns.ts'
+import { QueryTurns } from './query-scheduler.ts'
 import { type Traffic, UnjudgedFrames } from './traffic.ts'
 
 /** The largest frame that is no publish frame: a full request with its envelope. */
@@ -105,7 +105,7 @@ export class ClientSession {
     this.#unjudged = new UnjudgedFrames(options.traffic, () => options.clock.now())
   }
 
-  /** Whether the user has the right now (access.ts). */
+  /** Whether the user has the right now (node/auth/access.ts). */
   may(right: Right, subject?: string): boolean {
     return this.#options.access.may(this.user, right, subject)
   }

@@ -9,14 +9,14 @@
  *
  * The machine bounds what waits here, since a consumer's open deliveries are at most its prefetch.
  */
-import { encodeDeliverFrame, type OutgoingDelivery, type Death as ToldDeath } from '../../wire/deliver-frame.ts'
+import { encodeDeliverFrame, type OutgoingDelivery, type Death as ToldDeath } from '../../wire/frames/deliver.ts'
 import { limits } from '../../wire/limits.ts'
-import { type Bodies, MessageReader } from '../group/bodies.ts'
+import { type Bodies, MessageReader } from '../group/body-reader.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { Death, Effect } from '../queue/index.ts'
-import type { FrameSocket } from '../socket.ts'
+import type { Death, Effect } from '../machine/index.ts'
+import type { FrameSocket } from '../net/frame-socket.ts'
+import { toldDeath, withDeaths } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
-import { toldDeath, withDeaths } from './told-deaths.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
 

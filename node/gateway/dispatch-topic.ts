@@ -2,8 +2,8 @@
  * Clients give a message to the subscription whose pattern matches its topic. A message that came from another queue may
  * have a topic that no binding of its new queue matches, and so no subscription. It then needs another topic for this choice.
  */
-import type { OutgoingDelivery } from '../../wire/deliver-frame.ts'
-import type { Machine } from '../queue/index.ts'
+import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import type { Machine } from '../machine/index.ts'
 
 export type Bindings = Pick<Machine, 'queueOf' | 'isBound'>
 

@@ -4,26 +4,26 @@
  * socket closes.
  *
  * Bad input from a client gets a coded fault frame and closes that client's socket alone. Sockets come from
- * client-door.ts, or from within the process (local-socket.ts).
+ * node/listeners/client-listener.ts, or from within the process (node/listeners/in-process-socket.ts).
  */
 import type { Clock } from '../../raft/index.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
-import { encodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/session-frames.ts'
-import type { Access, User } from '../access.ts'
-import { every, nextTick } from '../clock.ts'
-import type { NodeConfig } from '../config.ts'
-import type { Bodies } from '../group/bodies.ts'
+import { encodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
+import type { Access, User } from '../auth/access.ts'
+import { every, nextTick } from '../base/clock.ts'
+import type { NodeConfig } from '../config/config.ts'
+import type { Bodies } from '../group/body-reader.ts'
 import type { Group } from '../group/group.ts'
 import type { ClientEffects } from '../group/ports.ts'
 import { tellAudit } from '../logging/audit.ts'
-import { type Attachment, type Boot, type Effect, encodeNodeCommand, type NodeCommand } from '../queue/index.ts'
-import type { FrameSocket } from '../socket.ts'
+import { type Attachment, type Boot, type Effect, encodeNodeCommand, type NodeCommand } from '../machine/index.ts'
+import type { FrameSocket } from '../net/frame-socket.ts'
 import { ClientSession, type RequestDesk } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
 import { type CheckedHello, readHello } from './hello.ts'
-import { Listings } from './listings.ts'
-import { type BackupDesk, Queries, type StatusReport } from './queries.ts'
+import { Listings } from './queries/listings.ts'
+import { type BackupDesk, Queries, type StatusReport } from './queries/queries.ts'
 import type { Traffic } from './traffic.ts'
 
 export interface GatewayOptions {

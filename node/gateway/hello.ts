@@ -2,9 +2,9 @@
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
+import { decodeSessionFrame, type HeldDeliveries, type Hello } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
-import { decodeSessionFrame, type HeldDeliveries, type Hello } from '../../wire/session-frames.ts'
-import type { Credentials } from '../access.ts'
+import type { Credentials } from '../auth/access.ts'
 
 /** Most runs of held deliveries in one hello, over all consumers. */
 const HELD_RUNS_MAX = 65_536

@@ -2,8 +2,9 @@
  * Counts the messages that pass through this node since it started, and measures how long they take. Everything is
  * counted by the frame, so a message that shares its frame with others costs nothing here.
  */
-import type { DeathReason } from '../../wire/deliver-frame.ts'
+
 import type { ErrorCode } from '../../wire/errors.ts'
+import type { DeathReason } from '../../wire/frames/deliver.ts'
 
 /** Takes durations in seconds, one for each frame. */
 export interface DurationObserver {

@@ -3,7 +3,7 @@
  * the whole node (`NodeCore`) and finds them there once it runs.
  */
 import type { InstallOffer, LogIndex, NodeId, RoleChange } from '../../raft/index.ts'
-import type { Effect } from '../queue/index.ts'
+import type { Effect } from '../machine/index.ts'
 
 export interface GroupNode {
   readonly gateway: ClientEffects

@@ -11,10 +11,10 @@
  */
 import type { Clock, RaftDriver } from '../../raft/index.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
-import { onlyAcknowledges } from '../../wire/publish-frame.ts'
+import { onlyAcknowledges } from '../../wire/frames/publish.ts'
+import type { FreeSpace } from '../disk/free-space.ts'
+import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame, rulesOf } from '../machine/index.ts'
 import type { FrameInbox } from '../peers/ports.ts'
-import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame, rulesOf } from '../queue/index.ts'
-import type { FreeSpace } from '../space/free-space.ts'
 import { TimerWatch } from './timer-watch.ts'
 import { WaitingFrames } from './waiting-frames.ts'
 

@@ -14,12 +14,12 @@
  * `pendingBytesMax` bounds what the router holds. Above it the gateway stops reading from its clients.
  */
 import { restampLogFrame } from '../../wire/frame.ts'
+import type { Attachment, Effect } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { FrameSender } from '../peers/ports.ts'
-import type { Attachment, Effect } from '../queue/index.ts'
 import type { ClientEffects } from './ports.ts'
 import type { Proposer } from './proposer.ts'
-import { ResendPace } from './resend-pace.ts'
+import { ResendPace } from './resend-backoff.ts'
 import { SendWindow } from './send-window.ts'
 
 export interface RouterOptions {

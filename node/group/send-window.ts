@@ -1,11 +1,12 @@
 /**
  * How many messages of a session may be on their way to the log after a gap. The machine keeps a limited number of
- * outcomes for a session (node/queue/outcomes.ts), and applies no further message until the client has seen them.
+ * outcomes for a session (node/machine/state/outcomes.ts), and applies no further message until the client has seen them.
  * Frames beyond that limit would be written to the log without effect, again and again. So after a gap the router sends
  * only as many messages as there is capacity for their outcomes.
  */
+
+import type { OutcomeNotice } from '../../wire/frames/session.ts'
 import { limits, outcomeFlow } from '../../wire/limits.ts'
-import type { OutcomeNotice } from '../../wire/session-frames.ts'
 
 export class SendWindow {
   #applied = 0

@@ -2,7 +2,7 @@
  * Waits until a clock shows the time at which the machine has something to do. The leader has one for the machine's time
  * and one for the wall clock.
  */
-import type { NodeClock } from '../clock.ts'
+import type { NodeClock } from '../base/clock.ts'
 
 /** The shortest pause, milliseconds. So timers cost at most 100 entries a second, whatever clients ask for. */
 const PAUSE_MS_MIN = 10

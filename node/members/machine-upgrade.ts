@@ -3,11 +3,11 @@
  * knows them. The leader waits an hour after it last saw an older program, since people take a new release back in its
  * first hour. An operator may go over at once, or hold the cluster back (`machineVersionMax`).
  *
- * The change itself is an entry of the log, like any change of the members (raft/membership-change.ts).
+ * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
 import type { ChangeRefusal, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { every } from '../clock.ts'
+import { every } from '../base/clock.ts'
 import type { VersionRegister } from '../group/ports.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'

@@ -12,7 +12,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
 import type { MachineUpgrade } from './machine-upgrade.ts'
-import { successorOf } from './membership-keeper.ts'
+import { successorOf } from './member-replacer.ts'
 
 /** Pause between two looks at how a change goes, milliseconds. */
 const LOOK_MS = 20

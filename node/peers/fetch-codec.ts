@@ -10,7 +10,7 @@
  */
 import { type Entry, EntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
-import { decode, encode } from '../../wire/msgpack.ts'
+import { decode, encode } from '../../wire/values/msgpack.ts'
 
 /** The most indexes in one question. */
 export const FETCH_INDEXES_MAX = 1024

@@ -9,8 +9,8 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { decode, encode } from '../../wire/msgpack.ts'
-import { PEER_VERSION } from './parcel.ts'
+import { decode, encode } from '../../wire/values/msgpack.ts'
+import { PEER_VERSION } from './envelope.ts'
 
 /** The largest handshake frame. A longer one does not come from a peer. */
 export const HANDSHAKE_BYTES_MAX = 4096

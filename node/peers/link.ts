@@ -1,9 +1,9 @@
 /** One authenticated socket to a peer. All that is written in one turn of the event loop leaves in as few messages as possible. */
-import { atTurnEnd } from '../../client/ws/turn-end.ts'
+import { atTurnEnd } from '../../client/ws/flush-queue.ts'
 import { limits } from '../../wire/limits.ts'
+import { ParcelWriter } from './envelope.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { PeerSocket } from './mesh-options.ts'
-import { ParcelWriter } from './parcel.ts'
 
 /** A turn's parcels are split at this size, so that no message comes near the receiver's limit. */
 const MESSAGE_BYTES_TARGET = 1024 * 1024

@@ -1,7 +1,7 @@
 /** Options of the mesh and of its two kinds of links. */
 import type { Clock, GroupId, VoteRequest } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { FrameSocket } from '../socket.ts'
+import type { FrameSocket } from '../net/frame-socket.ts'
 import type { HandshakeOptions } from './handshake.ts'
 
 /** A socket between two nodes. */

@@ -5,12 +5,14 @@
  * both.
  *
  * The mesh also notices dead processes: a link closes and its redial is refused. It tells Raft so, which then need not wait for a lease to
- * end. When two processes have one name, the mesh keeps links to one of them, and tells the other one why (rivals.ts).
+ * end. When two processes have one name, the mesh keeps links to one of them, and tells the other one why (duplicate-id.ts).
  *
  * The mesh does not repeat messages. Raft and the router repeat what matters.
  */
 import type { Member, Message, Transport } from '../../raft/index.ts'
 import { Dialer } from './dialer.ts'
+import { type Claim, goesBefore, hasToAnswerFirst, isSameProcess } from './duplicate-id.ts'
+import { ParcelKind, readParcels } from './envelope.ts'
 import {
   decodeFetchRequest,
   decodeFetchResponse,
@@ -23,11 +25,9 @@ import { isOfAnotherCluster, type PeerIdentity } from './handshake.ts'
 import type { Link } from './link.ts'
 import { Listener } from './listener.ts'
 import type { MeshOptions, PeerSocket } from './mesh-options.ts'
-import { ParcelKind, readParcels } from './parcel.ts'
 import type { MeshNode } from './ports.ts'
 import { readRaftMessage, writeRaftMessage } from './raft-codec.ts'
 import { decodeReplacement, encodeReplacement, type Replacement } from './replaced-codec.ts'
-import { type Claim, goesBefore, hasToAnswerFirst, isSameProcess } from './rivals.ts'
 import {
   decodeNotes,
   decodeReplies,
@@ -38,7 +38,7 @@ import {
   type VolatileNote,
   type VolatileReply,
   type VolatileRequest,
-} from './volatile-codec.ts'
+} from './request-codec.ts'
 
 type Way = 'dialed' | 'accepted'
 

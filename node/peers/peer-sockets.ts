@@ -6,8 +6,8 @@
 import type { Socket as NetSocket } from 'node:net'
 import { checkServerIdentity, TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
-import { hostOf, withScheme } from '../address.ts'
-import { WebFrameSocket } from '../socket.ts'
+import { hostOf, withScheme } from '../config/address.ts'
+import { WebFrameSocket } from '../net/frame-socket.ts'
 import { PEER_MESSAGE_BYTES_MAX } from './link.ts'
 import type { DialHandlers, PeerSocket } from './mesh-options.ts'
 import type { PeerClocks } from './peer-clocks.ts'
@@ -66,7 +66,7 @@ function dial(
     perMessageDeflate: false,
     maxPayload: PEER_MESSAGE_BYTES_MAX,
     handshakeTimeout: timeoutMs,
-    // No `ALPNProtocols`: a node asks only callers without ALPN for their certificate (tls/tls-gate.ts).
+    // No `ALPNProtocols`: a node asks only callers without ALPN for their certificate (node/net/tls/tls-gate.ts).
     ...tls?.current,
   })
   let failure: Error | undefined

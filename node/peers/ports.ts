@@ -3,11 +3,11 @@
  * these parts, and gets the whole node (`NodeCore`) when it starts.
  */
 import type { RaftDriver } from '../../raft/index.ts'
+import type { Standing } from './duplicate-id.ts'
 import type { FetchRequest, FetchResponse } from './fetch-codec.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { Replacement } from './replaced-codec.ts'
-import type { Standing } from './rivals.ts'
-import type { VolatileNote, VolatileReply, VolatileRequest } from './volatile-codec.ts'
+import type { VolatileNote, VolatileReply, VolatileRequest } from './request-codec.ts'
 
 export interface MeshNode {
   readonly group: {

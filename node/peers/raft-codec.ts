@@ -18,8 +18,8 @@ import {
   type VoteRequest,
 } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
-import { decode, encode } from '../../wire/msgpack.ts'
-import { type Parcel, ParcelKind, type ParcelWriter } from './parcel.ts'
+import { decode, encode } from '../../wire/values/msgpack.ts'
+import { type Parcel, ParcelKind, type ParcelWriter } from './envelope.ts'
 
 const KNOWS_RECEIVER = 1
 const APPEND_HEADER_BYTES = 36

@@ -2,9 +2,9 @@
  * Encodes the notice that the leader sends to a directory that was a member once, and comes back though another one has its place. As
  * MessagePack: [index, by].
  *
- * membership-keeper.ts decides when to send it, and core.ts what follows from it.
+ * node/members/member-replacer.ts decides when to send it, and node/core/core.ts what follows from it.
  */
-import { decode, encode } from '../../wire/msgpack.ts'
+import { decode, encode } from '../../wire/values/msgpack.ts'
 
 export interface Replacement {
   /** Index of a committed membership that lists the id, but not that directory. */

@@ -4,7 +4,7 @@
  * After that, or when its session has ended, it is gone.
  */
 import type { Clock } from '../../raft/index.ts'
-import { every } from '../clock.ts'
+import { every } from '../base/clock.ts'
 
 /** Between two looks at the absent sessions, while there are any. Milliseconds. */
 const LOOK_MS = 50

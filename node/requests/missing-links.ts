@@ -3,7 +3,7 @@
  * started takes clients as soon as it reaches the leader, which may be before its other links are up.
  */
 import type { Clock } from '../../raft/index.ts'
-import { every } from '../clock.ts'
+import { every } from '../base/clock.ts'
 import type { Mesh } from '../peers/mesh.ts'
 
 /** Between two looks at the links, while any is missing. Milliseconds. */

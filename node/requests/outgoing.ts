@@ -5,11 +5,11 @@
  * at once, without a retry.
  */
 
-import { atTurnEnd } from '../../client/ws/turn-end.ts'
-import { inFrames, rowBytes } from '../../wire/in-frames.ts'
+import { atTurnEnd } from '../../client/ws/flush-queue.ts'
+import { inFrames, rowBytes } from '../../wire/frames/split.ts'
 import type { Mesh } from '../peers/mesh.ts'
-import type { VolatileReply, VolatileRequest } from '../peers/volatile-codec.ts'
-import type { Farewell } from './farewell.ts'
+import type { VolatileReply, VolatileRequest } from '../peers/request-codec.ts'
+import type { Farewell } from './shutdown-handover.ts'
 
 /** `Requests`. */
 export interface UnsentDesk {

@@ -13,32 +13,32 @@
  *
  * The asker hears "nobody responds" only after a ReadIndex barrier and a second look, since the replica may be behind.
  * Where there was a responder until just now, or a responder refuses for the moment, the request is held for a short
- * while (held-requests.ts). The asker also hears when its responder does not come back (absent-sessions.ts).
+ * while (retry-queue.ts). The asker also hears when its responder does not come back (absent-sessions.ts).
  */
 import type { Clock } from '../../raft/index.ts'
 import type { ErrorCode } from '../../wire/errors.ts'
-import { inFrames } from '../../wire/in-frames.ts'
+import type { ReplyItem, RequestedItem, RequestItem } from '../../wire/frames/session.ts'
+import { inFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
-import { topicProblem } from '../../wire/names.ts'
-import { missingRight } from '../../wire/rights.ts'
-import type { ReplyItem, RequestedItem, RequestItem } from '../../wire/session-frames.ts'
-import { every } from '../clock.ts'
+import { topicProblem } from '../../wire/model/names.ts'
+import { missingRight } from '../../wire/model/rights.ts'
+import { every } from '../base/clock.ts'
 import type { ClientSession, RequestDesk } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Group } from '../group/group.ts'
 import type { SessionWatcher } from '../group/ports.ts'
+import { type Attachment, type Effect, mintedAt } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { RequestInbox } from '../peers/ports.ts'
-import type { VolatileNote, VolatileReply, VolatileRequest } from '../peers/volatile-codec.ts'
-import { type Attachment, type Effect, mintedAt } from '../queue/index.ts'
+import type { VolatileNote, VolatileReply, VolatileRequest } from '../peers/request-codec.ts'
 import { AbsentSessions } from './absent-sessions.ts'
-import { Choice } from './choice.ts'
-import { Farewell } from './farewell.ts'
-import { HeldRequests } from './held-requests.ts'
 import { MissingLinks } from './missing-links.ts'
 import { Outgoing, requestBytes, type UnsentDesk } from './outgoing.ts'
+import { Strays } from './parked-replies.ts'
+import { Choice } from './responder-picker.ts'
 import { type ReplyDesk, Responders } from './responders.ts'
-import { Strays } from './strays.ts'
+import { HeldRequests } from './retry-queue.ts'
+import { Farewell } from './shutdown-handover.ts'
 import { Waiting, WaitingRequests } from './waiting-requests.ts'
 
 /** A node forgets an unanswered request after this time, since clients wait no longer. Milliseconds. */

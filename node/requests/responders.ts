@@ -5,14 +5,14 @@
  * responder (requests.ts).
  */
 import type { Clock } from '../../raft/index.ts'
-import type { ReplyItem, RequestedItem } from '../../wire/session-frames.ts'
+import type { ReplyItem, RequestedItem } from '../../wire/frames/session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { VolatileReply, VolatileRequest } from '../peers/volatile-codec.ts'
-import { type Machine, mintedAt } from '../queue/index.ts'
-import type { Choice } from './choice.ts'
+import { type Machine, mintedAt } from '../machine/index.ts'
+import type { VolatileReply, VolatileRequest } from '../peers/request-codec.ts'
 import type { Outgoing } from './outgoing.ts'
+import type { Strays } from './parked-replies.ts'
 import { readToken, writeToken } from './request-token.ts'
-import type { Strays } from './strays.ts'
+import type { Choice } from './responder-picker.ts'
 
 /**
  * The longest time that a request waits here for its responder to be attached, milliseconds. This happens when this

@@ -2,8 +2,8 @@
  * Requests of this node's clients that wait for replies. Their number and their memory are bounded, for each session
  * and for the node.
  */
-import { NumberTable } from '../../wire/number-table.ts'
-import type { Attachment } from '../queue/index.ts'
+import { NumberTable } from '../../wire/collections/sequence-map.ts'
+import type { Attachment } from '../machine/index.ts'
 
 /** Most requests of one session that may wait. */
 export const REQUESTS_PER_SESSION_MAX = 65_536

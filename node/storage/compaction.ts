@@ -16,13 +16,13 @@
  */
 import type { GroupId, LogIndex } from '../../raft/index.ts'
 import { CompactionPace, type PacedLog } from './compaction-pace.ts'
-import { CutSurvey } from './cut-survey.ts'
 import type { GroupLog, SharedLog } from './group/group-log.ts'
 import type { EntryCutter, LiveEntries, SegmentUse } from './group/held-entries.ts'
 import { PlacementBuilder } from './log/log-index.ts'
 import type { LogReader } from './log/log-reader.ts'
 import { RECORD_HEADER_BYTES } from './log/record.ts'
 import type { SegmentCatalog } from './log/segment-catalog.ts'
+import { CutSurvey } from './reclaim-estimate.ts'
 
 /** A segment is rewritten when less than this share of its bytes is needed. */
 const SPARSE_SHARE = 0.4

@@ -3,7 +3,7 @@
  * stops and says why (traps 21 and 22). `code` is for programs, the message for the operator. A sector of the log that
  * cannot be read is not such an error: the records on it count as damaged (unreadable.ts).
  */
-import { isShortage } from './files/patience.ts'
+import { isShortage } from './files/shortage-retry.ts'
 
 /**
  * The log is in a state that no crash can have left: synced data is gone or altered. This node must not go on without

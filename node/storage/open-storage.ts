@@ -17,18 +17,18 @@ import { decodeMembership, type Entry, type GroupId } from '../../raft/index.ts'
 import { DamagedLogError, IdentityError, isSystemError, StorageFailedError } from './errors.ts'
 import { ensureDirectory } from './files/directories.ts'
 import type { Files } from './files/files.ts'
-import { findMisfit } from './start/fit.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
+import { setAside } from './start/quarantine.ts'
+import { findMisfit } from './start/reconcile.ts'
 import type { RecoveryReport } from './start/recovery-report.ts'
-import { setAside } from './start/set-aside.ts'
 import { isSoleVoter, newestMembership } from './start/sole-voter.ts'
 import { readBoot, writeBoot } from './store/boot-counter.ts'
 import { Checkpoints } from './store/checkpoints.ts'
 import { type DoubtMark, Doubts } from './store/doubts.ts'
 import { Identity, type IdentityOptions } from './store/identity.ts'
-import { ListedStore } from './store/listed-store.ts'
 import { openSegmentManifest } from './store/segment-manifest.ts'
 import type { Store } from './store/store.ts'
+import { ListedStore } from './store/verified-store.ts'
 import { Wal, type WalOptions } from './wal.ts'
 
 export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'mintIncarnation' | 'wallNow'> {
@@ -147,7 +147,7 @@ async function openParts(options: StorageOptions, loss: string): Promise<NodeSto
   }
 }
 
-/** Opens the store together with its table of contents (listed-store.ts). All other code uses it like this. */
+/** Opens the store together with its table of contents (node/storage/store/verified-store.ts). All other code uses it like this. */
 export async function openStore(options: Pick<StorageOptions, 'openStore' | 'dataDir'>): Promise<Store> {
   const store = await options.openStore(storagePlaces(options.dataDir).store)
   try {

@@ -19,10 +19,10 @@ import {
   type StorageOptions,
   storagePlaces,
 } from './open-storage.ts'
-import { findMisfit } from './start/fit.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
+import { setAside } from './start/quarantine.ts'
+import { findMisfit } from './start/reconcile.ts'
 import type { RecoveryReport } from './start/recovery-report.ts'
-import { setAside } from './start/set-aside.ts'
 import { isSoleVoter, newestMembership } from './start/sole-voter.ts'
 import { Checkpoints } from './store/checkpoints.ts'
 import { Doubts } from './store/doubts.ts'

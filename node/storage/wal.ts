@@ -12,7 +12,7 @@
  */
 import { join } from 'node:path'
 import { type GroupId, invariant } from '../../raft/index.ts'
-import { TimeSlice } from '../turns.ts'
+import { TimeSlice } from '../base/time-slice.ts'
 import { Compaction, type CompactionPlan, type CompactionResult } from './compaction.ts'
 import { DamagedLogError, StorageFailedError } from './errors.ts'
 import type { File } from './files/files.ts'

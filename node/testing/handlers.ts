@@ -1,7 +1,7 @@
 /** Waits for the handlers of a test's clients. They may take real time, for example for a database. */
 import { clearTimeout, setTimeout } from 'node:timers'
+import { callers } from '../../client/base/handler-context.ts'
 import { Client } from '../../client/client.ts'
-import { callers } from '../../client/tasks.ts'
 import { MeshError } from '../../wire/errors.ts'
 
 const realTimers = { clearTimeout, setTimeout }

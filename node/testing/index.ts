@@ -1,8 +1,9 @@
 /** The entry point for users' own tests: `import { TestMesh } from 'meshmq/testing'`. */
+
+import { positive, refuseUnknown } from '../../client/base/options.ts'
 import type { Client, ConnectOptions } from '../../client/index.ts'
-import { positive, refuseUnknown } from '../../client/options.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { nextTick } from '../clock.ts'
+import { nextTick } from '../base/clock.ts'
 import { Handlers } from './handlers.ts'
 import { MemoryNode } from './memory-node.ts'
 import { TestClock } from './test-clock.ts'

@@ -4,10 +4,10 @@
  */
 import { type Client, type ConnectOptions, connectWith } from '../../client/index.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
-import { type NodeConfig, parseNodeOptions } from '../config.ts'
-import { GROUP, NodeCore } from '../core.ts'
+import { type NodeConfig, parseNodeOptions } from '../config/config.ts'
+import { GROUP, NodeCore } from '../core/core.ts'
 import { labelledClusterId } from '../gateway/cluster-label.ts'
-import { localSockets } from '../local-socket.ts'
+import { localSockets } from '../listeners/in-process-socket.ts'
 import { selfOf } from '../peers/handshake.ts'
 import { Mesh } from '../peers/mesh.ts'
 import { Nonces } from '../requests/nonces.ts'

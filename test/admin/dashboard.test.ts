@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { Access } from '../../node/access.ts'
 import { type AdminSource, createAdminHandler, Dashboard } from '../../node/admin/index.ts'
+import { Access } from '../../node/auth/access.ts'
 
 const browser = { accept: 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8' }
 const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-dashboard-'))

@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs'
 import { createServer, request, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Access } from '../../node/access.ts'
 import {
   type AdminOptions,
   type AdminSource,
@@ -12,6 +11,7 @@ import {
 } from '../../node/admin/index.ts'
 import { QUEUE_SERIES_MAX } from '../../node/admin/queue-metrics.ts'
 import type { QueueMetrics, Verdict } from '../../node/admin/source.ts'
+import { Access } from '../../node/auth/access.ts'
 import { eventually } from '../support/eventually.ts'
 
 const status: NodeStatus = {

@@ -1,9 +1,9 @@
 import { createServer, request, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Access } from '../../node/access.ts'
 import { createAdminHandler, type MessagePublisher } from '../../node/admin/index.ts'
 import type { AdminSource } from '../../node/admin/source.ts'
+import { Access } from '../../node/auth/access.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 

@@ -1,7 +1,7 @@
 import { createServer, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
-import { fetchAdmin, postAdmin } from '../../node/cli/admin-client.ts'
+import { fetchAdmin, postAdmin } from '../../node/cli/connect/admin-client.ts'
 
 /** Some of the ports that browsers and `fetch` refuse. */
 const REFUSED_PORTS = [6000, 10080, 6566, 5060, 5061, 4045, 4190, 6697, 1719, 1720]

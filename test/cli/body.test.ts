@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
-import { decodeContent } from '../../node/cli/body.ts'
-import { readLines } from '../../node/cli/lines.ts'
-import { describeBody } from '../../node/cli/print-message.ts'
+import { decodeContent } from '../../node/cli/io/body.ts'
+import { describeBody } from '../../node/cli/io/print-message.ts'
+import { readLines } from '../../node/cli/io/read-lines.ts'
 import { limits } from '../../wire/limits.ts'
 
 const bytes = (...parts: (string | number[])[]) => Buffer.concat(parts.map((part) => Buffer.from(part as string)))

@@ -2,8 +2,8 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { readConfigFile } from '../../node/cli/config-file.ts'
-import { expandHome, readTextFile } from '../../node/cli/text-file.ts'
+import { readConfigFile } from '../../node/cli/io/config-file.ts'
+import { expandHome, readTextFile } from '../../node/cli/io/text-file.ts'
 import { realDiskFolder } from '../support/place.ts'
 
 let directory: string

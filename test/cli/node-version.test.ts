@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { transform } from 'esbuild'
 import { expect, it } from 'vitest'
-import { problemOfNode } from '../../node/cli/node-version.ts'
+import { problemOfNode } from '../../node/cli/process/node-version.ts'
 import { runCli } from './run-cli.ts'
 
 const root = new URL('../../', import.meta.url)

@@ -8,7 +8,7 @@ import {
   parseTime,
   readToken,
   splitServers,
-} from '../../node/cli/parse.ts'
+} from '../../node/cli/io/parse.ts'
 
 describe('parseInteger', () => {
   it('takes whole numbers within its bounds', () => {

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { Message, Subscription } from '../../client/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import { encodeMessage } from '../../wire/message.ts'
-import { SettleOutcome } from '../../wire/settle-frame.ts'
+import { SettleOutcome } from '../../wire/frames/settle.ts'
+import { encodeMessage } from '../../wire/message/message.ts'
 import { settlesOf } from './support/consuming.ts'
 import { connected, type Scene, watched } from './support/scene.ts'
 

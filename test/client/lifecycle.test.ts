@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Message, Status } from '../../client/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import { encodeMessage } from '../../wire/message.ts'
+import { encodeMessage } from '../../wire/message/message.ts'
 import { connected, lose, watched } from './support/scene.ts'
 
 describe('draining', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { formatHostPort, isLoopbackHost, parseHostPort, withScheme } from '../../node/address.ts'
+import { formatHostPort, isLoopbackHost, parseHostPort, withScheme } from '../../node/config/address.ts'
 
 describe('parseHostPort', () => {
   it.each([

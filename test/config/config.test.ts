@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { MEMBERS_MAX } from '../../node/cluster-size.ts'
-import { type NodeOptions, parseNodeOptions } from '../../node/config.ts'
+import { MEMBERS_MAX } from '../../node/config/cluster-size.ts'
+import { type NodeOptions, parseNodeOptions } from '../../node/config/config.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { MeshError } from '../../wire/errors.ts'
 

@@ -3,7 +3,7 @@
  * of sockets.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { FrameSocket } from '../../node/socket.ts'
+import type { FrameSocket } from '../../node/net/frame-socket.ts'
 import { eventually } from '../support/eventually.ts'
 
 export interface FrameSocketHarness {

@@ -4,9 +4,9 @@
  * outcome. Calls may only take longer; test/system/rolling-restart.test.ts says how much, in simulated time.
  */
 import { afterAll, describe, expect, it } from 'vitest'
-import { systemClock } from '../../client/clock.ts'
+import { systemClock } from '../../client/base/clock.ts'
+import { openWebSocket } from '../../client/connection/ws-socket.ts'
 import { type Client, connectWith, type Message, type OpenSocket } from '../../client/index.ts'
-import { openWebSocket } from '../../client/ws-socket.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { statusOf } from '../support/admin.ts'
 import { CallBook } from '../support/call-book.ts'

@@ -52,7 +52,7 @@ it('loses, doubles and reorders no message, and no publisher gets an error, whil
   }
   const published = Promise.all(publishers)
 
-  // These are only printed. test/system/finales/elections.ts limits the stall, in simulated time.
+  // These are only printed. test/system/final-checks/elections.ts limits the stall, in simulated time.
   const stalls: number[] = []
   for (let kill = 1; kill <= KILLS; kill++) {
     const calm = ledger.acked + random.between(200, 2_000)

@@ -4,9 +4,9 @@
  */
 
 import { describe, expect, test } from 'vitest'
+import { MembershipHistory } from '../../raft/base/membership.ts'
 import { decodeMembership, type Entry, EntryType, encodeMembership, type SnapshotMark } from '../../raft/index.ts'
-import { RaftLog } from '../../raft/log.ts'
-import { MembershipHistory } from '../../raft/membership.ts'
+import { RaftLog } from '../../raft/state/log.ts'
 import { fc } from '../support/property.ts'
 import { NO_BASE, recoveredLog, textEntry } from './support/entries.ts'
 import { foundedLog } from './support/solo.ts'

@@ -1,6 +1,6 @@
 /**
  * Members whose disk may have forgotten promises (trap 22): what they may still do, how their answers count, and how
- * the doubt ends. raft/doubt.ts explains the rules. Stories of clusters come first, then the rules one by one.
+ * the doubt ends. raft/roles/doubt.ts explains the rules. Stories of clusters come first, then the rules one by one.
  */
 import { describe, expect, test } from 'vitest'
 import type { Message } from '../../raft/index.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { Entry } from '../../raft/index.ts'
-import { entryBytes, RaftLog } from '../../raft/log.ts'
+import { entryBytes, RaftLog } from '../../raft/state/log.ts'
 import { fc, runs } from '../support/property.ts'
 import { appendCutting, recoveredLog, textEntry } from './support/entries.ts'
 

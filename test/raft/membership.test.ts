@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest'
-import { type Entry, EntryType, InvariantError } from '../../raft/index.ts'
 import {
   decodeMembership,
   encodeMembership,
@@ -7,7 +6,8 @@ import {
   isVoter,
   type Membership,
   MembershipHistory,
-} from '../../raft/membership.ts'
+} from '../../raft/base/membership.ts'
+import { type Entry, EntryType, InvariantError } from '../../raft/index.ts'
 import { fc } from '../support/property.ts'
 
 const member = fc.record({ id: fc.string(), incarnation: fc.string({ unit: 'grapheme' }) })

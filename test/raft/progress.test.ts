@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { Progress } from '../../raft/progress.ts'
+import { Progress } from '../../raft/state/progress.ts'
 
 function replicating(matchIndex = 10, inflightBytesMax = 1000): Progress {
   const progress = new Progress({ id: 'n2', incarnation: 'n2.1' }, matchIndex + 1, 0, inflightBytesMax)

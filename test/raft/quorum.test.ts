@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { type Electorate, reachedByQuorum, voteResult } from '../../raft/quorum.ts'
+import { type Electorate, reachedByQuorum, voteResult } from '../../raft/base/quorum.ts'
 import { fc } from '../support/property.ts'
 
 const config = fc.record({

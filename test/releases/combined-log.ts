@@ -2,14 +2,14 @@
  * Logs in which few queues use many features at once: limits, priorities, keys, dead letters that are published again,
  * moves, and settings that change under waiting messages. They need no model, so they may also be long.
  */
-import type { ControlCommand } from '../../wire/control-frame.ts'
-import { queueDestination } from '../../wire/destination.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { SettleOutcome } from '../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import type { MessageAttributes } from '../../wire/message-attributes.ts'
-import type { SettingChanges } from '../../wire/queue-settings.ts'
-import type { SettleOutcome } from '../../wire/settle-frame.ts'
-import { encodeFrame, entryOf, WALL_AHEAD_MS } from '../queue/frames.ts'
-import { deliveriesOf, World } from '../queue/world.ts'
+import type { MessageAttributes } from '../../wire/message/attributes.ts'
+import { queueDestination } from '../../wire/model/destination.ts'
+import type { SettingChanges } from '../../wire/model/queue-settings.ts'
+import { encodeFrame, entryOf, WALL_AHEAD_MS } from '../machine/support/frames.ts'
+import { deliveriesOf, World } from '../machine/support/world.ts'
 import { fc } from '../support/property.ts'
 
 const STEPS = 70

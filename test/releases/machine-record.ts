@@ -4,7 +4,7 @@
  * entries. The exception is a checkpoint that the release itself could not read: later builds read it, but write another.
  */
 import { createHash } from 'node:crypto'
-import { CheckpointReader, type Effect, Machine } from '../../node/queue/index.ts'
+import { CheckpointReader, type Effect, Machine } from '../../node/machine/index.ts'
 
 export interface MachineRecord {
   /** The entries, in base64. */

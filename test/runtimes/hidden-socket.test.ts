@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocketServer } from 'ws'
-import { openWebSocket } from '../../client/ws-socket.ts'
+import { openWebSocket } from '../../client/connection/ws-socket.ts'
 
 vi.mock('ws', async (original) => {
   const ws = await original<typeof import('ws')>()

@@ -5,7 +5,7 @@
  *
  * Never: judges. The oracle hears of resets and applied states at the ports.
  */
-import { findMisfit } from '../../node/storage/start/fit.ts'
+import { findMisfit } from '../../node/storage/start/reconcile.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
 import type { Wal, WalOptions } from '../../node/storage/wal.ts'
 import type { GroupId, InstallOffer, LogIndex, LogStorage, NodeId, RaftDriver, SnapshotMark } from '../../raft/index.ts'

@@ -1,8 +1,8 @@
 /** `npm run sim`: the core's simulator (command-line.ts tells the arguments). */
 
 import { runCommandLine } from '../simulation/command-line.ts'
-import { breaks, coreWorker } from './breaks.ts'
-import { floorsPerThousand } from './floors.ts'
+import { floorsPerThousand } from './minimum-coverage.ts'
+import { breaks, coreWorker } from './mutations.ts'
 import { runSeed } from './run.ts'
 
 runCommandLine({

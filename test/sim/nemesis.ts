@@ -5,7 +5,7 @@
  * Never: damages what Raft cannot bear. One directory is wiped at most, and only in a cluster that has a majority of others.
  */
 import { CommonFaults } from '../simulation/common-faults.ts'
-import { Realm, type RealmParts, type Undo } from '../simulation/realm.ts'
+import { Realm, type RealmParts, type Undo } from '../simulation/fault-target.ts'
 import type { Network, Weather } from './network.ts'
 import type { Moment, SimulatedNode } from './node.ts'
 import type { FaultKind, Swarm } from './swarm.ts'

@@ -7,8 +7,8 @@
  *
  * Never: a look into a message beyond its two ends.
  */
-import type { Message } from '../../raft/message.ts'
-import type { NodeId } from '../../raft/types.ts'
+import type { Message } from '../../raft/base/message.ts'
+import type { NodeId } from '../../raft/base/types.ts'
 import type { Scheduler } from '../simulation/scheduler.ts'
 import type { Trace } from '../simulation/trace.ts'
 import type { Random } from '../support/random.ts'

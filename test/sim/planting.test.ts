@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { breaks as systemBreaks } from '../system/breaks.ts'
-import { breaks } from './breaks.ts'
+import { breaks as systemBreaks } from '../system/mutations.ts'
+import { breaks } from './mutations.ts'
 
 describe('a planted break', () => {
   it.each([

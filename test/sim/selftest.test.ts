@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { hunt } from '../simulation/selftest.ts'
-import { breaks, coreWorker } from './breaks.ts'
+import { breaks, coreWorker } from './mutations.ts'
 
 /** One of each kind, those that a few seeds find. `npm run sim -- --selftest` hunts all of them. */
 const quick = [
@@ -35,7 +35,7 @@ describe('a planted break', () => {
   })
 
   it('whose text is no longer in the sources is an error, not a pass', async () => {
-    const outdated = { file: 'raft/quorum.ts', find: 'a line that nobody wrote', replace: '' }
+    const outdated = { file: 'raft/base/quorum.ts', find: 'a line that nobody wrote', replace: '' }
     const planted = { name: 'outdated', rule: 'none', edits: [outdated] }
     const hunting = hunt(planted, { seeds: 1, worker: coreWorker })
     await expect(hunting).rejects.toThrow(/'outdated' cannot be planted/)

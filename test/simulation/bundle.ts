@@ -8,7 +8,7 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
-import type { Edit } from './planted-break.ts'
+import type { Edit } from './mutation.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 

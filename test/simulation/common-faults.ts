@@ -1,6 +1,6 @@
 /** The faults that mean the same in every simulator: ways that are cut, bad weather, processes that stand still, slow disks. */
 import type { Random } from '../support/random.ts'
-import type { Undo, Victim, Ways } from './realm.ts'
+import type { Undo, Victim, Ways } from './fault-target.ts'
 import type { Trace } from './trace.ts'
 
 /** The part of a realm that these faults use. */

@@ -5,7 +5,7 @@
  * runs at once when it goes on; a dead one never runs anything again. Each clock has its own zero and its own speed, so
  * that nothing can work only because all clocks agree.
  */
-import type { Clock } from '../../raft/ports.ts'
+import type { Clock } from '../../raft/base/ports.ts'
 import type { Scheduler } from './scheduler.ts'
 
 export class NodeClock implements Clock {

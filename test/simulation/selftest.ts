@@ -7,7 +7,7 @@
  */
 
 import { bundle } from './bundle.ts'
-import type { PlantedBreak } from './planted-break.ts'
+import type { PlantedBreak } from './mutation.ts'
 import { runPool } from './pool.ts'
 import type { Failure, RunResult } from './result.ts'
 

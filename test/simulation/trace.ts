@@ -3,7 +3,7 @@
  *
  * Never: text before someone asks for it. A note is five values in a ring, since a run makes hundreds of thousands.
  */
-import type { Message } from '../../raft/message.ts'
+import type { Message } from '../../raft/base/message.ts'
 
 const linesKept = 1 << 10
 const fieldsPerLine = 7

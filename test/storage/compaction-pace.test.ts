@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
-import { KeptTable } from '../../node/storage/group/kept-table.ts'
+import { KeptTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable } from '../../node/storage/log/log-index.ts'
 import { TermRuns } from '../../node/storage/log/term-runs.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
-import { KeptTable } from '../../node/storage/group/kept-table.ts'
+import { KeptTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder } from '../../node/storage/log/log-index.ts'
 import { TermRuns } from '../../node/storage/log/term-runs.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { KeptTable } from '../../node/storage/group/kept-table.ts'
+import { KeptTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder, SEQUENCES_MAX } from '../../node/storage/log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../../node/storage/log/record.ts'
 import { TermRuns } from '../../node/storage/log/term-runs.ts'

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { systemClock } from '../../node/clock.ts'
+import { systemClock } from '../../node/base/clock.ts'
 import type { Files } from '../../node/storage/files/files.ts'
 import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { Wal } from '../../node/storage/wal.ts'

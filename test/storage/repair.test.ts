@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { systemClock } from '../../node/clock.ts'
+import { systemClock } from '../../node/base/clock.ts'
 import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { type NodeStorage, openStorage } from '../../node/storage/open-storage.ts'
 import { type RepairReport, repair } from '../../node/storage/repair.ts'

@@ -18,9 +18,9 @@ test('no turn of the event loop is long, whatever is done with a million entries
   await session.post('Profiler.enable')
   await session.post('Profiler.startPreciseCoverage', { callCount: true })
   // V8 only counts the calls of code that it compiles from here on.
-  const { EntrySet } = await import('../../node/queue/entry-set.ts')
+  const { EntrySet } = await import('../../node/machine/base/index-set.ts')
   const { HeldEntries } = await import('../../node/storage/group/held-entries.ts')
-  const { KeptTable } = await import('../../node/storage/group/kept-table.ts')
+  const { KeptTable } = await import('../../node/storage/group/retained-table.ts')
   const { LogIndexTable, PlacementBuilder } = await import('../../node/storage/log/log-index.ts')
   const { TermRuns } = await import('../../node/storage/log/term-runs.ts')
   const { EntryType } = await import('../../raft/index.ts')

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll } from 'vitest'
-import { writeCertificates } from '../../node/cli/cert.ts'
+import { writeCertificates } from '../../node/cli/local/cert.ts'
 import { realDiskFolder } from './place.ts'
 
 export interface Certificate {

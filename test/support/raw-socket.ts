@@ -7,7 +7,7 @@ import {
   type Fault,
   type Hello,
   type Welcome,
-} from '../../wire/session-frames.ts'
+} from '../../wire/frames/session.ts'
 
 export interface SocketEnd {
   /** The last frame that the other side sent before the end, if it was a fault. */

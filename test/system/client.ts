@@ -3,11 +3,11 @@
  * takes its place.
  */
 
-import type { Clock } from '../../client/clock.ts'
+import type { Clock } from '../../client/base/clock.ts'
+import type { OpenSocket } from '../../client/connection/socket.ts'
 import { type Client, type ConnectOptions, connectWith } from '../../client/index.ts'
-import type { OpenSocket } from '../../client/socket.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
-import { readSettleItem, SettleOutcome, settleItemCount } from '../../wire/settle-frame.ts'
+import { readSettleItem, SettleOutcome, settleItemCount } from '../../wire/frames/settle.ts'
 import { NodeClock } from '../simulation/node-clock.ts'
 import type { Random } from '../support/random.ts'
 import type { Network } from './network.ts'

@@ -4,7 +4,7 @@
  *
  * Never: a decision about what a crash keeps; simulated-files.ts and simulated-store.ts throw those dice.
  */
-import { GROUP } from '../../node/core.ts'
+import { GROUP } from '../../node/core/core.ts'
 import type { NodeStorage } from '../../node/storage/open-storage.ts'
 import { NodeDisk } from '../simulation/disk.ts'
 import type { NodeClock } from '../simulation/node-clock.ts'

@@ -6,8 +6,8 @@
  */
 
 import type { DeadLetterCount, MeshError, Message, PublishOptions } from '../../client/index.ts'
-import { topicMatches } from '../../client/topic-match.ts'
-import type { QueueStats } from '../../node/queue/index.ts'
+import type { QueueStats } from '../../node/machine/index.ts'
+import { topicMatches } from '../../wire/model/topic-match.ts'
 import { Violation } from '../simulation/violation.ts'
 
 /** The body of every published message begins so. */

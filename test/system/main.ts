@@ -1,7 +1,7 @@
 /** `npm run system`: the whole-system simulator (test/sim/command-line.ts tells the arguments). */
 import { runCommandLine } from '../simulation/command-line.ts'
-import { breaks, systemWorker } from './breaks.ts'
-import { floorsPerThousand } from './floors.ts'
+import { floorsPerThousand } from './minimum-coverage.ts'
+import { breaks, systemWorker } from './mutations.ts'
 import { runSeed } from './run.ts'
 
 runCommandLine({

@@ -4,7 +4,7 @@
  * force. The check asks the simulated network which process is at the other end of a link, so that it does not depend on the
  * leader's own opinion.
  */
-import { isAmong, type Member, type Membership } from '../../raft/membership.ts'
+import { isAmong, type Member, type Membership } from '../../raft/base/membership.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Network } from './network.ts'

@@ -5,8 +5,8 @@
  * Never: a shortcut past the ports, or a question to the code under test whose answer is not checked against others'.
  */
 
-import type { NodeConfig } from '../../node/config.ts'
-import { GROUP, type NodeCore } from '../../node/core.ts'
+import type { NodeConfig } from '../../node/config/config.ts'
+import { GROUP, type NodeCore } from '../../node/core/core.ts'
 import type { Logger } from '../../node/logging/logger.ts'
 import type { NodeStorage } from '../../node/storage/open-storage.ts'
 import type { Wal } from '../../node/storage/wal.ts'

@@ -4,7 +4,7 @@
  *
  * Never: what a single log or a single vote promises; test/sim checks that, with every message and every write in sight.
  */
-import type { Machine } from '../../node/queue/index.ts'
+import type { Machine } from '../../node/machine/index.ts'
 import type { Entry, LogIndex, RecoveredLog, Role, Term } from '../../raft/index.ts'
 import { contentHash } from '../simulation/log-model.ts'
 import { Violation } from '../simulation/violation.ts'

@@ -1,8 +1,8 @@
 /** The interface through which the simulator runs a node's program, whatever its release. */
 import type { readCheckpoint } from '../../node/checkpointing/read-checkpoint.ts'
-import type { parseNodeOptions } from '../../node/config.ts'
-import type { NodeCore } from '../../node/core.ts'
-import type { NodeCoreOptions } from '../../node/core-options.ts'
+import type { parseNodeOptions } from '../../node/config/config.ts'
+import type { NodeCore } from '../../node/core/core.ts'
+import type { NodeCoreOptions } from '../../node/core/options.ts'
 import type { MeshOptions, PeerSocket } from '../../node/peers/mesh-options.ts'
 import type { DamagedLogError, IdentityError, StorageFailedError } from '../../node/storage/errors.ts'
 import type { openStorage } from '../../node/storage/open-storage.ts'

@@ -3,8 +3,8 @@
  * same simulated clock, disk and network.
  */
 import { readCheckpoint } from '../../node/checkpointing/read-checkpoint.ts'
-import { parseNodeOptions } from '../../node/config.ts'
-import { NodeCore } from '../../node/core.ts'
+import { parseNodeOptions } from '../../node/config/config.ts'
+import { NodeCore } from '../../node/core/core.ts'
 import { selfOf } from '../../node/peers/handshake.ts'
 import { Mesh } from '../../node/peers/mesh.ts'
 import { DamagedLogError, IdentityError, StorageFailedError } from '../../node/storage/errors.ts'

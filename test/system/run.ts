@@ -3,7 +3,7 @@
  *
  * Never: anything that is not a function of the seed.
  */
-import type { NodeCore } from '../../node/core.ts'
+import type { NodeCore } from '../../node/core/core.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { fastDisk } from '../simulation/disk.ts'
 import { type Failure, failureOf, type RunOptions, type RunResult } from '../simulation/result.ts'
@@ -13,8 +13,8 @@ import { Violation } from '../simulation/violation.ts'
 import { Random } from '../support/random.ts'
 import type { Beat, Scene } from './actors.ts'
 import { drawFeatures, type Features } from './features.ts'
-import { playFinale, playTrial } from './finales/index.ts'
-import type { Stage } from './finales/stage.ts'
+import { playFinale, playTrial } from './final-checks/index.ts'
+import type { Stage } from './final-checks/stage.ts'
 import { Ledger } from './ledger.ts'
 import { MembershipWatch } from './membership-watch.ts'
 import { Nemesis, type NemesisCounts } from './nemesis/nemesis.ts'

@@ -14,7 +14,7 @@ import type { Installation } from './program.ts'
 
 /** What the two kernels hold of one direction before the sender's process has to. */
 const KERNEL_BYTES = 64 * 1024
-/** Who does not answer a close in this time is let go, as in node/socket.ts. */
+/** Who does not answer a close in this time is let go, as in node/net/frame-socket.ts. */
 const CLOSE_MS = 1_000
 /** How long a broken connection may take to be noticed. */
 const BREAK_MS = [0, 20] as const

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { describeFailure, Report } from '../simulation/report.ts'
 import type { RunResult } from '../simulation/result.ts'
-import { floorsPerThousand } from './floors.ts'
+import { floorsPerThousand } from './minimum-coverage.ts'
 import { type RunCounts, runSeed } from './run.ts'
 
 /** Others than those that CI runs by the thousand, which begin at 1. */

@@ -1,238 +1,152 @@
 /**
- * Defines which folders may import which others. The table shows the whole architecture: a folder may import only the
- * areas in its row, and others may import it only through its door. A package may be imported only where its row says
- * so, and there are no import cycles.
+ * Defines which folders may import which others. The table shows the whole architecture: an area may import only the
+ * areas in its row, and only through their index file if they have one. A package may be imported only where its row
+ * says so, and there are no import cycles.
  */
 import { type Import, importsOf, isIn, isProduct, type Source, type Sources } from './sources.ts'
 
 interface Area {
   readonly name: string
-  /** The folders and files of the area. A file belongs to the area with the longest match. */
-  readonly holds: readonly string[]
+  /** A file belongs to the area with the longest match. */
+  readonly folder: string
   /** Names of the areas that its files may import, besides itself. */
   readonly may: readonly string[]
+  /**
+   * Its subfolders and files, lowest first: each may import only those before it. `.` stands for all that is not
+   * listed.
+   */
+  readonly layers?: readonly string[]
   /** Package → the files and folders of this area that may import it. `node` stands for Node's built-ins. */
   readonly packages?: Readonly<Record<string, readonly string[]>>
   /** The only file of the area that other product files may import, if there is one. */
-  readonly door?: string
+  readonly index?: string
+}
+
+const words = (text: string): string[] => text.split(' ')
+
+/** A folder of `node/`. All of them may import the folders in `foundation`. */
+function nodeArea(name: string, may: string, rest: Partial<Area> = {}): Area {
+  const foundation = words('raft wire base logging auth config')
+  return { name, folder: `node/${name}`, may: [...foundation, ...words(may).filter(Boolean)], ...rest }
 }
 
 /** Lower areas come first: an area may import only those above it in this list. */
 export const areas: readonly Area[] = [
-  { name: 'raft', holds: ['raft'], may: [], door: 'raft/index.ts' },
-  { name: 'wire', holds: ['wire'], may: [], packages: { msgpackr: ['wire/msgpack.ts'] } },
+  { name: 'raft', folder: 'raft', may: [], layers: words('base state roles .'), index: 'raft/index.ts' },
+  {
+    name: 'wire',
+    folder: 'wire',
+    may: [],
+    layers: words('. collections model values message frames'),
+    packages: { msgpackr: ['wire/values/msgpack.ts'] },
+  },
   // The client for Node and the nodes read and write their WebSockets in the same way.
-  { name: 'ws', holds: ['client/ws'], may: [], packages: { node: ['client/ws'], ws: ['client/ws'] } },
+  { name: 'ws', folder: 'client/ws', may: [], packages: { node: ['client/ws'], ws: ['client/ws'] } },
   {
     name: 'client',
-    holds: ['client'],
-    may: ['wire', 'ws'],
+    folder: 'client',
+    may: words('wire ws'),
+    layers: words('tracing base connection message publish consume subscribe request session.ts queue admin . raw'),
     packages: {
-      ws: ['client/ws-socket.ts'],
-      node: ['client/ws-socket.ts'],
+      ws: ['client/connection/ws-socket.ts'],
+      node: ['client/connection/ws-socket.ts'],
       nanoid: ['client'],
-      '@opentelemetry/api': ['client/messaging-measures.ts', 'client/opentelemetry.ts'],
+      '@opentelemetry/api': ['client/tracing/metrics.ts', 'client/opentelemetry.ts'],
     },
   },
   {
     // It runs in browsers. Only the build and its own files know it.
     name: 'dashboard',
-    holds: ['dashboard'],
+    folder: 'dashboard',
     may: ['client'],
     packages: { preact: ['dashboard'], nanoid: ['dashboard/parts/login-fields.tsx'] },
   },
-  { name: 'queue', holds: ['node/queue'], may: ['wire'], door: 'node/queue/index.ts' },
+  { name: 'base', folder: 'node/base', may: ['raft'], packages: { node: ['node/base'] } },
   {
-    name: 'basics',
-    holds: [
-      'node/access.ts',
-      'node/address.ts',
-      'node/clock.ts',
-      'node/cluster-size.ts',
-      'node/config.ts',
-      'node/logging',
-      'node/logins.ts',
-      'node/option-names.ts',
-      'node/passwords.ts',
-      'node/turns.ts',
-      'node/version.ts',
-    ],
-    may: ['raft', 'wire'],
-    packages: {
-      node: [
-        'node/access.ts',
-        'node/address.ts',
-        'node/clock.ts',
-        'node/logging/log-output.ts',
-        'node/passwords.ts',
-        'node/version.ts',
-      ],
-      pino: ['node/logging/standard-logger.ts'],
-      zod: ['node/config.ts'],
-    },
+    name: 'logging',
+    folder: 'node/logging',
+    may: words('raft wire'),
+    packages: { node: ['node/logging/log-output.ts'], pino: ['node/logging/standard-logger.ts'] },
   },
-  { name: 'socket', holds: ['node/socket.ts'], may: ['raft', 'ws'], packages: { node: ['node'], ws: ['node'] } },
-  { name: 'tls', holds: ['node/tls'], may: ['raft', 'wire', 'basics'], packages: { node: ['node'] } },
-  { name: 'storage', holds: ['node/storage'], may: ['raft', 'basics'], packages: { node: ['node'], level: ['node'] } },
   {
-    name: 'peers',
-    holds: ['node/peers'],
-    may: ['raft', 'wire', 'ws', 'basics', 'socket'],
+    name: 'machine',
+    folder: 'node/machine',
+    may: ['wire'],
+    layers: words('base entry backlog state routing delivery lifecycle queries checkpoint commands apply .'),
+    index: 'node/machine/index.ts',
+  },
+  { name: 'auth', folder: 'node/auth', may: words('raft wire base logging'), packages: { node: ['node/auth'] } },
+  {
+    name: 'config',
+    folder: 'node/config',
+    may: words('wire logging'),
+    packages: { node: ['node/config'], zod: ['node/config'] },
+  },
+  nodeArea('storage', '', { packages: { node: ['node'], level: ['node'] } }),
+  nodeArea('net', 'ws', { packages: { node: ['node'], ws: ['node/net/frame-socket.ts'] } }),
+  nodeArea('peers', 'ws net', {
     packages: {
       node: ['node/peers/handshake.ts', 'node/peers/peer-sockets.ts'],
       ws: ['node/peers/peer-clocks.ts', 'node/peers/peer-sockets.ts'],
     },
-  },
-  {
-    name: 'group',
-    holds: ['node/group', 'node/space'],
-    may: ['raft', 'wire', 'queue', 'basics', 'storage', 'peers'],
-  },
-  {
-    name: 'members',
-    holds: ['node/members'],
-    may: ['raft', 'wire', 'basics', 'peers', 'group'],
-  },
-  {
-    name: 'checkpointing',
-    holds: ['node/checkpointing'],
-    may: ['raft', 'wire', 'queue', 'basics', 'storage', 'peers', 'group'],
-  },
-  {
-    name: 'gateway',
-    holds: ['node/gateway'],
-    may: ['raft', 'wire', 'ws', 'queue', 'basics', 'socket', 'group', 'peers'],
-    packages: {
-      zod: ['node'],
-    },
-  },
-  {
-    name: 'requests',
-    holds: ['node/requests'],
-    may: ['raft', 'wire', 'ws', 'queue', 'basics', 'peers', 'group', 'gateway'],
-    packages: { node: ['node/requests/nonces.ts'] },
-  },
-  {
-    name: 'backup',
-    holds: ['node/backup'],
-    may: ['raft', 'wire', 'queue', 'basics', 'storage', 'group', 'checkpointing', 'gateway'],
-    packages: { node: ['node/backup'] },
-  },
-  {
-    name: 'admin',
-    holds: ['node/admin'],
-    may: ['raft', 'wire', 'basics', 'members'],
+  }),
+  nodeArea('disk', 'peers'),
+  nodeArea('group', 'machine storage peers disk'),
+  nodeArea('members', 'peers group'),
+  nodeArea('gateway', 'ws machine net group', { packages: { zod: ['node'] } }),
+  nodeArea('checkpointing', 'machine storage peers group'),
+  nodeArea('admin', 'members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
-    door: 'node/admin/index.ts',
-  },
-  {
-    name: 'amqp',
-    holds: ['node/amqp'],
-    may: ['raft', 'wire', 'client', 'basics'],
-    packages: { node: ['node/amqp'], nanoid: ['node/amqp'] },
-  },
-  {
-    name: 'local-socket',
-    holds: ['node/local-socket.ts'],
-    may: ['raft', 'client', 'basics', 'socket', 'gateway'],
-  },
-  {
-    name: 'doors',
-    holds: ['node/doors'],
-    may: ['raft', 'wire', 'client', 'basics', 'socket', 'tls', 'peers', 'gateway', 'admin', 'amqp', 'local-socket'],
-    packages: { node: ['node'], ws: ['node'] },
-  },
-  {
-    name: 'core',
-    holds: ['node/admission.ts', 'node/core.ts', 'node/core-options.ts', 'node/doubting.ts', 'node/report.ts'],
-    may: [
-      'raft',
-      'wire',
-      'queue',
-      'basics',
-      'socket',
-      'storage',
-      'peers',
-      'group',
-      'members',
-      'checkpointing',
-      'backup',
-      'gateway',
-      'requests',
-      'admin',
-    ],
-  },
-  {
-    name: 'server',
-    holds: ['node'],
-    may: [
-      'raft',
-      'wire',
-      'client',
-      'basics',
-      'socket',
-      'tls',
-      'storage',
-      'peers',
-      'group',
-      'members',
-      'checkpointing',
-      'backup',
-      'gateway',
-      'requests',
-      'admin',
-      'amqp',
-      'doors',
-      'core',
-      'local-socket',
-    ],
-    packages: { node: ['node'], nanoid: ['node/server.ts'] },
-    door: 'node/index.ts',
-  },
-  {
-    // Users' tests import this. Nothing else in the product may.
-    name: 'testing',
-    holds: ['node/testing'],
-    may: [
-      'raft',
-      'wire',
-      'client',
-      'basics',
-      'storage',
-      'peers',
-      'checkpointing',
-      'gateway',
-      'requests',
-      'core',
-      'local-socket',
-    ],
-    packages: { node: ['node/testing'] },
-    door: 'node/testing/index.ts',
-  },
+    index: 'node/admin/index.ts',
+  }),
+  nodeArea('backup', 'machine storage gateway checkpointing', { packages: { node: ['node'] } }),
+  nodeArea('requests', 'ws machine peers group gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
+  nodeArea('core', 'machine storage peers disk group members gateway checkpointing admin backup requests'),
+  nodeArea('listeners', 'ws client net peers gateway admin', { packages: { node: ['node'], ws: ['node'] } }),
+  nodeArea('amqp', 'client net listeners', {
+    folder: 'node/adapters/amqp',
+    layers: words('codec errors.ts channel-context.ts mapping methods .'),
+    packages: { node: ['node'], nanoid: ['node'] },
+  }),
+  nodeArea('offline', 'storage checkpointing backup core', { packages: { node: ['node'] } }),
+  // Users' tests import this. Nothing else in the product may.
+  nodeArea('testing', 'client storage peers gateway checkpointing requests core listeners', {
+    packages: { node: ['node'] },
+    index: 'node/testing/index.ts',
+  }),
+  nodeArea(
+    'server',
+    'client storage net peers disk group members gateway checkpointing admin backup requests core listeners amqp offline',
+    { folder: 'node', packages: { node: ['node'], nanoid: ['node/server.ts'] }, index: 'node/index.ts' },
+  ),
   {
     // The nodes are a black box here: jepsen-lite only uses the SDK, the CLI and HTTP.
     name: 'jepsen-lite',
-    holds: ['jepsen-lite'],
+    folder: 'jepsen-lite',
     may: ['client'],
     packages: {
       node: ['jepsen-lite'],
       commander: ['jepsen-lite/cli.ts', 'jepsen-lite/selftest/main.ts'],
       amqplib: ['jepsen-lite/workloads/amqp-session.ts'],
     },
-    door: 'jepsen-lite/index.ts',
+    index: 'jepsen-lite/index.ts',
   },
   {
     name: 'cli',
-    holds: ['node/cli'],
-    may: ['wire', 'client', 'basics', 'admin', 'server', 'jepsen-lite'],
+    folder: 'node/cli',
+    may: words('wire client base logging auth config admin server jepsen-lite'),
+    layers: words('io process connect messages queues cluster local .'),
     packages: {
       node: ['node'],
       commander: ['node'],
-      '@peculiar/x509': ['node/cli/make-certificates.ts'],
-      'reflect-metadata': ['node/cli/make-certificates.ts'],
+      '@peculiar/x509': ['node/cli/local/make-certificates.ts'],
+      'reflect-metadata': ['node/cli/local/make-certificates.ts'],
     },
   },
 ]
+
+/** The most source files that a folder of the product may hold, without those of its subfolders. */
+export const FOLDER_FILES_MAX = 22
 
 /** Returns one line for each violation. */
 export function checkArrows(sources: Sources, table: readonly Area[] = areas): string[] {
@@ -248,17 +162,20 @@ export function checkArrows(sources: Sources, table: readonly Area[] = areas): s
   return [...problems, ...checkMissing(sources), ...checkCycles(sources)]
 }
 
-function areaOf(file: string, table: readonly Area[]): Area | undefined {
-  let best: Area | undefined
-  let length = 0
-  for (const area of table) {
-    for (const place of area.holds) {
-      if (!isIn(file, place) || place.length <= length) continue
-      best = area
-      length = place.length
-    }
+/** Returns one line for each folder of the product that should be split. */
+export function checkFolderSizes(sources: Sources): string[] {
+  const counts = new Map<string, number>()
+  for (const file of [...sources.keys()].filter(isProduct)) {
+    const folder = file.slice(0, file.lastIndexOf('/'))
+    counts.set(folder, (counts.get(folder) ?? 0) + 1)
   }
-  return best
+  return [...counts]
+    .filter(([, count]) => count > FOLDER_FILES_MAX)
+    .map(([folder, count]) => `${folder}: ${count} files`)
+}
+
+function areaOf(file: string, table: readonly Area[]): Area | undefined {
+  return table.filter(({ folder }) => isIn(file, folder)).sort((a, b) => b.folder.length - a.folder.length)[0]
 }
 
 function fileProblem(source: Source, file: string, table: readonly Area[]): string | undefined {
@@ -266,10 +183,16 @@ function fileProblem(source: Source, file: string, table: readonly Area[]): stri
   const to = areaOf(file, table)
   if (from === undefined) return 'the importing file is in no area of the table'
   if (to === undefined) return 'no area of the table holds that file'
-  if (from === to) return undefined
+  if (from === to) return layerProblem(from, source.path, file)
   if (!from.may.includes(to.name)) return `${from.name} may not import ${to.name}`
-  if (to.door !== undefined && file !== to.door) return `the only door of ${to.name} is ${to.door}`
+  if (to.index !== undefined && file !== to.index) return `${to.name} is imported only through ${to.index}`
   return undefined
+}
+
+function layerProblem({ folder, layers = [] }: Area, importer: string, imported: string): string | undefined {
+  const layerOf = (file: string) => layers.find((layer) => isIn(file, `${folder}/${layer}`)) ?? '.'
+  const [from, to] = [layerOf(importer), layerOf(imported)]
+  return layers.indexOf(to) > layers.indexOf(from) ? `${folder}/${to} is above ${folder}/${from}` : undefined
 }
 
 function packageProblem(source: Source, { package: name }: Import, table: readonly Area[]): string | undefined {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { checkArrows, checkCycles } from './arrows.ts'
+import { checkArrows, checkCycles, checkFolderSizes, FOLDER_FILES_MAX } from './arrows.ts'
 import { checkAnchors, checkPaths, checkQuotes, checkTable } from './documents.ts'
 import { optionLists } from './options.ts'
 import { checkPurity } from './purity.ts'
@@ -18,12 +18,13 @@ import { sourcesOf } from './sources.ts'
 const clean = {
   'raft/index.ts': "export { a } from './log.ts'",
   'raft/log.ts': 'export const a = 1',
-  'wire/msgpack.ts': "import { Packr } from 'msgpackr'",
-  'wire/frame.ts': "export * from './msgpack.ts'",
-  'node/queue/index.ts': "export * from './machine.ts'",
-  'node/queue/machine.ts': "import '../../wire/frame.ts'",
+  'wire/values/msgpack.ts': "import { Packr } from 'msgpackr'",
+  'wire/limits.ts': 'export const a = 1',
+  'wire/frame.ts': "export * from './limits.ts'",
+  'node/machine/index.ts': "export * from './machine.ts'",
+  'node/machine/machine.ts': "import '../../wire/frame.ts'",
   'client/index.ts': "import '../wire/frame.ts'\nimport { nanoid } from 'nanoid'",
-  'client/ws-socket.ts': "import { WebSocket } from 'ws'",
+  'client/connection/ws-socket.ts': "import { WebSocket } from 'ws'",
 }
 
 describe('the check of imports', () => {
@@ -37,38 +38,46 @@ describe('the check of imports', () => {
     ['raft/x.ts', "import ws from 'ws'", 'ws is not for this file'],
     ['wire/x.ts', "import { unpack } from 'msgpackr'", 'msgpackr is not for this file'],
     ['wire/x.ts', "import type { Entry } from '../raft/index.ts'", 'wire may not import raft'],
-    ['node/queue/x.ts', "import '../../raft/index.ts'", 'queue may not import raft'],
-    ['node/queue/x.ts', "import 'level'", 'level is not for this file'],
-    ['client/x.ts', "export * from '../node/queue/index.ts'", 'client may not import queue'],
+    ['node/machine/x.ts', "import '../../raft/index.ts'", 'machine may not import raft'],
+    ['node/machine/x.ts', "import 'level'", 'level is not for this file'],
+    ['client/x.ts', "export * from '../node/machine/index.ts'", 'client may not import machine'],
     ['client/x.ts', "import { WebSocket } from 'ws'", 'ws is not for this file'],
     ['client/x.ts', "const later = await import('../raft/index.ts')", 'client may not import raft'],
     ['client/x.ts', "type A = import('../raft/index.ts').a", 'client may not import raft'],
+    ['wire/model/x.ts', "import '../values/msgpack.ts'", 'wire/values is above wire/model'],
+    ['client/base/x.ts', "import '../index.ts'", 'client/. is above client/base'],
     ['wire/x.ts', "import './gone.ts'", 'no such file'],
-    ['node/gateway/x.ts', "import '../queue/machine.ts'", 'the only door of queue is node/queue/index.ts'],
+    ['node/gateway/x.ts', "import '../machine/machine.ts'", 'machine is imported only through node/machine/index.ts'],
     ['node/gateway/x.ts', "import '../server.ts'", 'gateway may not import server'],
-    ['node/cli/x.ts', "import '../server.ts'", 'the only door of server is node/index.ts'],
+    ['node/cli/x.ts', "import '../server.ts'", 'server is imported only through node/index.ts'],
     ['node/server.ts', "import './cli/main.ts'", 'server may not import cli'],
     ['node/group/router.ts', "import { WebSocket } from 'ws'", 'ws is not for this file'],
   ])('refuses %s with %s', (file, text, problem) => {
     expect(checkArrows(sourcesOf({ ...clean, [file]: text })).join('\n')).toContain(problem)
   })
 
-  it('refuses an import that bypasses the door', () => {
+  it('refuses an import that bypasses the index file', () => {
     const table = [
-      { name: 'raft', holds: ['raft'], may: [], door: 'raft/index.ts' },
-      { name: 'node', holds: ['node'], may: ['raft'] },
+      { name: 'raft', folder: 'raft', may: [], index: 'raft/index.ts' },
+      { name: 'node', folder: 'node', may: ['raft'] },
     ]
     const sources = sourcesOf({
       'raft/index.ts': '',
       'raft/log.ts': '',
-      'node/door.ts': "import '../raft/index.ts'",
-      'node/window.ts': "import '../raft/log.ts'",
+      'node/good.ts': "import '../raft/index.ts'",
+      'node/bad.ts': "import '../raft/log.ts'",
       'wire/frame.ts': "import '../raft/index.ts'",
     })
     expect(checkArrows(sources, table)).toEqual([
-      'node/window.ts imports ../raft/log.ts: the only door of raft is raft/index.ts',
+      'node/bad.ts imports ../raft/log.ts: raft is imported only through raft/index.ts',
       'wire/frame.ts imports ../raft/index.ts: the importing file is in no area of the table',
     ])
+  })
+
+  it('finds a folder with too many files', () => {
+    const files = (folder: string, length: number) => Array.from({ length }, (_, i) => [`${folder}/${i}.ts`, ''])
+    const tree = [...files('wire', FOLDER_FILES_MAX), ...files('wire/model', FOLDER_FILES_MAX + 1)]
+    expect(checkFolderSizes(sourcesOf(Object.fromEntries(tree)))).toEqual([`wire/model: ${FOLDER_FILES_MAX + 1} files`])
   })
 
   it('finds a cycle, even one of types, and reports it once', () => {
@@ -107,7 +116,7 @@ describe('the check of purity', () => {
     ['const all = { Date }', 'Date'],
     ['const world = globalThis', 'globalThis'],
   ])('refuses %s', (text, what) => {
-    expect(checkPurity(sourcesOf({ 'node/queue/x.ts': text })).join('\n')).toMatch(
+    expect(checkPurity(sourcesOf({ 'node/machine/x.ts': text })).join('\n')).toMatch(
       new RegExp(`has ${what.replace(/[()]/g, '\\$&')}(\n|$)`),
     )
   })
@@ -116,13 +125,13 @@ describe('the check of purity', () => {
     const text =
       "/** No Date, no Promise. */\nconst a = 'Date.now()'\nconst b = { process: 1, Date: 2 }\nb.process = b.Date\nconst c = Math.floor(a.random())\nconst d: Date = new Date(5)\nDate.prototype.getTime.call(d)"
     expect(checkPurity(sourcesOf({ 'wire/x.ts': text }))).toEqual([])
-    expect(checkPurity(sourcesOf({ 'raft/ports.ts': 'export type P = () => Promise<void>' }))).toEqual([])
+    expect(checkPurity(sourcesOf({ 'raft/base/ports.ts': 'export type P = () => Promise<void>' }))).toEqual([])
     expect(checkPurity(sourcesOf({ 'raft/driver.ts': 'export async function f() { await 1 }' }))).toEqual([])
     expect(checkPurity(sourcesOf({ 'node/gateway/x.ts': 'export const now = Date.now' }))).toEqual([])
   })
 
   it("does not let a port's file do what the port describes", () => {
-    expect(checkPurity(sourcesOf({ 'raft/ports.ts': 'export const p = Promise.resolve()' }))).toHaveLength(1)
+    expect(checkPurity(sourcesOf({ 'raft/base/ports.ts': 'export const p = Promise.resolve()' }))).toHaveLength(1)
   })
 })
 
@@ -225,12 +234,12 @@ describe('the checks of documents', () => {
 
   it('know the options of the calls that a door exports, including inherited ones', () => {
     const sources = sourcesOf({
-      'client/surface.ts': "export type { A, CallOptions } from './call.ts'",
+      'client/public-api.ts': "export type { A, CallOptions } from './call.ts'",
       'client/call.ts':
         "import type { Base } from './base.ts'\nexport interface A { a: 1 }\nexport interface CallOptions extends Base { readonly b?: readonly string[] }",
       'client/base.ts': 'export interface Base { readonly c: Readonly<Record<string, 1>> }',
     })
-    expect([...optionLists(sources, 'client/surface.ts')]).toEqual([
+    expect([...optionLists(sources, 'client/public-api.ts')]).toEqual([
       ['CallOptions', { b: 'string[]', c: 'Record<string, 1>' }],
     ])
   })

@@ -5,30 +5,33 @@ import { readText, sourcesOf } from './sources.ts'
 
 describe('the model of the queue machine', () => {
   it('runs no code of the product', () => {
-    const names = readdirSync(new URL('../queue', import.meta.url)).filter((name) => name.startsWith('model'))
+    const names = readdirSync(new URL('../machine/model', import.meta.url))
     expect(names).toContain('model.ts')
-    const texts = names.map((name) => [`test/queue/${name}`, readText(`test/queue/${name}`)])
+    const texts = names.map((name) => [`test/machine/model/${name}`, readText(`test/machine/model/${name}`)])
     expect(checkModelImports(sourcesOf(Object.fromEntries(texts)))).toEqual([])
   })
 })
 
 describe('the check of the model', () => {
-  const check = (text: string) => checkModelImports(sourcesOf({ 'test/queue/model-x.ts': text }))
+  const check = (text: string) => checkModelImports(sourcesOf({ 'test/machine/model/x.ts': text }))
 
   it.each([
-    "import type { Effect } from '../../node/queue/index.ts'",
-    "import { type SettleItem, SettleOutcome } from '../../wire/settle-frame.ts'",
-    "import { matches } from './model-state.ts'",
+    "import type { Effect } from '../../../node/machine/index.ts'",
+    "import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'",
+    "import { matches } from './state.ts'",
   ])('accepts %s', (text) => {
     expect(check(text)).toEqual([])
   })
 
   it.each([
-    ["import { type Right, covers } from '../../wire/rights.ts'", 'covers from wire/rights.ts'],
-    ["import * as names from '../../wire/names.ts'", '* from wire/names.ts'],
-    ["export { retryPauseMs } from '../../node/queue/retry-pause.ts'", 'retryPauseMs from node/queue/retry-pause.ts'],
-    ["const { limits } = await import('../../wire/limits.ts')", 'from wire/limits.ts'],
-    ["import { encodeFrame } from './frames.ts'", 'encodeFrame from test/queue/frames.ts'],
+    ["import { type Right, covers } from '../../../wire/model/rights.ts'", 'covers from wire/model/rights.ts'],
+    ["import * as names from '../../../wire/model/names.ts'", '* from wire/model/names.ts'],
+    [
+      "export { retryPauseMs } from '../../../node/machine/delivery/backoff.ts'",
+      'retryPauseMs from node/machine/delivery/backoff.ts',
+    ],
+    ["const { limits } = await import('../../../wire/limits.ts')", 'from wire/limits.ts'],
+    ["import { encodeFrame } from '../support/frames.ts'", 'encodeFrame from test/machine/support/frames.ts'],
   ])('refuses %s', (text, problem) => {
     expect(check(text)).toEqual([expect.stringContaining(problem)])
   })

@@ -8,12 +8,12 @@ import { importsOf, type Source, type Sources } from './sources.ts'
 /** The values that the model may import from other files than its own. None of them decides anything. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   'node:util': ['isDeepStrictEqual'],
-  'wire/settle-frame.ts': ['SettleOutcome'],
-  'test/queue/frames.ts': ['attributesOf', 'errorsOf', 'WALL_AHEAD_MS'],
+  'wire/frames/settle.ts': ['SettleOutcome'],
+  'test/machine/support/frames.ts': ['attributesOf', 'errorsOf', 'WALL_AHEAD_MS'],
 }
 
 function isModel(file: string): boolean {
-  return /^test\/queue\/model(-[\w-]+)?\.ts$/.test(file)
+  return file.startsWith('test/machine/model/')
 }
 
 export function checkModelImports(sources: Sources): string[] {

@@ -6,11 +6,11 @@
 import ts from 'typescript'
 import { isIn, type Source, type Sources, where } from './sources.ts'
 
-const pureFolders = ['raft', 'wire', 'node/queue']
+const pureFolders = ['raft', 'wire', 'node/machine']
 /** The only file of raft/ that waits. It only waits for ports. */
 const impure = ['raft/driver.ts']
 /** A port may declare that its implementation answers later. Its callers are not pure. */
-const promisesInTypes = ['raft/ports.ts']
+const promisesInTypes = ['raft/base/ports.ts']
 
 const forbidden = new Set([
   ...['Date', 'performance', 'process', 'Promise', 'fetch', 'crypto', 'console', 'Buffer', 'require', 'globalThis'],

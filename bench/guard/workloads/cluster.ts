@@ -1,8 +1,8 @@
 /** Nodes and clients of the product in one process, whose surroundings are in memory (surroundings.ts). */
 import type { Client } from '../../../client/index.ts'
 import { readCheckpoint } from '../../../node/checkpointing/read-checkpoint.ts'
-import { parseNodeOptions } from '../../../node/config.ts'
-import { GROUP, NodeCore } from '../../../node/core.ts'
+import { parseNodeOptions } from '../../../node/config/config.ts'
+import { GROUP, NodeCore } from '../../../node/core/core.ts'
 import { selfOf } from '../../../node/peers/handshake.ts'
 import { Mesh } from '../../../node/peers/mesh.ts'
 import type { DialHandlers } from '../../../node/peers/mesh-options.ts'

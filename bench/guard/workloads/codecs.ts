@@ -1,6 +1,6 @@
 /** The frames that carry messages, written and read: from the publisher to the log, and from a node to the consumer. */
-import { decodeDeliverFrame, encodeDeliverFrame, type OutgoingDelivery } from '../../../wire/deliver-frame.ts'
-import { PublishFrameBuilder, readPublishFrame } from '../../../wire/publish-frame.ts'
+import { decodeDeliverFrame, encodeDeliverFrame, type OutgoingDelivery } from '../../../wire/frames/deliver.ts'
+import { PublishFrameBuilder, readPublishFrame } from '../../../wire/frames/publish.ts'
 import type { Workload } from './workload.ts'
 
 const FRAME_MESSAGES = 100

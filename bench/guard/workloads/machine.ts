@@ -1,5 +1,5 @@
 /** The queue machine alone: publish, deliver and settle, in frames of 100 messages. */
-import type { MessageAttributes } from '../../../wire/message-attributes.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { FRAME_MESSAGES, MachineDriver } from '../../machine-driver.ts'
 import type { Workload } from './workload.ts'
 

@@ -5,10 +5,10 @@
  */
 import type { Client, Clock, ConnectOptions } from '../../../client/index.ts'
 import { connectWith } from '../../../client/index.ts'
-import type { NodeCore } from '../../../node/core.ts'
-import { LocalSocket, localSockets } from '../../../node/local-socket.ts'
+import type { NodeCore } from '../../../node/core/core.ts'
+import { LocalSocket, localSockets } from '../../../node/listeners/in-process-socket.ts'
+import type { FrameSocket } from '../../../node/net/frame-socket.ts'
 import type { PeerSocket } from '../../../node/peers/mesh-options.ts'
-import type { FrameSocket } from '../../../node/socket.ts'
 import type { File } from '../../../node/storage/files/files.ts'
 import { MemoryFiles } from '../../../node/testing/memory-files.ts'
 import type { TestClock } from '../../../node/testing/test-clock.ts'

@@ -4,8 +4,8 @@
  * outgoing packets.
  */
 import { type Impairment, type ImpairmentEffect, resetting } from '../../nemesis.ts'
-import { CLIENTS } from '../links.ts'
 import type { NetworkLinks } from '../network.ts'
+import { CLIENTS } from '../proxy/links.ts'
 import { type FilteredWay, Firewall } from './firewall.ts'
 import type { Wires } from './wires.ts'
 

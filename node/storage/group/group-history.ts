@@ -29,7 +29,7 @@ import { decodeLogEnd, groupStateRecord, type PlainRecord, voteOf } from '../log
 import { LogIndexTable } from '../log/log-index.ts'
 import { RecordType, termBits } from '../log/record.ts'
 import { TermRuns } from '../log/term-runs.ts'
-import { KeptTable } from './kept-table.ts'
+import { KeptTable } from './retained-table.ts'
 
 const emptyHardState: HardState = { term: 0, vote: '', commit: 0 }
 

@@ -29,7 +29,7 @@ import { encodeBase, encodeHardState, type PendingAppend, type PlacementSink } f
 import { RECORD_HEADER_BYTES } from '../log/record.ts'
 import type { GroupHistory } from './group-history.ts'
 import { type EntryCutter, HeldEntries, type Need } from './held-entries.ts'
-import { CHUNK_ROWS } from './kept-chunk.ts'
+import { CHUNK_ROWS } from './retained-chunk.ts'
 
 /** Entries on disk that may stay at the front of the tail before the array is cut. */
 const TAIL_SLACK = 1024

@@ -7,8 +7,8 @@ import type { Entry, LogIndex, Term } from '../../../raft/index.ts'
 import { type LogIndexTable, PlacementBuilder, type RecordPlace } from '../log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../log/record.ts'
 import type { TermRuns } from '../log/term-runs.ts'
-import type { KeptPlace } from './kept-chunk.ts'
-import type { KeptTable } from './kept-table.ts'
+import type { KeptPlace } from './retained-chunk.ts'
+import type { KeptTable } from './retained-table.ts'
 
 /** A set of entries that somebody needs. */
 export interface LiveEntries {

@@ -11,7 +11,7 @@ import type { File, Files } from '../files/files.ts'
 import type { Placement, RecordPlace } from './log-index.ts'
 import { decodeRecordHeader, isEntryType, RECORD_HEADER_BYTES, verifiedBody } from './record.ts'
 import { type LogIdentity, placeSeed, segmentName, segmentSeed } from './segment.ts'
-import { Slots } from './slots.ts'
+import { Slots } from './semaphore.ts'
 import { readAround } from './unreadable.ts'
 
 /** Threads that reads may take, of the 4 in the thread pool. */

@@ -22,7 +22,7 @@ export interface SegmentInfo {
    * time.
    */
   guardsFrom: number
-  /** Mean size of a needed message in the kept entries, if a compaction has learned it (cut-survey.ts). */
+  /** Mean size of a needed message in the kept entries, if a compaction has learned it (node/storage/reclaim-estimate.ts). */
   messageBytes?: number | undefined
 }
 

@@ -21,8 +21,8 @@ import { Level } from 'level'
 import { IdentityError, StorageFailedError } from '../errors.ts'
 import { ensureDirectory } from '../files/directories.ts'
 import type { Files } from '../files/files.ts'
-import type { Patience } from '../files/patience.ts'
-import { Slots } from '../log/slots.ts'
+import type { Patience } from '../files/shortage-retry.ts'
+import { Slots } from '../log/semaphore.ts'
 import { DamagedValueError, type Store, type StoreChange } from './store.ts'
 
 /** A change that deletes fewer keys frees little. Their space is given back with the next change that deletes many. */

@@ -3,7 +3,7 @@
  * keeps refusals until they are seen, and forgets nothing when sockets break. It refuses every body that is divisible
  * by seven.
  */
-import type { OutcomeNotice } from '../../../wire/session-frames.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ReceivedPublish, ScriptedNode } from './scripted-node.ts'
 
 interface SessionBook {

@@ -3,7 +3,7 @@
  * its time is over, and then delivers the message again. It reports at once which settles came too late.
  */
 import { FrameKind } from '../../../wire/frame.ts'
-import { SettleOutcome } from '../../../wire/settle-frame.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ManualClock } from './manual-clock.ts'
 import type { ScriptedNode } from './scripted-node.ts'
 

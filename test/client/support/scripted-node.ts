@@ -3,13 +3,11 @@
  * arrive, and answers as the test tells it. If a frame does not matter to the test, it answers like a healthy node.
  */
 import type { OpenSocket, SocketHandlers } from '../../../client/index.ts'
-import { type ControlCommand, readCommand } from '../../../wire/control-frame.ts'
-import { encodeDeliverFrame, type IncomingDelivery } from '../../../wire/deliver-frame.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import { FrameKind, logHeader, PROTOCOL_VERSION, viewOf } from '../../../wire/frame.ts'
-import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message.ts'
-import type { MessageAttributes } from '../../../wire/message-attributes.ts'
-import { readPublishFrame } from '../../../wire/publish-frame.ts'
+import { type ControlCommand, readCommand } from '../../../wire/frames/control.ts'
+import { encodeDeliverFrame, type IncomingDelivery } from '../../../wire/frames/deliver.ts'
+import { readPublishFrame } from '../../../wire/frames/publish.ts'
 import {
   decodeSessionFrame,
   encodeConfirmFrame,
@@ -24,9 +22,11 @@ import {
   type RequestItem,
   type SessionFrames,
   type Welcome,
-} from '../../../wire/session-frames.ts'
-import { readSettleItem, type SettleItem, settleError, settleItemCount } from '../../../wire/settle-frame.ts'
-import type { DeliveryAck } from '../../../wire/transaction-acks.ts'
+} from '../../../wire/frames/session.ts'
+import { readSettleItem, type SettleItem, settleError, settleItemCount } from '../../../wire/frames/settle.ts'
+import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
 
 interface LogStamp {
   readonly session: number

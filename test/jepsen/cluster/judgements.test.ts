@@ -4,9 +4,9 @@ import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import type { NodeStatus } from '../../../jepsen-lite/cluster/admin.ts'
 import { agreement, judge } from '../../../jepsen-lite/cluster/agreement.ts'
+import { Wounds } from '../../../jepsen-lite/cluster/damage-budget.ts'
 import { requireRealDisk } from '../../../jepsen-lite/cluster/disk-check.ts'
 import { claimPorts } from '../../../jepsen-lite/cluster/ports.ts'
-import { Wounds } from '../../../jepsen-lite/cluster/wounds.ts'
 import { realDiskFolder } from '../../support/place.ts'
 
 function status(appliedIndex: number, stateHash: string, member: NodeStatus['member'] = 'voter'): NodeStatus {

@@ -3,12 +3,12 @@
  */
 
 import { describe, expect, it } from 'vitest'
-import { delay } from '../../../jepsen-lite/nemeses/delay.ts'
-import { lag } from '../../../jepsen-lite/nemeses/lag.ts'
-import { cutOf, partition } from '../../../jepsen-lite/nemeses/partition.ts'
-import { slowConsumer } from '../../../jepsen-lite/nemeses/slow-consumer.ts'
-import { slowLink } from '../../../jepsen-lite/nemeses/slow-link.ts'
-import { stall } from '../../../jepsen-lite/nemeses/stall.ts'
+import { delay } from '../../../jepsen-lite/nemeses/network/delay.ts'
+import { lag } from '../../../jepsen-lite/nemeses/network/lag.ts'
+import { cutOf, partition } from '../../../jepsen-lite/nemeses/network/partition.ts'
+import { slowConsumer } from '../../../jepsen-lite/nemeses/network/slow-consumer.ts'
+import { slowLink } from '../../../jepsen-lite/nemeses/network/slow-link.ts'
+import { stall } from '../../../jepsen-lite/nemeses/network/stall.ts'
 import type { Fault, Nemesis } from '../../../jepsen-lite/nemesis.ts'
 import { seeded } from '../../../jepsen-lite/random.ts'
 import { fc } from '../../support/property.ts'

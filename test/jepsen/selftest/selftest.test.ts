@@ -6,9 +6,9 @@ import { type PlantedBug, plantedBugs, simulatedBugs } from '../../../jepsen-lit
 import { edited, misfits, plant } from '../../../jepsen-lite/selftest/plant.ts'
 import { findPlantedBugs } from '../../../jepsen-lite/selftest/selftest.ts'
 import { workloads } from '../../../jepsen-lite/workloads/index.ts'
-import { breaks as coreBreaks } from '../../sim/breaks.ts'
+import { breaks as coreBreaks } from '../../sim/mutations.ts'
 import { realDiskFolder } from '../../support/place.ts'
-import { breaks as systemBreaks } from '../../system/breaks.ts'
+import { breaks as systemBreaks } from '../../system/mutations.ts'
 
 const finder = { workload: 'queue', nemesis: 'kill', seconds: 1, seed: 5 }
 const bugOf = (find: string): PlantedBug => ({

@@ -1,6 +1,6 @@
 /** Appends to a log until its process is killed. Prints every index whose append has resolved. */
 import { writeSync } from 'node:fs'
-import { systemClock } from '../../../node/clock.ts'
+import { systemClock } from '../../../node/base/clock.ts'
 import { nodeFiles } from '../../../node/storage/files/node-files.ts'
 import { Wal } from '../../../node/storage/wal.ts'
 import { EntryType } from '../../../raft/index.ts'

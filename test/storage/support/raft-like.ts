@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { expect } from 'vitest'
 import type { GroupLog } from '../../../node/storage/group/group-log.ts'
-import { findMisfit } from '../../../node/storage/start/fit.ts'
+import { findMisfit } from '../../../node/storage/start/reconcile.ts'
 import type { RecoveryReport } from '../../../node/storage/start/recovery-report.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../../node/storage/store/segment-manifest.ts'
 import type { Wal } from '../../../node/storage/wal.ts'

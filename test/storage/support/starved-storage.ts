@@ -4,10 +4,10 @@
  */
 import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
-import { systemClock } from '../../../node/clock.ts'
+import { systemClock } from '../../../node/base/clock.ts'
 import { nodeFiles } from '../../../node/storage/files/node-files.ts'
-import { Patience } from '../../../node/storage/files/patience.ts'
-import { patientFiles } from '../../../node/storage/files/patient-files.ts'
+import { patientFiles } from '../../../node/storage/files/retrying-files.ts'
+import { Patience } from '../../../node/storage/files/shortage-retry.ts'
 import { LevelStore } from '../../../node/storage/store/level-store.ts'
 import { Wal } from '../../../node/storage/wal.ts'
 import { EntryType } from '../../../raft/index.ts'

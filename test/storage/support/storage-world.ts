@@ -5,8 +5,8 @@
 
 import { type NodeStorage, openStorage, type StorageOptions } from '../../../node/storage/open-storage.ts'
 import { type CheckpointOrigin, Checkpoints } from '../../../node/storage/store/checkpoints.ts'
-import { ListedStore } from '../../../node/storage/store/listed-store.ts'
 import type { Store } from '../../../node/storage/store/store.ts'
+import { ListedStore } from '../../../node/storage/store/verified-store.ts'
 import { type Entry, EntryType, type LogStorage, type SnapshotMark } from '../../../raft/index.ts'
 import { SimulatedStore } from '../../simulation/simulated-store.ts'
 import { Random } from '../../support/random.ts'

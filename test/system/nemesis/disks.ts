@@ -1,5 +1,5 @@
 /** Faults of disks: failing, full, emptied, rotten. */
-import type { Undo } from '../../simulation/realm.ts'
+import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { Bearable } from './bearable.ts'
 import type { Processes } from './processes.ts'

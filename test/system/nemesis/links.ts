@@ -1,6 +1,6 @@
 /** Faults of the network: ways that are cut, sockets that break, bad weather. */
 import type { CommonFaults } from '../../simulation/common-faults.ts'
-import type { Undo } from '../../simulation/realm.ts'
+import type { Undo } from '../../simulation/fault-target.ts'
 import type { Weather } from '../network.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { Realm } from './realm.ts'

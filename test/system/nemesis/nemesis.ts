@@ -5,7 +5,7 @@
  * Never: damages what the cluster does not promise to survive (bearable.ts).
  */
 import { CommonFaults } from '../../simulation/common-faults.ts'
-import type { Begin } from '../../simulation/realm.ts'
+import type { Begin } from '../../simulation/fault-target.ts'
 import type { Weather } from '../network.ts'
 import type { Moment, SimulatedNode } from '../node.ts'
 import type { FaultKind } from '../swarm.ts'

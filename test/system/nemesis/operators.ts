@@ -1,7 +1,7 @@
 /** Operators who take members out, add them, and hand leadership over. */
-import type { NodeCore } from '../../../node/core.ts'
+import type { NodeCore } from '../../../node/core/core.ts'
 import type { MembershipOperation } from '../../../node/members/membership-operations.ts'
-import type { Undo } from '../../simulation/realm.ts'
+import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
 import { isMeshError } from '../program.ts'
 import type { Bearable } from './bearable.ts'

@@ -1,5 +1,5 @@
 /** Faults of processes and machines: they crash, stop, and come back. */
-import type { Undo } from '../../simulation/realm.ts'
+import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { Bearable } from './bearable.ts'
 import type { Realm } from './realm.ts'

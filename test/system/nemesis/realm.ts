@@ -1,6 +1,6 @@
 /** What the nemesis has power over, and what it has done so far. */
-import type { NodeCore } from '../../../node/core.ts'
-import { Realm as CommonRealm, type RealmParts } from '../../simulation/realm.ts'
+import type { NodeCore } from '../../../node/core/core.ts'
+import { Realm as CommonRealm, type RealmParts } from '../../simulation/fault-target.ts'
 import type { Network, Weather } from '../network.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { FaultKind, Swarm } from '../swarm.ts'

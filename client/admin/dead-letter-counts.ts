@@ -1,0 +1,65 @@
+/**
+ * Finds dead letters in all queues. Settings alone do not tell where they are: dead letters stay in their queue when the
+ * setting `deadLetter` changes, or when the queue that they came from is deleted. So every queue with waiting messages is
+ * queried.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import type { CallOptions } from '../base/abort.ts'
+import type { DeadLetterCount, Queue, QueueFigures } from '../queue/queue.ts'
+import type { Admin } from './admin.ts'
+
+export interface LocatedDeadLetterCount extends DeadLetterCount {
+  /** The queue in which they wait. `queue` is the one that they came from. */
+  readonly deadLetterQueue: string
+}
+
+/** The queue that gets the dead letters of all queues that name no other one. */
+export const DEFAULT_DEAD_LETTER_QUEUE = 'meshmq.dead-letters'
+const CONCURRENT_QUERIES_MAX = 16
+const PAGE_ROWS = 500
+
+interface QueueSource {
+  readonly admin: Admin
+  queue(name: string): Queue
+}
+
+export async function countDeadLetters(client: QueueSource, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
+  const queues = await listQueues(client.admin, options)
+  const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
+  // A user may see its own dead letters in a queue that is not in its list.
+  const named = queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))
+  const names = [...new Set([DEFAULT_DEAD_LETTER_QUEUE, ...[...filled, ...named].sort()])]
+  const counts: LocatedDeadLetterCount[] = []
+  for (let at = 0; at < names.length; at += CONCURRENT_QUERIES_MAX) {
+    const asked = names.slice(at, at + CONCURRENT_QUERIES_MAX).map((name) => countIn(client.queue(name), options))
+    for (const found of await Promise.all(asked)) for (const count of found) counts.push(count)
+  }
+  return counts
+}
+
+async function countIn(queue: Queue, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
+  try {
+    return (await queue.deadLetterCounts(options)).map((count) => ({ ...count, deadLetterQueue: queue.name }))
+  } catch (error) {
+    if (!(error instanceof MeshError)) throw error
+    // A user who may not look into the default queue must not conclude that it has no dead letters.
+    const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEFAULT_DEAD_LETTER_QUEUE
+    if (error.code === 'NotFound' || isHidden) return []
+    throw error
+  }
+}
+
+/** The queues that the user may see. If one answer cannot hold them all: those with waiting messages. */
+async function listQueues(admin: Admin, options: CallOptions): Promise<readonly QueueFigures[]> {
+  try {
+    return await admin.queues({ consistent: true, ...options })
+  } catch (error) {
+    if (!(error instanceof MeshError) || error.code !== 'LimitExceeded') throw error
+  }
+  const filled: QueueFigures[] = []
+  for (let offset = 0; filled.length === offset; offset += PAGE_ROWS) {
+    const { queues } = await admin.queuePage({ sort: 'ready', descending: true, offset, limit: PAGE_ROWS, ...options })
+    filled.push(...queues.filter(({ ready }) => ready > 0))
+  }
+  return filled
+}

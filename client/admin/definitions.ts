@@ -1,0 +1,162 @@
+/** Definitions: what is set up in a cluster, to be kept in a file and set up elsewhere. */
+import { MeshError } from '../../wire/errors.ts'
+import type { DefinedQueue, Definitions as Part } from '../../wire/frames/session.ts'
+import {
+  type ExchangeKind,
+  type ExchangeSettings,
+  type ExchangeSource,
+  exchangeKinds,
+} from '../../wire/model/exchange.ts'
+import { checkExchangeName, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
+import { type ChangeableSettings, isQueueSetting } from '../../wire/model/queue-settings.ts'
+import type { QuotaChanges } from '../../wire/model/quotas.ts'
+import {
+  type DeniedPatterns,
+  loginNameProblem,
+  PASSWORD_HASH,
+  TOKEN_DIGEST,
+  type UserRights,
+} from '../../wire/model/rights.ts'
+import { refuseUnknown } from '../base/options.ts'
+import { checkSetting } from '../queue/queue-settings.ts'
+import type { Session } from '../session.ts'
+import { checkPermissions } from './users.ts'
+
+export interface Definitions {
+  readonly queues?: readonly {
+    readonly queue: string
+    readonly durable?: boolean
+    /** As programs have declared them. */
+    readonly settings?: ChangeableSettings
+    /** Patterns of topics. */
+    readonly bindings?: readonly string[]
+    /** Bindings by which exchanges pass messages on to the queue. */
+    readonly boundTo?: readonly ExchangeSource[]
+  }[]
+  readonly exchanges?: readonly (Partial<ExchangeSettings> & {
+    readonly exchange: string
+    /** Bindings by which other exchanges pass messages on to it. */
+    readonly boundTo?: readonly ExchangeSource[]
+  })[]
+  /** What `setQueues` has set, in that order. */
+  readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
+  readonly users?: readonly {
+    readonly user: string
+    /** A hash. An empty string takes the password away. */
+    readonly password?: string
+    /** Digests by the names of the tokens. */
+    readonly tokens?: Readonly<Record<string, string>>
+    readonly rights?: UserRights
+    readonly denied?: DeniedPatterns
+    readonly quotas?: QuotaChanges
+  }[]
+}
+
+const EXCHANGE_FIELDS = ['exchange', 'kind', 'durable', 'autoDelete', 'internal', 'alternate', 'boundTo']
+
+const USER_FIELDS = ['user', 'password', 'tokens', 'rights', 'denied', 'quotas']
+
+export async function exportDefinitions({ requests }: Session, signal: AbortSignal | undefined): Promise<Definitions> {
+  const queues: DefinedQueue[] = []
+  let first: Part | undefined
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const part = (await requests.query('definitions', { name: after, consistent: true }, { signal })) as Part
+    first ??= part
+    queues.push(...part.queues)
+    after = part.after
+  }
+  const { exchanges = [], settings = [], users = [] } = first ?? {}
+  return { queues, ...(exchanges.length > 0 && { exchanges }), settings, users }
+}
+
+/** Throws MeshError Validation if the value is no definitions. */
+export function readDefinitions(value: unknown): Definitions {
+  const known = ['queues', 'exchanges', 'settings', 'users']
+  const { queues, exchanges, settings, users } = fieldsOf('the definitions', value, known)
+  for (const each of listOf('queues', queues)) {
+    const {
+      queue,
+      bindings,
+      settings: declared,
+      boundTo,
+    } = fieldsOf('a queue', each, ['queue', 'durable', 'settings', 'bindings', 'boundTo'])
+    checkQueueName(queue)
+    checkSources(`'${queue}'`, boundTo)
+    for (const pattern of listOf(`bindings of '${queue}'`, bindings)) checkPattern(pattern)
+    checkSettings(`settings of '${queue}'`, declared)
+  }
+  for (const each of listOf('exchanges', exchanges)) {
+    const { exchange, kind, boundTo } = fieldsOf('an exchange', each, EXCHANGE_FIELDS)
+    checkExchangeName(exchange)
+    if (!exchangeKinds.includes(kind as ExchangeKind)) {
+      throw new MeshError(
+        'Validation',
+        `the kind of the exchange '${exchange}' must be one of ${exchangeKinds.join(', ')}`,
+      )
+    }
+    checkSources(`'${exchange}'`, boundTo)
+  }
+  for (const each of listOf('settings', settings)) {
+    const { queues: pattern, settings: set } = fieldsOf('a row of settings', each, ['queues', 'settings'])
+    checkPattern(pattern)
+    checkSettings(`settings of '${pattern}'`, set)
+  }
+  for (const each of listOf('users', users)) {
+    const fields = fieldsOf('a user', each, USER_FIELDS)
+    try {
+      checkUser(fields)
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+      throw new MeshError(error.code, `the user '${fields.user}': ${error.message}`)
+    }
+  }
+  return value as Definitions
+}
+
+function checkUser(fields: Readonly<Record<string, unknown>>): void {
+  const { user, password, tokens = {}, rights = {}, denied = {}, quotas = {} } = fields
+  const has = (value: unknown, form: RegExp) => typeof value === 'string' && form.test(value)
+  const problems = [
+    typeof user === 'string' ? loginNameProblem('user', user) : 'the name must be a string',
+    password && !has(password, PASSWORD_HASH) ? 'the password is not a hash as an export has it' : undefined,
+    ...Object.entries(fieldsOf('tokens', tokens)).map(([name, digest]) => {
+      const isDigest = digest === null || has(digest, TOKEN_DIGEST)
+      return isDigest ? loginNameProblem('token', name) : `the token '${name}' is not a digest as an export has it`
+    }),
+  ]
+  const problem = problems.find((each) => each !== undefined)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+  checkPermissions({
+    rights: fieldsOf('rights', rights),
+    denied: fieldsOf('denied', denied),
+    quotas: fieldsOf('quotas', quotas),
+  })
+}
+
+function checkSources(of: string, boundTo: unknown): void {
+  for (const each of listOf(`boundTo of ${of}`, boundTo)) {
+    const { exchange, key } = fieldsOf(`a binding of ${of}`, each, ['exchange', 'key', 'arguments'])
+    checkExchangeName(exchange)
+    if (typeof key !== 'string') throw new MeshError('Validation', `a binding of ${of} has no key`)
+  }
+}
+
+function checkSettings(what: string, settings: unknown = {}): void {
+  for (const [name, value] of Object.entries(fieldsOf(what, settings))) {
+    if (!isQueueSetting(name)) throw new MeshError('Validation', `${what}: there is no setting '${name}'`)
+    checkSetting(name, value)
+  }
+}
+
+function fieldsOf(what: string, value: unknown, known?: readonly string[]): Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    throw new MeshError('Validation', `${what} must be an object`)
+  }
+  if (known !== undefined) refuseUnknown(what, value, known)
+  return value as Readonly<Record<string, unknown>>
+}
+
+function listOf(what: string, value: unknown = []): readonly unknown[] {
+  if (!Array.isArray(value)) throw new MeshError('Validation', `${what} must be a list`)
+  return value
+}

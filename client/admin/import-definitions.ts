@@ -1,0 +1,165 @@
+/**
+ * Imports definitions. They may be too many for one log entry, so each part is a command of its own. The node first tries
+ * all of them on a copy of what is set up. So an import that the cluster refuses changes nothing.
+ */
+
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { DryRunResult, Query } from '../../wire/frames/session.ts'
+import { standingExchanges } from '../../wire/model/exchange.ts'
+import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
+import { encode } from '../../wire/values/msgpack.ts'
+import { defined, type Settings } from '../base/options.ts'
+import { askNewer } from '../request/optional-query.ts'
+import type { Session } from '../session.ts'
+import type { Definitions } from './definitions.ts'
+import { refuseLockout, untilLimitsApply } from './users.ts'
+
+type Queue = NonNullable<Definitions['queues']>[number]
+type User = NonNullable<Definitions['users']>[number]
+
+/** A command, and the part of the definitions that it comes from, for errors. */
+interface Part {
+  readonly about: string
+  readonly command: ControlCommand
+}
+
+/** Commands that are under way at a time. */
+const COMMANDS_MAX = 100
+/** A query of the dry run takes no further command beyond this many bytes. */
+const QUERY_BYTES_MAX = 256 * 1024
+
+/** The definitions must have passed `readDefinitions`. */
+export async function importDefinitions(
+  definitions: Definitions,
+  session: Session,
+  settings: Settings,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  // The first user ends the access of clients without a login. So it must be an admin, and all users are set up together.
+  const users = (definitions.users ?? []).toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
+  if (users[0] !== undefined) await refuseLockout(session, users[0], signal)
+  await untilSupported(definitions, session, settings, signal)
+  const ask: Ask = (query) => askNewer(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
+  const begun = await ask({ consistent: true }).catch((error: unknown) => {
+    // A node of an older release has no dry run, and still takes imports.
+    if (error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')) return undefined
+    throw error
+  })
+  // A change of the client's own user may take its rights away, or end its connection.
+  const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
+  const [setup, logins] = [setupParts(definitions), ownLast.map(userPart)]
+  if (begun !== undefined) await dryRun([...setup, ...logins], ask)
+  const send = async ({ about, command }: Part) => {
+    // Messages may arrive through a binding before its outcome does.
+    if (command.type === 'bind') session.ownBindings.add(command.queue, command.pattern)
+    await session.publisher.command(command, settings.publishTimeoutMs, undefined, signal).catch((cause: unknown) => {
+      if (!(cause instanceof MeshError)) throw cause
+      const message = `${about}: ${cause.message}. Other parts may be imported; import the definitions again`
+      throw new MeshError(cause.code, message, { outcome: 'unknown', cause })
+    })
+  }
+  for (const group of groupsOf(setup, () => 0)) await Promise.all(group.map(send))
+  await Promise.all(logins.map(send))
+}
+
+type Ask = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
+
+/** Rejects with the refusal of the first part that the cluster would refuse. */
+async function dryRun(parts: readonly Part[], ask: Ask): Promise<void> {
+  const encoded = parts.map(({ command }) => encode(command))
+  let offset = 0
+  for (const commands of groupsOf(encoded, ({ length }) => length)) {
+    const { refused } = await ask({ commands, offset })
+    if (refused !== undefined) {
+      const { about } = parts[offset + refused.position]!
+      throw new MeshError(refused.code, `nothing was imported: ${about}: ${refused.message}`)
+    }
+    offset += commands.length
+  }
+  await ask({ offset })
+}
+
+function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generator<T[]> {
+  let group: T[] = []
+  let bytes = 0
+  for (const each of all) {
+    if (group.length === COMMANDS_MAX || (group.length > 0 && bytes + bytesOf(each) > QUERY_BYTES_MAX)) {
+      yield group
+      group = []
+      bytes = 0
+    }
+    group.push(each)
+    bytes += bytesOf(each)
+  }
+  if (group.length > 0) yield group
+}
+
+async function untilSupported(
+  { queues = [], settings: overrides = [], users = [] }: Definitions,
+  session: Session,
+  settings: Settings,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  for (const name of new Set([...queues, ...overrides].flatMap((each) => Object.keys(each.settings ?? {})))) {
+    const { machineVersion } = queueSettings[name as QueueSettingName]
+    await session.machineVersion.until(machineVersion, `setting '${name}'`, settings.publishTimeoutMs, signal)
+  }
+  for (const user of users) await untilLimitsApply(session, settings, user, signal)
+}
+
+/** All but the users. What a part names comes before it. */
+function setupParts({ queues = [], exchanges = [], settings: overrides = [] }: Definitions): Part[] {
+  const parts: Part[] = []
+  const add = (noun: string, name: string, command: ControlCommand) =>
+    parts.push({ about: `the ${noun} '${name}'`, command })
+  for (const { boundTo, kind, ...rest } of exchanges) {
+    if (Object.hasOwn(standingExchanges, rest.exchange)) continue
+    add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })
+  }
+  for (const { queue, durable, settings } of deadLetterQueuesFirst(queues)) {
+    add('queue', queue, { type: 'configureQueue', queue, settings: defined({ durable, ...settings }) })
+  }
+  // Of two patterns that are alike otherwise, the later one wins.
+  for (const { queues: pattern, settings = {} } of overrides) {
+    if (Object.keys(defined(settings)).length === 0) continue
+    add('settings of', pattern, { type: 'overrideSettings', queues: pattern, settings: defined(settings) })
+  }
+  for (const { exchange: toExchange, boundTo = [] } of exchanges) {
+    for (const source of boundTo) add('exchange', toExchange, { type: 'bindExchange', toExchange, ...source })
+  }
+  for (const { queue, bindings = [], boundTo = [] } of queues) {
+    for (const pattern of bindings) add('queue', queue, { type: 'bind', queue, pattern })
+    for (const source of boundTo) add('queue', queue, { type: 'bindExchange', queue, ...source })
+  }
+  return parts
+}
+
+/** Puts each queue after the one that gets its dead letters. So it gets all its settings in one command. */
+function deadLetterQueuesFirst(queues: readonly Queue[]): Set<Queue> {
+  const byName = new Map(queues.toReversed().map((each) => [each.queue, each]))
+  const ordered = new Set<Queue>()
+  for (const first of queues) {
+    const chain = new Set<Queue>()
+    for (let at: Queue | undefined = first; at !== undefined && !ordered.has(at) && !chain.has(at); ) {
+      chain.add(at)
+      const next: unknown = at.settings?.deadLetter
+      at = typeof next === 'string' ? byName.get(next) : undefined
+    }
+    for (const each of [...chain].reverse()) ordered.add(each)
+  }
+  return ordered
+}
+
+function userPart({ password, ...rest }: User): Part {
+  const command = {
+    type: 'setUser',
+    ...defined(rest),
+    ...(password !== undefined && { password: password || null }),
+  } as const
+  return { about: `the user '${rest.user}'`, command }
+}
+
+function isAdmin({ password, tokens = {}, rights }: User): boolean {
+  return rights?.admin === true && (Boolean(password) || Object.keys(tokens).length > 0)
+}

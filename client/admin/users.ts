@@ -1,0 +1,153 @@
+/** The users of the cluster: who may log in, and what each may do. */
+
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { UserInfo } from '../../wire/frames/session.ts'
+import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
+import {
+  type DeniedPatterns,
+  deniedProblem,
+  loginNameProblem,
+  patternRights,
+  plainRights,
+  rightProblem,
+  type UserRights,
+} from '../../wire/model/rights.ts'
+import { type CallOptions, signalOf } from '../base/abort.ts'
+import { defined, refuseUnknown, type Settings } from '../base/options.ts'
+import type { Session } from '../session.ts'
+
+/** The machine version that brought users. */
+const USERS_VERSION = 4
+/** The one that brought quotas and denied patterns. */
+const QUOTAS_VERSION = 5
+const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)]
+
+/** What `setUser` changes. All else stays as it is. */
+export interface UserChanges {
+  /** Null takes the password away. */
+  readonly password?: string | null
+  /** Tokens by names of your choice, each of 16 characters or more. Null takes one away. So a token can be replaced without a gap. */
+  readonly tokens?: Readonly<Record<string, string | null>>
+  /** Each right that is named here is replaced. An empty list or `false` takes it away. */
+  readonly rights?: UserRights
+  /** Exceptions from the rights: what these patterns match is refused. Each list that is named here is replaced. */
+  readonly denied?: DeniedPatterns
+  /** The most queues, dedup ids and connections that the user may have. Null removes a quota. Default: no limit. */
+  readonly quotas?: QuotaChanges
+}
+
+type Limits = Pick<UserChanges, 'rights' | 'denied' | 'quotas'>
+
+/** Throws MeshError Validation if a right, a denied pattern or a quota is not valid. */
+export function checkPermissions({ rights, denied, quotas }: Limits): void {
+  refuseUnknown('rights', rights, RIGHTS)
+  refuseUnknown('denied', denied, Object.keys(patternRights))
+  refuseUnknown('quotas', quotas, QUOTAS)
+  const parts = [
+    [rights, rightProblem],
+    [denied, deniedProblem],
+    [quotas, quotaProblem],
+  ] as const
+  for (const [part, problemOf] of parts) {
+    for (const [name, value] of Object.entries(defined(part ?? {}))) {
+      const problem = problemOf(name, value)
+      if (problem !== undefined) throw new MeshError('Validation', problem)
+    }
+  }
+}
+
+/** Waits until the cluster knows all that the changes name. Older rules would ignore quotas and denied patterns. */
+export async function untilLimitsApply(
+  session: Session,
+  settings: Settings,
+  { denied = {}, quotas = {} }: Limits,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
+  await session.machineVersion.until(QUOTAS_VERSION, 'quotas and denied patterns', settings.publishTimeoutMs, signal)
+}
+
+export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
+  const signal = signalOf(options)
+  await untilSupported(session, settings, signal)
+  return (await usersOf(session, signal)).users
+}
+
+export async function setUser(
+  session: Session,
+  settings: Settings,
+  user: string,
+  changes: UserChanges,
+  options?: CallOptions,
+): Promise<void> {
+  checkName('user', user)
+  refuseUnknown('setUser', changes, ['password', 'tokens', 'rights', 'denied', 'quotas'], 'second')
+  const { password, tokens, rights, denied, quotas } = changes ?? {}
+  checkPermissions(changes ?? {})
+  for (const name of Object.keys(tokens ?? {})) checkName('token', name)
+  const signal = signalOf(options)
+  await untilSupported(session, settings, signal)
+  await untilLimitsApply(session, settings, changes ?? {}, signal)
+  await refuseLockout(session, changes, signal)
+  const hash = (what: 'hashPassword' | 'digestToken', secret: string | null) =>
+    secret === null ? null : (session.requests.query(what, { secret }, { signal }) as Promise<string>)
+  const digests: Record<string, string | null> = {}
+  for (const [name, token] of Object.entries(tokens ?? {})) digests[name] = await hash('digestToken', token)
+  await command(session, settings, signal, {
+    type: 'setUser',
+    user,
+    ...(password !== undefined && { password: await hash('hashPassword', password) }),
+    ...(tokens !== undefined && { tokens: digests }),
+    ...(rights !== undefined && { rights: defined(rights) }),
+    ...(denied !== undefined && { denied: defined(denied) }),
+    ...(quotas !== undefined && { quotas: defined(quotas) }),
+  })
+}
+
+export async function removeUser(
+  session: Session,
+  settings: Settings,
+  user: string,
+  options?: CallOptions,
+): Promise<void> {
+  checkName('user', user)
+  const signal = signalOf(options)
+  await untilSupported(session, settings, signal)
+  await command(session, settings, signal, { type: 'removeUser', user })
+}
+
+async function command(session: Session, settings: Settings, signal: AbortSignal | undefined, command: ControlCommand) {
+  await session.publisher.command(command, settings.publishTimeoutMs, undefined, signal)
+}
+
+/** Until the first user is there, everybody may do everything. Then nobody else gets in, so that one must be an admin. */
+export async function refuseLockout(
+  session: Session,
+  changes: UserChanges,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { isOpen } = await usersOf(session, signal).catch((error: unknown) => {
+    // Whoever is refused has logged in. The cluster decides on the change itself, which may be the user's own password.
+    if (error instanceof MeshError && error.code === 'Forbidden') return { isOpen: false }
+    throw error
+  })
+  const canLogIn = Boolean(changes?.password) || Object.values(changes?.tokens ?? {}).some(Boolean)
+  if (!isOpen || (changes?.rights?.admin === true && canLogIn)) return
+  const why = 'the first user of a cluster without tokens must be able to make others'
+  throw new MeshError('Precondition', `${why}: give it the right 'admin', and a password or a token`)
+}
+
+async function usersOf(session: Session, signal: AbortSignal | undefined) {
+  const answer = await session.requests.query('users', { consistent: true }, { signal })
+  return answer as { readonly users: UserInfo[]; readonly isOpen: boolean }
+}
+
+async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {
+  await session.machineVersion.until(USERS_VERSION, 'users', settings.publishTimeoutMs, signal)
+}
+
+function checkName(noun: 'user' | 'token', name: unknown): void {
+  const problem = typeof name === 'string' ? loginNameProblem(noun, name) : `the name of the ${noun} must be a string`
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+}

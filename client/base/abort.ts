@@ -1,0 +1,77 @@
+/**
+ * Lets many calls share one abort signal. Each signal gets one listener, however many calls wait for it. One signal for
+ * the whole process is common, and Node takes eleven listeners for a leak.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import { isOptions } from './options.ts'
+
+/**
+ * The options of calls that have no others. Calls that had no options in the first release have two signatures, one of
+ * them without options. So functions such as `message.ack` still fit wherever they are passed on.
+ */
+export interface CallOptions {
+  /** Ends the waiting. The error says whether the call may have taken effect. */
+  readonly signal?: AbortSignal
+}
+
+interface Watch {
+  readonly callbacks: Set<() => void>
+  readonly listener: () => void
+}
+
+const watches = new WeakMap<AbortSignal, Watch>()
+
+/** Calls `callback` once if the signal is aborted from now on. The returned function cancels this. */
+export function onAbort(signal: AbortSignal, callback: () => void): () => void {
+  // A new function for each call, since the same callback may be given twice.
+  const call = () => callback()
+  const { callbacks } = watches.get(signal) ?? watch(signal)
+  callbacks.add(call)
+  return () => {
+    if (callbacks.delete(call) && callbacks.size === 0) unwatch(signal)
+  }
+}
+
+function watch(signal: AbortSignal): Watch {
+  const callbacks = new Set<() => void>()
+  const listener = () => {
+    watches.delete(signal)
+    for (const call of callbacks) call()
+  }
+  const made = { callbacks, listener }
+  watches.set(signal, made)
+  signal.addEventListener('abort', listener, { once: true })
+  return made
+}
+
+function unwatch(signal: AbortSignal): void {
+  const { listener } = watches.get(signal) ?? {}
+  if (listener !== undefined) signal.removeEventListener('abort', listener)
+  watches.delete(signal)
+}
+
+export function aborted(signal: AbortSignal, outcome: 'unknown' | 'not-applied'): MeshError {
+  return new MeshError('Aborted', 'the caller aborted', { outcome, cause: signal.reason })
+}
+
+/**
+ * Returns the signal of a call that had no options in the first release. Programs may pass it something else, as in
+ * `patterns.forEach(queue.bind, queue)` or `stored.then(message.ack.bind(message))`. That has no meaning, as before.
+ */
+export function signalOf(options: unknown): AbortSignal | undefined {
+  const signal = isOptions(options) ? (options.signal as Partial<AbortSignal> | undefined) : undefined
+  return typeof signal?.aborted === 'boolean' ? (signal as AbortSignal) : undefined
+}
+
+/**
+ * Calls `start`, and settles as its promise does, or rejects as soon as the signal is aborted. What was started goes on
+ * then, so its outcome is unknown.
+ */
+export function abortable<T>(signal: AbortSignal | undefined, start: () => Promise<T>): Promise<T> {
+  if (signal === undefined) return start()
+  if (signal.aborted) return Promise.reject(aborted(signal, 'not-applied'))
+  return new Promise((resolve, reject) => {
+    const cancel = onAbort(signal, () => reject(aborted(signal, 'unknown')))
+    start().then(resolve, reject).finally(cancel)
+  })
+}

@@ -1,0 +1,47 @@
+/**
+ * Adds the caller to the stack of an error. The error of a refused call is created when a frame arrives or a timer fires,
+ * so its own stack has only the SDK in it.
+ *
+ * Recording a stack with each call would cost more than the call. But inside a promise callback V8 lists the async
+ * functions that await the result, provided that each promise on the way has just one listener. So only failed calls pay.
+ */
+import { MeshError } from '../../wire/errors.ts'
+
+/** A line of a stack of V8, unless it is about the event loop of Node. */
+const CALLER_FRAME = /^\s+at (?!.*node:internal)/
+
+/** The stacks that errors had before a caller was added. */
+const originalStacks = new WeakMap<MeshError, string>()
+
+/** Throws the error with the awaiting functions in its stack. Pass it to `catch` of the promise that the caller gets. */
+export function throwWithCaller(error: unknown): never {
+  if (!(error instanceof MeshError)) throw error
+  const captured = { stack: '' }
+  Error.captureStackTrace?.(captured, throwWithCaller)
+  const callers = String(captured.stack)
+    .split('\n')
+    .filter((line) => CALLER_FRAME.test(line))
+  if (callers.length === 0) throw error
+  // One error may fail many calls, for example when the client closes. Each further caller gets a copy.
+  const shared = originalStacks.get(error)
+  const own = shared === undefined ? error : copyOf(error)
+  const original = shared ?? error.stack ?? ''
+  originalStacks.set(own, original)
+  const known = original.split('\n')
+  own.stack = [original, ...callers.filter((line) => !known.includes(line))].join('\n')
+  throw own
+}
+
+/**
+ * Rejects a promise through its `resolve`, with the same effect as `throwWithCaller`. This is for the most frequent
+ * calls, which should not pay for a second promise when they succeed.
+ */
+export function rejectWithCaller(resolve: (rejected: Promise<never>) => void, error: unknown): void {
+  // The first step gives `resolve` time to link the two promises.
+  const linked = Promise.resolve().then(() => error)
+  resolve(linked.then(throwWithCaller))
+}
+
+function copyOf(error: MeshError): MeshError {
+  return Object.assign(new MeshError(error.code, error.message, { cause: error.cause }), error)
+}

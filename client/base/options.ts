@@ -1,0 +1,343 @@
+/** The options of `connect`. They are checked once, and all defaults and bounds of the client are here. */
+import { MeshError } from '../../wire/errors.ts'
+import { limits } from '../../wire/limits.ts'
+import type { Telemetry } from '../tracing/telemetry.ts'
+import type { Clock } from './clock.ts'
+import { ConsoleLogger } from './console-logger.ts'
+import { guarded, type Logger, silentLogger } from './logger.ts'
+import { CLIENT_TLS_OPTIONS, type ClientTlsOptions, checkClientTls } from './tls-options.ts'
+
+/** All durations in milliseconds. */
+export interface ConnectOptions {
+  /**
+   * Nodes of one cluster, `ws://host:port`, or `wss://host:port` with TLS. Any of them will do. Without servers `connect` takes those in
+   * the environment variable MESHMQ_SERVERS (separated by commas; only in Node), or else the cluster that `meshmq dev`
+   * starts on this machine.
+   */
+  readonly servers: string | readonly string[]
+  /**
+   * Which server comes first, at the start and when a stopping node sends the client on. `random`: any server, so that
+   * many clients spread over the nodes. `listed`: the order of `servers`, for example with the nearest node first.
+   * After a lost connection the client always tries the next server. Default `random`.
+   */
+  readonly serverOrder?: 'random' | 'listed'
+  /** The client's name in listings and logs of the cluster. At most 255 characters. */
+  readonly name?: string
+  readonly token?: string
+  /** For servers with `wss://`, and only in Node: whom the client trusts. */
+  readonly tls?: ClientTlsOptions
+  /** A user of the cluster, with `password`. In place of a token. */
+  readonly user?: string
+  readonly password?: string
+  /** Aborts the first connect; afterwards it has no effect. */
+  readonly signal?: AbortSignal
+  /** How long `connect` keeps trying. Default 10 000. */
+  readonly connectTimeoutMs?: number
+  /** How long publishes, settles and declarations wait before they fail. Default 30 000. */
+  readonly publishTimeoutMs?: number
+  /** How long requests and queries wait before they fail. Default 5 000. */
+  readonly requestTimeoutMs?: number
+  /**
+   * Pauses between rounds over the servers. Each is random, up to `initialMs` at first, and doubles up to `maxMs`.
+   * Default 50 and 5 000; the client never gives up. False: a lost connection closes the client.
+   */
+  readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number } | false
+  /**
+   * The most bytes of publishes without an outcome, sent or not. Beyond it a publish fails with Overloaded. Default 64
+   * MiB.
+   */
+  readonly maxBufferedBytes?: number
+  /** The most publishes that are sent and have no outcome yet. Further ones wait. Default 16 384. */
+  readonly maxInFlight?: number
+  /**
+   * True: a message that no queue gets fails as Unroutable, unless its own options say otherwise. Default false.
+   */
+  readonly requireQueue?: boolean
+  /**
+   * Gets events that no promise reports: handlers that fail, connections that are lost and restored, lost sessions.
+   * Default: warnings and errors go to the console, where equal ones are counted. False: nothing is logged.
+   */
+  readonly logger?: Logger | false
+  /** Makes spans for a tracing system: `openTelemetry()` of `meshmq/opentelemetry`. Default: none. */
+  readonly telemetry?: Telemetry
+}
+
+export interface Settings {
+  readonly servers: readonly string[]
+  readonly serverOrder: 'random' | 'listed'
+  readonly name: string | undefined
+  readonly token: string | undefined
+  readonly tls: ClientTlsOptions | undefined
+  readonly user: string | undefined
+  readonly password: string | undefined
+  readonly signal: AbortSignal | undefined
+  readonly connectTimeoutMs: number
+  readonly publishTimeoutMs: number
+  readonly requestTimeoutMs: number
+  readonly reconnect: { readonly initialMs: number; readonly maxMs: number } | false
+  readonly maxBufferedBytes: number
+  readonly maxInFlight: number
+  readonly requireQueue: boolean
+  readonly logger: Logger
+  readonly telemetry: Telemetry | undefined
+  /** Writes the lines that the logger has only counted so far. */
+  readonly flushLogger: () => void
+}
+
+/** How long a message is extended while it is handled, unless its user says otherwise, milliseconds. */
+export const EXTEND_MAX_MS = 60 * 60_000
+
+const CONNECT_OPTIONS: readonly (keyof ConnectOptions)[] = [
+  'servers',
+  'serverOrder',
+  'name',
+  'token',
+  'tls',
+  'user',
+  'password',
+  'signal',
+  'connectTimeoutMs',
+  'publishTimeoutMs',
+  'requestTimeoutMs',
+  'reconnect',
+  'maxBufferedBytes',
+  'maxInFlight',
+  'requireQueue',
+  'logger',
+  'telemetry',
+]
+
+/** The argument of `connect`: all options, or the servers alone. */
+export type Connectable = string | readonly string[] | Partial<ConnectOptions>
+
+/**
+ * Joins the two arguments of `connect(servers, options)`. Throws MeshError Validation if both arguments hold options,
+ * or if both hold servers.
+ */
+export function withOptions(given: Connectable | undefined, more: Partial<ConnectOptions> | undefined) {
+  if (more === undefined) return given
+  if (given === undefined) return more
+  if (typeof given !== 'string' && !isList(given)) {
+    throw new MeshError('Validation', 'connect takes servers and options, or the options alone')
+  }
+  if (more.servers !== undefined) throw new MeshError('Validation', 'connect got servers twice')
+  return { ...more, servers: given }
+}
+
+/** `byDefault` are the servers to use if none are given. Throws MeshError Validation. */
+export function readOptions(
+  given: Connectable | undefined,
+  clock: Pick<Clock, 'now'>,
+  byDefault: readonly string[] = [],
+): Settings {
+  const options: Partial<ConnectOptions> =
+    typeof given === 'string' || isList(given) ? { servers: given } : (given ?? {})
+  refuseUnknown('connect', options, CONNECT_OPTIONS)
+  const { reconnect = {} } = options
+  if (typeof reconnect !== 'boolean') refuseUnknown('reconnect', reconnect, ['initialMs', 'maxMs'])
+  return {
+    servers: serversOf(options.servers ?? byDefault),
+    serverOrder: serverOrderOf(options.serverOrder),
+    name: textOf('name', options.name, limits.nameBytesMax),
+    // A configuration file may contain a token of digits as a number.
+    token: textOf('token', typeof options.token === 'number' ? String(options.token) : options.token),
+    tls: tlsOf(options.tls),
+    ...userOf(options),
+    signal: options.signal,
+    connectTimeoutMs: positive('connectTimeoutMs', options.connectTimeoutMs, 10_000),
+    publishTimeoutMs: positive('publishTimeoutMs', options.publishTimeoutMs, 30_000),
+    requestTimeoutMs: positive('requestTimeoutMs', options.requestTimeoutMs, 5_000),
+    reconnect: reconnect && {
+      initialMs: positive('reconnect.initialMs', reconnect.initialMs, 50),
+      maxMs: positive('reconnect.maxMs', reconnect.maxMs, 5_000),
+    },
+    maxBufferedBytes: positive('maxBufferedBytes', options.maxBufferedBytes, 64 * 1024 * 1024),
+    maxInFlight: integer('maxInFlight', options.maxInFlight, 16_384, Number.MAX_SAFE_INTEGER),
+    requireQueue: flag('requireQueue', options.requireQueue, false),
+    ...loggerOf(options.logger, clock),
+    telemetry: telemetryOf(options.telemetry),
+  }
+}
+
+function isList(given: readonly string[] | Partial<ConnectOptions> | undefined): given is readonly string[] {
+  return Array.isArray(given)
+}
+
+/** Takes a Set as well as a list, as the first release did. */
+function serversOf(given: string | Iterable<string>): string[] {
+  const isIterable = typeof given === 'object' && Symbol.iterator in given
+  const servers: unknown[] = isIterable ? [...given] : [given]
+  if (!servers.every((server) => typeof server === 'string')) {
+    throw new MeshError('Validation', 'servers must be an address, or a list of them')
+  }
+  if (servers.length === 0) throw new MeshError('Validation', 'no servers to connect to')
+  return servers
+}
+
+/** Checks a text of at most `charsMax` characters. Returns undefined for null. */
+function textOf(option: string, value: string | undefined | null, charsMax = Number.POSITIVE_INFINITY) {
+  if (value === undefined || value === null) return undefined
+  if (typeof value !== 'string') throw new MeshError('Validation', `${option} must be a string, not a ${typeof value}`)
+  if (value.length > charsMax) throw new MeshError('Validation', `${option} has more than ${charsMax} characters`)
+  return value
+}
+
+function tlsOf(tls: ClientTlsOptions | undefined): ClientTlsOptions | undefined {
+  if (!tls) return undefined
+  refuseUnknown('tls', tls, CLIENT_TLS_OPTIONS)
+  checkClientTls(tls)
+  return { ...tls, rejectUnauthorized: flag('tls.rejectUnauthorized', tls.rejectUnauthorized, true) }
+}
+
+function userOf({ user, password, token }: Partial<ConnectOptions>): Pick<Settings, 'user' | 'password'> {
+  const login = { user: textOf('user', user), password: textOf('password', password) }
+  if ((login.user === undefined) !== (login.password === undefined)) {
+    throw new MeshError('Validation', 'connect needs user and password together')
+  }
+  if (login.user !== undefined && token !== undefined && token !== null) {
+    throw new MeshError('Validation', 'connect takes a token, or user and password, not both')
+  }
+  return login
+}
+
+function loggerOf(given: Logger | false | undefined, clock: Pick<Clock, 'now'>) {
+  if (given === false) return { logger: silentLogger, flushLogger: () => {} }
+  // null has always meant that no logger is given.
+  if (given !== undefined && given !== null) return { logger: guarded(given), flushLogger: () => {} }
+  const logger = new ConsoleLogger(clock)
+  return { logger: guarded(logger), flushLogger: () => logger.flush() }
+}
+
+function telemetryOf(given: Telemetry | undefined | null): Telemetry | undefined {
+  if (given === undefined || given === null) return undefined
+  if (typeof given.send === 'function' && typeof given.process === 'function') return given
+  throw new MeshError('Validation', 'telemetry must be what openTelemetry() of meshmq/opentelemetry returns')
+}
+
+function serverOrderOf(value: string | undefined): Settings['serverOrder'] {
+  if (value === undefined) return 'random'
+  if (value !== 'random' && value !== 'listed') {
+    throw new MeshError('Validation', `serverOrder must be 'random' or 'listed'`)
+  }
+  return value
+}
+
+/**
+ * Throws MeshError Validation if a call was given an option that it does not have, or a value that is no object with
+ * options. Otherwise a misspelt option would be ignored, and its user would rely on it. An option that is undefined
+ * counts as absent, and so does null in place of the options.
+ *
+ * `place` says for the error which argument the options are. Without it they are the only one.
+ */
+export function refuseUnknown(
+  call: string,
+  options: unknown,
+  known: readonly string[],
+  place?: 'second' | 'third',
+): void {
+  // `isUrgent && { timeoutMs: 100 }` gives false, 0 or an empty string if there are no options.
+  if (!options) return
+  if (!isOptions(options)) {
+    const as = place === undefined ? 'an object with its options' : `options as its ${place} argument`
+    throw new MeshError('Validation', `${call} takes ${as}, not ${kindOf(options)}`)
+  }
+  for (const name in options) {
+    // A library may have added this name to every object, so it does not count as an option.
+    if (known.includes(name) || options[name] === undefined || name in Object.prototype) continue
+    const all = known.length === 0 ? 'takes none' : `has ${known.join(', ')}`
+    throw new MeshError('Validation', `${call} has no option '${name}'; it ${all}`)
+  }
+}
+
+/**
+ * Whether the value may hold options: an object literal, or an instance of a class of the user's. A list, Date, Map,
+ * AbortSignal and the like may not.
+ */
+export function isOptions(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false
+  return Object.getPrototypeOf(value) === Object.prototype || tagOf(value) === 'Object'
+}
+
+function kindOf(value: unknown): string {
+  if (typeof value !== 'object') return `a ${typeof value}`
+  const tag = tagOf(value)
+  return `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}`
+}
+
+/** What the language or the platform calls this kind of object: `Map`, `Date`, `AbortSignal`. */
+function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1)
+}
+
+/** Describes a value that a user gave, for an error. */
+function shown(value: unknown): string {
+  return typeof value === 'number' || typeof value === 'bigint' ? String(value) : kindOf(value)
+}
+
+/** A number above 0, or the default. Throws MeshError Validation. */
+export function positive(name: string, value: number | undefined, byDefault: number): number {
+  if (value === undefined) return byDefault
+  if (typeof value !== 'number' || !(value > 0)) {
+    throw new MeshError('Validation', `${name} must be a number above 0, not ${shown(value)}`)
+  }
+  return value
+}
+
+/** True or false, or the default. Throws MeshError Validation. */
+export function flag(name: string, value: boolean | undefined, byDefault: boolean): boolean {
+  if (value === undefined) return byDefault
+  if (typeof value !== 'boolean') {
+    throw new MeshError('Validation', `${name} must be true or false, not ${shown(value)}`)
+  }
+  return value
+}
+
+/** A whole number from 1 to `max`, or the default. Throws MeshError Validation. */
+export function integer(name: string, value: number | undefined, byDefault: number, max: number): number {
+  return value === undefined ? byDefault : wholeNumber(name, value, 1, max)
+}
+
+/** Throws MeshError Validation unless the value is a whole number from `min` to `max`. */
+export function wholeNumber(name: string, value: number, min: number, max: number): number {
+  if (!Number.isInteger(value) || value < min || value > max) {
+    throw new MeshError('Validation', `${name} must be a whole number from ${min} to ${max}, not ${shown(value)}`)
+  }
+  return value
+}
+
+/**
+ * A whole number of milliseconds, from 0 to `max`, which is the cluster's longest delay of a nack if it is not given.
+ * Fractions are rounded up. Throws MeshError Validation.
+ */
+export function delay(name: string, value: number, max: number = limits.delayMsMax): number {
+  if (typeof value !== 'number' || !(value >= 0) || value > max) {
+    throw new MeshError('Validation', `${name} must be from 0 to ${max} milliseconds, not ${shown(value)}`)
+  }
+  return Math.ceil(value)
+}
+
+/** Times before this one, in 1973, are mostly seconds by mistake. */
+const TIME_MS_MIN = 1e11
+
+/** A date, or milliseconds since 1970, as whole milliseconds. Throws MeshError Validation. */
+export function time(name: string, value: Date | number): number {
+  const ms = typeof value === 'number' || isDate(value) ? new Date(Number(value)).getTime() : Number.NaN
+  if (Number.isNaN(ms)) {
+    const given = isDate(value) ? 'an invalid date' : shown(value)
+    throw new MeshError('Validation', `${name} must be a date or milliseconds since 1970, not ${given}`)
+  }
+  if (typeof value === 'number' && ms < TIME_MS_MIN) {
+    throw new MeshError('Validation', `${name} must be milliseconds since 1970; ${value} would be a time before 1974`)
+  }
+  return Math.max(0, ms)
+}
+
+/** A date may come from another realm, such as that of a test runner. */
+function isDate(value: unknown): value is Date {
+  return Object.prototype.toString.call(value) === '[object Date]'
+}
+
+/** Returns a copy without the fields that are undefined. */
+export function defined<T extends object>(values: T): { [K in keyof T]: Exclude<T[K], undefined> } {
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never
+}

@@ -1,0 +1,59 @@
+/**
+ * Turns the error of a handler into something that can travel: to the requester, or with a message that failed. A program may throw
+ * anything, even a value that throws when it is read. The functions here return in every case.
+ */
+import { readThrownFacts, type ThrownFacts } from '../../wire/frames/session.ts'
+import { boundedText } from '../../wire/values/truncate.ts'
+
+/**
+ * The longest text of an error that travels, characters. Nodes cut texts at 4,096 characters, which leaves room for a
+ * prefix.
+ */
+const TEXT_CHARS_MAX = 4_000
+
+export interface Thrown {
+  readonly text: string
+  readonly facts: ThrownFacts
+}
+
+export function readThrown(thrown: unknown): Thrown {
+  const name = attempt(() => property(thrown, 'name'))
+  const code = attempt(() => property(thrown, 'code'))
+  const isTelling = name !== 'Error' && name !== ''
+  return {
+    text: boundedText(textOf(thrown), TEXT_CHARS_MAX),
+    facts: readThrownFacts({ name: isTelling ? name : undefined, code }),
+  }
+}
+
+/** Makes the same error for the requester, who gets it as `cause`. */
+export function thrownError(text: string, { name, code }: ThrownFacts = {}): Error {
+  const error = new Error(text)
+  if (name !== undefined) error.name = name
+  return code === undefined ? error : Object.assign(error, { code })
+}
+
+/** The message of the error. Without one, the text that says most. */
+export function textOf(thrown: unknown): string {
+  const message = attempt(() => property(thrown, 'message'))
+  if (typeof message === 'string' && message !== '') return message
+  if (thrown === undefined || thrown === null || thrown === '')
+    return `the handler threw ${thrown === '' ? "''" : thrown}`
+  if (typeof thrown !== 'object') return String(thrown)
+  // A plain object says more as JSON than as a string, which is '[object Object]'.
+  const texts = [attempt(() => JSON.stringify(thrown)), attempt(() => property(thrown, 'name'))]
+  const telling = texts.find((text) => typeof text === 'string' && text !== '{}' && text !== '')
+  return (telling as string | undefined) ?? 'the handler threw an object without a text'
+}
+
+function property(of: unknown, name: string): unknown {
+  return typeof of === 'object' && of !== null ? (of as Readonly<Record<string, unknown>>)[name] : undefined
+}
+
+function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read()
+  } catch {
+    return undefined
+  }
+}

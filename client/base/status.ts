@@ -1,0 +1,136 @@
+/**
+ * The events of a client that no promise reports. Anybody may follow them, or nobody: an event without a follower never
+ * throws.
+ */
+import type { MeshError } from '../../wire/errors.ts'
+import type { Clock } from './clock.ts'
+import type { Logger } from './logger.ts'
+
+export type Status =
+  /**
+   * A session is attached through this server, for the first time or again. Without `disconnected` before it, the
+   * client has moved because its node is stopping.
+   */
+  | { readonly type: 'connected'; readonly server: string; readonly node: string; readonly session: number }
+  | { readonly type: 'disconnected'; readonly server: string; readonly error: MeshError }
+  /** The next attempt starts in `delayMs`. `error` says why the last one failed. */
+  | { readonly type: 'reconnecting'; readonly attempt: number; readonly delayMs: number; readonly error: MeshError }
+  /**
+   * Calls that were sent and had no outcome have failed with SessionLost. Subscriptions and responders are being made
+   * again.
+   */
+  | { readonly type: 'sessionLost' }
+  /**
+   * This client no longer holds messages that it had not settled. The signals of their handlers are aborted. Messages
+   * that are lost together are reported together: there are `count` of them, and `topic` and `id` are those of the
+   * first.
+   */
+  | { readonly type: 'leaseLost'; readonly topic: string; readonly id: string; readonly count: number }
+  /** A consumer got nothing for a minute, although its queue had messages for it. The client attaches again. */
+  | { readonly type: 'stalled'; readonly queue: string }
+  /** A subscription has ended, and delivers no more messages. */
+  | { readonly type: 'subscriptionEnded'; readonly pattern: string; readonly error: MeshError }
+  /** A responder has ended, and gets no more requests. */
+  | { readonly type: 'responderEnded'; readonly pattern: string; readonly error: MeshError }
+  /** The last event. Without `error` the user has closed the client. */
+  | { readonly type: 'closed'; readonly error?: MeshError }
+
+export interface LostMessage {
+  readonly topic: string
+  readonly id: string
+}
+
+/** The most statuses that a slow follower may be behind. Beyond it the oldest ones are dropped. */
+const BACKLOG_MAX = 256
+
+export class StatusFeed {
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #followers = new Set<Follower>()
+  #last: Status | undefined
+  /** The messages that were lost in this turn. */
+  #lost: (LostMessage & { count: number }) | undefined
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  /** This client no longer holds the message. */
+  leaseLost({ topic, id }: LostMessage): void {
+    if (this.#lost !== undefined) {
+      this.#lost.count++
+      return
+    }
+    this.#lost = { topic, id, count: 1 }
+    this.#clock.defer(() => this.#tellLost())
+  }
+
+  tell(status: Status): void {
+    this.#tellLost()
+    if (this.#last?.type === 'closed') return
+    this.#last = status
+    for (const follower of this.#followers) follower.push(status)
+  }
+
+  #tellLost(): void {
+    const lost = this.#lost
+    if (lost === undefined) return
+    this.#lost = undefined
+    this.#logger.warn('messages went back to their queues before they were settled', { ...lost })
+    this.tell({ type: 'leaseLost', ...lost })
+  }
+
+  /**
+   * Follows the events from now on, until the client is closed or the loop is left. Several followers are independent
+   * of each other.
+   */
+  follow(): AsyncIterableIterator<Status> {
+    const follower = new Follower(() => this.#followers.delete(follower))
+    this.#followers.add(follower)
+    if (this.#last?.type === 'closed') follower.push(this.#last)
+    return follower
+  }
+}
+
+class Follower implements AsyncIterableIterator<Status> {
+  readonly #leave: () => void
+  readonly #backlog: Status[] = []
+  #waiting: ((result: IteratorResult<Status>) => void)[] = []
+  #over = false
+
+  constructor(leave: () => void) {
+    this.#leave = leave
+  }
+
+  push(status: Status): void {
+    const waiting = this.#waiting.shift()
+    if (waiting !== undefined) waiting({ done: false, value: status })
+    else if (this.#backlog.push(status) > BACKLOG_MAX) this.#backlog.shift()
+    if (status.type === 'closed') this.#end()
+  }
+
+  next(): Promise<IteratorResult<Status>> {
+    const status = this.#backlog.shift()
+    if (status !== undefined) return Promise.resolve({ done: false, value: status })
+    if (this.#over) return Promise.resolve({ done: true, value: undefined })
+    return new Promise((resolve) => this.#waiting.push(resolve))
+  }
+
+  return(): Promise<IteratorResult<Status>> {
+    this.#backlog.length = 0
+    this.#end()
+    return Promise.resolve({ done: true, value: undefined })
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  #end(): void {
+    this.#over = true
+    this.#leave()
+    for (const waiting of this.#waiting) waiting({ done: true, value: undefined })
+    this.#waiting = []
+  }
+}

@@ -1,0 +1,58 @@
+/** Explains why a socket never opened: who answered there, and what the user can check. */
+
+import { errorText } from '../../wire/error-text.ts'
+
+/** The server answered with HTTP and not with a WebSocket. */
+export function httpProblem(status: number | undefined): string {
+  const answer = `HTTP ${status} in place of a WebSocket`
+  switch (status) {
+    case 401:
+    case 407:
+      return `${answer}: a proxy in front of the nodes asks for a user and a password`
+    case 403:
+      return `${answer}: the node refuses the page that this program runs in (its option \`origins\`), or a proxy refuses the client`
+    case 426:
+      return `${answer}: the server takes only connections with TLS; write wss://`
+    case 502:
+    case 504:
+      return `${answer}: a proxy answers, and reaches no node behind it`
+    case 503:
+      return `${answer}: the node takes no more connections, or a proxy has no node behind it`
+    default:
+      return `${answer}: this is not a meshmq node (a wrong port or path?), or a proxy that passes no WebSockets on`
+  }
+}
+
+const untrusted =
+  'no authority that this program trusts has signed the certificate of the server: name the right one (`tls.ca`, --tls-ca)'
+
+/** What is wrong with the certificate of a server, by the code of the error. */
+const certificateProblems: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: 'the certificate of the server has expired',
+  CERT_NOT_YET_VALID: 'the certificate of the server is not valid yet: is a clock wrong?',
+  DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
+  SELF_SIGNED_CERT_IN_CHAIN: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted,
+  CERT_SIGNATURE_FAILURE: untrusted,
+}
+
+/** What is wrong between a caller and a server that speak TLS, or of which only one does. Undefined: something else. */
+export function tlsProblem(error: Error & { readonly code?: string }): string | undefined {
+  const { code = '', message } = error
+  if (Object.hasOwn(certificateProblems, code)) return `${certificateProblems[code]} (${code})`
+  // Node names the host and the names in the certificate.
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the certificate of the server is for other hosts: ${message}`
+  if (/wrong version number|packet length too long/i.test(message))
+    return 'the server does not speak TLS; ws:// is needed, or another port'
+  return undefined
+}
+
+/** An error of the network. Its code is used if that says more than its text. */
+export function networkProblem(error: Error & { readonly code?: string }): string {
+  const { code = '' } = error
+  const text = errorText(error) || code || 'no connection'
+  if (code.startsWith('HPE_')) return `${text}: the server does not speak HTTP; the port is wrong, or wss:// is needed`
+  return tlsProblem(error) ?? text
+}

@@ -1,0 +1,159 @@
+/**
+ * Waits until the cluster supports a feature. While nodes of an older release are members, the cluster follows older
+ * rules. A call that needs newer rules waits until they are in force, so that a service of the new release may start
+ * before the last old node is gone.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { aborted, onAbort } from '../base/abort.ts'
+import type { Clock } from '../base/clock.ts'
+
+/** Pause between two questions, milliseconds. */
+const PAUSE_MS = 500
+/** Pause between two questions of a client that goes on with the older rules meanwhile, milliseconds. */
+const LOOK_MS = 30_000
+
+export interface MachineVersionHost {
+  readonly clock: Clock
+  /** Returns what the client's node reports of its cluster. Rejects after `timeoutMs` at the latest. */
+  status(timeoutMs: number): Promise<unknown>
+}
+
+interface WaitingCall {
+  readonly version: number
+  readonly goOn: () => void
+}
+
+/** The machine version that this client knows to be in force, and the calls that wait for a newer one. */
+export class MachineVersion {
+  readonly #host: MachineVersionHost
+  #inForce = FIRST_MACHINE_VERSION
+  /** In the order of the calls. */
+  readonly #waiting = new Map<WaitingCall, Promise<number>>()
+  #nextLookMs = Number.NEGATIVE_INFINITY
+
+  constructor(host: MachineVersionHost) {
+    this.#host = host
+  }
+
+  isInForce(version: number): boolean {
+    return this.#inForce >= version
+  }
+
+  /**
+   * The same as `isInForce`, for a caller that goes on with the older rules until the newer ones are in force. That may
+   * happen while this client is attached, and nobody tells it. So the cluster is asked now and then.
+   */
+  isUsable(version: number): boolean {
+    if (this.isInForce(version)) return true
+    const nowMs = this.#host.clock.now()
+    if (nowMs >= this.#nextLookMs) {
+      this.#nextLookMs = nowMs + LOOK_MS
+      this.#host.status(LOOK_MS).then(
+        (status) => this.learn(versionIn(status as Status)),
+        () => {},
+      )
+    }
+    return false
+  }
+
+  /** A node has reported this version. The calls that waited for it go on in their order. */
+  learn(version: number): void {
+    if (version <= this.#inForce) return
+    this.#inForce = version
+    for (const call of this.#waiting.keys()) if (call.version <= version) call.goOn()
+  }
+
+  /** The session is lost. The next one may belong to another cluster. */
+  forget(): void {
+    this.#inForce = FIRST_MACHINE_VERSION
+  }
+
+  /**
+   * Resolves when the version is in force, with the milliseconds that are left of `timeoutMs`. Rejects with Unsupported
+   * at the deadline, and with Aborted.
+   */
+  until(version: number, what: string, timeoutMs: number, signal?: AbortSignal): Promise<number> {
+    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
+    if (this.isInForce(version)) return Promise.resolve(timeoutMs)
+    const { clock } = this.#host
+    const deadlineMs = clock.now() + timeoutMs
+    let call!: WaitingCall
+    let cancelAbort = () => {}
+    const waiting = new Promise<number>((resolve, reject) => {
+      const end = () => {
+        this.#waiting.delete(call)
+        cancelAbort()
+      }
+      const goOn = () => {
+        end()
+        resolve(deadlineMs - clock.now())
+      }
+      const fail = (error: unknown) => {
+        end()
+        reject(error)
+      }
+      call = { version, goOn }
+      if (signal !== undefined) cancelAbort = onAbort(signal, () => fail(aborted(signal, 'not-applied')))
+      untilSupported(this.#host, version, what, timeoutMs).then(() => this.learn(version), fail)
+    })
+    this.#waiting.set(call, waiting)
+    return waiting
+  }
+
+  get isWaitedFor(): boolean {
+    return this.#waiting.size > 0
+  }
+
+  /** Resolves when the calls that wait now have gone on or failed. */
+  async rested(): Promise<void> {
+    await Promise.allSettled(this.#waiting.values())
+  }
+}
+
+/**
+ * Resolves when the rules of this version are in force, with the milliseconds that are left until the deadline. Rejects
+ * at the deadline: with Unsupported, or with the reason why no node answers.
+ */
+export async function untilSupported(
+  host: MachineVersionHost,
+  version: number,
+  what: string,
+  timeoutMs: number,
+): Promise<number> {
+  const { clock } = host
+  const deadlineMs = clock.now() + timeoutMs
+  for (;;) {
+    const problem = await problemWith(host, version, what, deadlineMs - clock.now())
+    if (problem === undefined) return deadlineMs - clock.now()
+    if (!problem.retryable || clock.now() + PAUSE_MS > deadlineMs) throw problem
+    await new Promise<void>((resolve) => clock.setTimer(PAUSE_MS, resolve))
+  }
+}
+
+/** Asks once. Returns why the rules cannot be used now, or undefined if they are in force. */
+async function problemWith(
+  host: MachineVersionHost,
+  version: number,
+  what: string,
+  timeoutMs: number,
+): Promise<MeshError | undefined> {
+  try {
+    const { machine } = (await host.status(timeoutMs)) as Status
+    if (versionIn({ machine }) >= version) return undefined
+    const why = machine?.waitsFor?.join('; ') || "run 'meshmq cluster upgrade' once all nodes run the new release"
+    return new MeshError('Unsupported', `the cluster has no ${what} yet: ${why}`)
+  } catch (error) {
+    if (error instanceof MeshError) return error
+    throw error
+  }
+}
+
+function versionIn({ machine }: Status): number {
+  return machine?.version ?? FIRST_MACHINE_VERSION
+}
+
+/** The part of the node's report that is read here. Nodes of the first release report no `machine`. */
+interface Status {
+  readonly machine?: { readonly version?: number; readonly waitsFor?: readonly string[] } | undefined
+}

@@ -1,0 +1,60 @@
+/** Keeps an attached socket alive, and notices when the node at the other end is gone. */
+import type { Clock } from '../base/clock.ts'
+
+/** The node counts as gone after this many half heartbeat intervals without a frame. */
+const SILENT_TICKS_MAX = 5
+
+export class Liveness {
+  readonly #clock: Clock
+  #cancelTimer = () => {}
+  #heard = false
+  #spoke = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** A frame has arrived. */
+  heard(): void {
+    this.#heard = true
+  }
+
+  /** A frame was sent. */
+  spoke(): void {
+    this.#spoke = true
+  }
+
+  /**
+   * Calls `beat` if nothing else was sent for half an interval, and `dead` if nothing has arrived for two and a half
+   * intervals. A large frame may take longer, so the bytes of an unfinished one count too. Ticks are counted, not time:
+   * after a stall of this process one tick fires, and then the frames that arrived meanwhile are read (trap 46).
+   */
+  watch(
+    intervalMs: number,
+    line: { readonly bytesRead?: number | undefined },
+    beat: () => void,
+    dead: () => void,
+  ): void {
+    const tickMs = intervalMs / 2
+    let silentTicks = 0
+    let { bytesRead } = line
+    this.#heard = false
+    this.#spoke = false
+    const tick = () => {
+      const isAlive = this.#heard || line.bytesRead !== bytesRead
+      silentTicks = isAlive ? 0 : silentTicks + 1
+      bytesRead = line.bytesRead
+      if (silentTicks >= SILENT_TICKS_MAX) return dead()
+      if (!this.#spoke) beat()
+      this.#heard = false
+      this.#spoke = false
+      this.#cancelTimer = this.#clock.setTimer(tickMs, tick)
+    }
+    this.#cancelTimer = this.#clock.setTimer(tickMs, tick)
+  }
+
+  stop(): void {
+    this.#cancelTimer()
+    this.#cancelTimer = () => {}
+  }
+}

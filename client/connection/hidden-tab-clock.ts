@@ -1,0 +1,104 @@
+/**
+ * A clock whose timers are not late as long as a node sends frames. Browsers fire the timers of a hidden tab only once
+ * a minute, but they still read its sockets. So each frame fires the timers that are overdue. This way the client goes
+ * on extending its messages and sending heartbeats.
+ */
+import type { Clock } from '../base/clock.ts'
+import type { OpenSocket } from './socket.ts'
+
+/** A timer that is this late was held back by a browser, milliseconds. Any other timer fires by itself in a moment. */
+const LATE_MS = 1_000
+
+interface Timer {
+  readonly atMs: number
+  readonly fire: () => void
+}
+
+export class PunctualClock implements Clock {
+  readonly advance: Clock['advance']
+  readonly #clock: Clock
+  readonly #timers = new Set<Timer>()
+  /** No timer is due before this time. */
+  #earliestMs = Number.POSITIVE_INFINITY
+  #isWaking = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.advance = clock.advance?.bind(clock)
+  }
+
+  now(): number {
+    return this.#clock.now()
+  }
+
+  wallMs(): number {
+    return this.#clock.wallMs()
+  }
+
+  random(): number {
+    return this.#clock.random()
+  }
+
+  defer(callback: () => void): void {
+    this.#clock.defer(callback)
+  }
+
+  setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void {
+    const cancel = () => {
+      this.#timers.delete(timer)
+      cancelTimer()
+    }
+    const timer: Timer = {
+      atMs: this.#clock.now() + ms,
+      fire: () => {
+        cancel()
+        callback()
+      },
+    }
+    const cancelTimer = this.#clock.setTimer(ms, timer.fire, kind)
+    // A virtual clock postpones periodic timers on purpose.
+    if (kind !== undefined && this.advance !== undefined) return cancel
+    this.#timers.add(timer)
+    this.#earliestMs = Math.min(this.#earliestMs, timer.atMs)
+    return cancel
+  }
+
+  /** Returns the same sockets. Their frames also fire overdue timers. */
+  wokenBy(openSocket: OpenSocket): OpenSocket {
+    return (url, handlers) =>
+      openSocket(url, {
+        onOpen: () => handlers.onOpen(),
+        onFrame: (frame) => {
+          handlers.onFrame(frame)
+          this.#wake()
+        },
+        onClose: (reason) => handlers.onClose(reason),
+      })
+  }
+
+  /**
+   * Fires one timer per turn, so that a timer that throws does not keep others from firing. The frames that have
+   * arrived are handled first, since a deadline may wait for one of them.
+   */
+  #wake(): void {
+    if (this.#isWaking || this.#clock.now() < this.#earliestMs + LATE_MS) return
+    this.#isWaking = true
+    this.#clock.defer(() => {
+      this.#isWaking = false
+      const first = this.#first()
+      this.#earliestMs = first?.atMs ?? Number.POSITIVE_INFINITY
+      if (first === undefined || this.#clock.now() < first.atMs + LATE_MS) return
+      try {
+        first.fire()
+      } finally {
+        this.#wake()
+      }
+    })
+  }
+
+  #first(): Timer | undefined {
+    let first: Timer | undefined
+    for (const timer of this.#timers) if (first === undefined || timer.atMs < first.atMs) first = timer
+    return first
+  }
+}

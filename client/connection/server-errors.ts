@@ -1,0 +1,38 @@
+/** Remembers why each server failed last, and sums it up in one error. */
+import { MeshError } from '../../wire/errors.ts'
+
+/** The most servers whose failures an error lists. */
+const LISTED_MAX = 5
+
+export class Failures {
+  /** The latest failure stands last. */
+  readonly #byServer = new Map<number, MeshError>()
+  /** The last error of a server that had no majority. It explains more than the silence that may follow. */
+  #noQuorum: MeshError | undefined
+
+  add(server: number, error: MeshError): void {
+    this.#byServer.delete(server)
+    this.#byServer.set(server, error)
+    if (error.code === 'NoQuorum') this.#noQuorum = error
+  }
+
+  clear(): void {
+    this.#byServer.clear()
+    this.#noQuorum = undefined
+  }
+
+  /**
+   * One error with the failures of all servers. Its code is NoQuorum if any server reported that, or else the code of
+   * the latest failure.
+   */
+  get problem(): MeshError {
+    const failures = [...this.#byServer.values()]
+    const worst = this.#noQuorum ?? failures.at(-1)
+    if (worst === undefined) return new MeshError('Connection', 'no server has answered yet')
+    const all = [...new Set([worst, ...failures].map(({ message }) => message))]
+    if (all.length === 1) return worst
+    const more = all.length > LISTED_MAX ? [`and ${all.length - LISTED_MAX} more`] : []
+    const message = [...all.slice(0, LISTED_MAX), ...more].join('; ')
+    return new MeshError(worst.code, message, { outcome: worst.outcome, cause: worst })
+  }
+}

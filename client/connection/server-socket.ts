@@ -1,0 +1,73 @@
+/**
+ * One socket to one of the servers, from its opening to its end. A client usually has one. While it moves from a
+ * stopping node to another one, it has two. connection.ts and handover.ts interpret the frames.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import { shownServer } from './server-url.ts'
+import type { OpenSocket, Socket } from './socket.ts'
+
+export interface LineUser {
+  onOpen(): void
+  onFrame(frame: Uint8Array): void
+  /** The socket has ended, and this side did not end it. */
+  onClose(error: MeshError): void
+}
+
+export class Line {
+  /** Number of the server in the client's list. */
+  readonly server: number
+  /** Its address without secrets, for errors and logs. */
+  readonly url: string
+  readonly #socket: Socket
+  #user: LineUser | undefined
+
+  /** Throws MeshError when the address cannot be opened at all. */
+  constructor(server: number, url: string, openSocket: OpenSocket, user: LineUser) {
+    this.server = server
+    const shown = shownServer(url)
+    this.url = shown
+    this.#user = user
+    try {
+      this.#socket = openSocket(url, {
+        onOpen: () => this.#user?.onOpen(),
+        onFrame: (frame) => this.#user?.onFrame(frame),
+        onClose: (reason) => this.#user?.onClose(new MeshError('Connection', `${shown}: ${reason}`)),
+      })
+    } catch (error) {
+      if (error instanceof MeshError) throw error
+      // The platform's error may quote the address with its secrets.
+      const cause = shown === url ? { cause: error } : {}
+      throw new MeshError('Connection', `${shown} cannot be opened`, cause)
+    }
+  }
+
+  /** From now on this user hears the socket. */
+  handTo(user: LineUser): void {
+    this.#user = user
+  }
+
+  /** See Socket. */
+  get bytesRead(): number | undefined {
+    return this.#socket.bytesRead
+  }
+
+  send(frame: Uint8Array): void {
+    this.#socket.send(frame)
+  }
+
+  flush(): void {
+    this.#socket.flush?.()
+  }
+
+  /** Returns false, and never calls back, if the socket has no method `soon`. */
+  soon(callback: () => void): boolean {
+    this.#socket.soon?.(callback)
+    return this.#socket.soon !== undefined
+  }
+
+  /** Ends the socket. From now on nobody hears it. */
+  drop(how: 'close' | 'terminate' | 'none'): void {
+    this.#user = undefined
+    if (how !== 'none') this.#socket[how]()
+  }
+}

@@ -1,0 +1,30 @@
+/** Reads the addresses of servers, and shows them without their secrets. */
+import { MeshError } from '../../wire/errors.ts'
+
+/** The full address for clients. The path is /client unless the user gave another one. Throws MeshError Validation. */
+export function clientUrl(server: string): string {
+  const url = URL.canParse(server) ? new URL(server) : undefined
+  if (url?.protocol !== 'ws:' && url?.protocol !== 'wss:') {
+    throw new MeshError(
+      'Validation',
+      `'${shownServer(server)}' is not the address of a server: write ws://host:port or wss://…`,
+    )
+  }
+  if (url.pathname === '/') url.pathname = '/client'
+  return url.href
+}
+
+/**
+ * The address without its secrets, for errors, logs and statuses. A user and a password in the address are for a proxy
+ * in front of the nodes (Basic authentication). The values of the query may be keys.
+ */
+export function shownServer(server: string): string {
+  const query = server.indexOf('?')
+  const rest = query === -1 ? '' : '?…'
+  const address = query === -1 ? server : server.slice(0, query)
+  if (!address.includes('@')) return address + rest
+  const url = URL.canParse(address) ? new URL(address) : undefined
+  // Everything before the last @ may be a password, even if the address is malformed or the password contains a slash.
+  if (!url?.host) return address.replace(/^([a-z][a-z0-9+.-]*:\/\/)?.*@/is, '$1') + rest
+  return `${url.protocol}//${url.host}${url.pathname.includes('@') ? '/…' : url.pathname}${rest}`
+}

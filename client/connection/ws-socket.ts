@@ -1,0 +1,70 @@
+/** The client's socket for Node, on the ws package. */
+import { Socket as NetSocket } from 'node:net'
+import { type ClientOptions, type RawData, WebSocket } from 'ws'
+import { CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
+import type { ClientTlsOptions } from '../base/tls-options.ts'
+import { readInTurns } from '../ws/direct-read.ts'
+import { soon } from '../ws/flush-queue.ts'
+import { FrameWriter } from '../ws/frame-writer.ts'
+import { readSmallFrames } from '../ws/read-small-frames.ts'
+import { httpProblem, networkProblem } from './connect-diagnosis.ts'
+import { clientUrl } from './server-url.ts'
+import type { Socket, SocketHandlers } from './socket.ts'
+
+/** How long the node may take to answer a close, milliseconds. */
+const CLOSE_MS = 1_000
+
+export function openWebSocket(url: string, handlers: SocketHandlers, tls?: ClientTlsOptions): Socket {
+  const socket = new WebSocket(clientUrl(url), {
+    perMessageDeflate: false,
+    maxPayload: CLIENT_FRAME_BYTES_MAX,
+    // An intermediate CA in `ca` is trusted without its root.
+    ...(tls?.ca !== undefined && { allowPartialTrustChain: true }),
+    // The contents of PEM files may come as a Uint8Array, which Node accepts too.
+    ...(tls as ClientOptions | undefined),
+  })
+  let net: NetSocket | undefined
+  let writer: FrameWriter | undefined
+  let reason = ''
+  socket.on('upgrade', (response) => {
+    // Bun has a `ws` of its own, which hides its TCP socket. Older versions emit no `upgrade` at all.
+    if (!(response.socket instanceof NetSocket)) return
+    net = response.socket
+    net.setNoDelay(true)
+  })
+  socket.on('open', () => {
+    if (net !== undefined) {
+      writer = new FrameWriter(socket, net, false)
+      readSmallFrames(socket, net, false)
+      readInTurns(net)
+    }
+    handlers.onOpen()
+  })
+  socket.on('message', (data: RawData) => handlers.onFrame(data as Buffer))
+  // `close` always follows. Without this listener the error would end the process.
+  socket.on('error', (error) => {
+    reason ||= networkProblem(error)
+  })
+  socket.on('unexpected-response', (_, { statusCode }) => {
+    reason = httpProblem(statusCode)
+    socket.terminate()
+  })
+  socket.on('close', (code, text) => handlers.onClose(reason || text.toString() || `closed with code ${code}`))
+  return {
+    get bytesRead() {
+      return net?.bytesRead
+    },
+    send(frame) {
+      if (writer !== undefined) writer.send(frame)
+      else if (socket.readyState === WebSocket.OPEN) socket.send(frame)
+    },
+    flush: () => writer?.flush(),
+    soon,
+    close() {
+      const closer = writer ?? socket
+      closer.close(1000)
+      setTimeout(() => socket.terminate(), CLOSE_MS).unref()
+    },
+    terminate: () => socket.terminate(),
+  }
+}

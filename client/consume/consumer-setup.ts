@@ -1,0 +1,218 @@
+/**
+ * What a subscription has in the cluster: a queue, a consumer and a binding. A claim makes them when the subscription
+ * begins, and again after each lost session. If a step fails, no consumer is left behind that nobody reads.
+ *
+ * All commands leave in the turn of the call, so that messages which the client publishes afterwards find the binding.
+ * The consumer is made before the binding. From then on the cluster reports when the queue is deleted, so no other
+ * queue of the same name can take its place unnoticed.
+ */
+
+import { nanoid } from 'nanoid'
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { OnResult } from '../publish/pending-items.ts'
+import type { Consumer } from './consumer.ts'
+import type { QueueFacts } from './queue-info.ts'
+import { Standing } from './session-resource.ts'
+
+export interface ClaimSettings {
+  readonly pattern: string
+  /** False: the queue must exist, and gets no binding. */
+  readonly binds: boolean
+  /** Undefined: a queue that belongs to this session alone. */
+  readonly queue: string | undefined
+}
+
+/** The client, as code that makes consumers sees it. */
+export interface ClaimHost {
+  readonly commandTimeoutMs: number
+  command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<unknown>
+  /** From now on deliveries for the consumer's incarnation go to this consumer. */
+  enroll(consumer: Consumer): void
+  dismiss(consumer: Consumer): void
+}
+
+/** The client, as a claim sees it. */
+export interface QueueHost extends ClaimHost {
+  factsOf(queue: string): Promise<QueueFacts>
+}
+
+/** How often in a row the queue may be deleted while it is being claimed. */
+const ATTEMPTS_MAX = 5
+
+export class Claim {
+  readonly #settings: ClaimSettings
+  readonly #host: QueueHost
+  readonly #consumer: Consumer
+  readonly #standing: Standing
+  #queue: string
+  /**
+   * The settings to declare the queue with. Undefined if the queue must exist, or if somebody else declared it and its
+   * settings are not known yet.
+   */
+  #declaration: Partial<Pick<QueueFacts, 'durable' | 'exclusive'>> | undefined
+  #isMade = false
+  /** Aborts the commands of the first time. Later the subscription is closed instead. */
+  #signal: AbortSignal | undefined
+
+  /** `onFailure` is called if the claim cannot be made again. */
+  constructor(settings: ClaimSettings, consumer: Consumer, host: QueueHost, onFailure: (error: MeshError) => void) {
+    this.#settings = settings
+    this.#consumer = consumer
+    this.#host = host
+    this.#standing = new Standing(() => this.#makeOnce(), onFailure)
+    this.#queue = settings.queue ?? ''
+    if (settings.queue === undefined) this.#declaration = { durable: false, exclusive: true }
+    else if (settings.binds) this.#declaration = {}
+  }
+
+  /** Resolves when the queue is bound and messages may come. Rejects with the cluster's refusal, or at the deadline. */
+  async make(signal: AbortSignal | undefined): Promise<void> {
+    this.#signal = signal
+    try {
+      await this.#standing.make()
+    } finally {
+      this.#signal = undefined
+    }
+  }
+
+  sessionLost(error: MeshError): void {
+    this.#isMade = false
+    this.#part(error)
+    this.#standing.sessionLost()
+  }
+
+  /**
+   * The cluster has ended the consumer, so there is nothing to cancel. Returns false if the claim is still being made;
+   * it then continues with a new consumer.
+   */
+  cancelled(error: MeshError): boolean {
+    if (this.#isMade) this.#standing.end()
+    this.#part(error)
+    return this.#isMade
+  }
+
+  /** The client is closed. */
+  abandon(error: MeshError): void {
+    this.#standing.end()
+    this.#part(error)
+  }
+
+  /**
+   * Gives the consumer up, and its messages go back to the queue. Never rejects: if the commands fail, the end of the
+   * session has the same effect.
+   */
+  async drop(error: MeshError, timeoutMs: number): Promise<void> {
+    this.#standing.end()
+    const isMade = this.#consumer.incarnation !== undefined
+    const commands = this.#part(error)
+    // If the consumer is still being made, the answer to `consume` cancels it.
+    if (isMade) await this.#tell(commands, timeoutMs)
+  }
+
+  /**
+   * Makes the claim. If the queue is deleted meanwhile, it is declared again, since a subscription wants it to exist.
+   */
+  async #makeOnce(): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#claimOnce()
+      } catch (error) {
+        const isGone = error instanceof MeshError && error.code === 'NotFound' && this.#declaration !== undefined
+        if (!isGone || this.#standing.isOver || attempt === ATTEMPTS_MAX) throw error
+      }
+    }
+  }
+
+  async #claimOnce(): Promise<void> {
+    const { pattern, binds, queue } = this.#settings
+    // Each session uses a new name, since the former session's queue may take a while to disappear.
+    this.#queue = queue ?? `sub.${nanoid()}`
+    const [declaring, consuming, binding] = await Promise.allSettled([
+      this.#declare(),
+      this.#consume(),
+      binds ? this.#command({ type: 'bind', queue: this.#queue, pattern }) : undefined,
+    ])
+    const refusal = reasonOf(declaring)
+    // If the declaration is refused for its settings, the queue exists. The other two commands show whether this
+    // session may use it.
+    const isDeclared = refusal === undefined || refusal.code === 'Precondition'
+    const problem = reasonOf(consuming) ?? reasonOf(binding) ?? this.#absence()
+    if (problem === undefined) {
+      this.#isMade = true
+      if (queue !== undefined && refusal?.code === 'Precondition') this.#learnDeclaration(queue)
+      return
+    }
+    const error = isDeclared ? problem : refusal
+    void this.#tell(this.#part(error), this.#host.commandTimeoutMs)
+    throw error
+  }
+
+  async #declare(): Promise<void> {
+    if (this.#declaration === undefined) return
+    await this.#command({ type: 'declareQueue', queue: this.#queue, ...this.#declaration })
+  }
+
+  /**
+   * Makes the consumer. Commands that were not sent before a session was lost are sent under the next session. So a
+   * consumer that exists belongs to the current session. If its queue was lost with the former session, `consume` is
+   * refused, and the claim starts again.
+   */
+  async #consume(): Promise<void> {
+    const { settings, timeout } = this.#consumer
+    const { prefetch } = settings
+    const command = { type: 'consume', queue: this.#queue, prefetch, ...timeout, reportsStarts: true } as const
+    await this.#command(command, ({ consumer, visibilityTimeoutMs, reportsStarts }, isLate) => {
+      if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
+      if (isLate || this.#standing.isOver) {
+        // The caller has given up waiting, so nobody would read this consumer's messages.
+        this.#host.command({ type: 'cancel', consumer }, this.#host.commandTimeoutMs).catch(() => {})
+        return
+      }
+      this.#consumer.begin(consumer, this.#queue, visibilityTimeoutMs, reportsStarts === 1)
+      this.#host.enroll(this.#consumer)
+    })
+  }
+
+  /** The error if the queue was deleted before it was bound. The queue may have been declared again by then. */
+  #absence(): MeshError | undefined {
+    if (this.#consumer.incarnation !== undefined || this.#standing.isOver) return undefined
+    return new MeshError('NotFound', `the queue '${this.#queue}' was deleted while it was subscribed to`)
+  }
+
+  /**
+   * Asks for the settings of a queue that somebody else declared. An exclusive queue disappears with its session, and
+   * one that is not durable with its last consumer. After a lost session such a queue is declared again with the same
+   * settings. Until these are known, the queue is not declared.
+   */
+  #learnDeclaration(queue: string): void {
+    this.#declaration = undefined
+    const learn = ({ durable, exclusive }: QueueFacts) => {
+      this.#declaration = { durable, exclusive }
+    }
+    this.#host.factsOf(queue).then(learn, () => {})
+  }
+
+  /** Lets go of everything that the consumer holds. Returns the commands that clean up in the cluster. */
+  #part(error: MeshError): ControlCommand[] {
+    const { incarnation, touched } = this.#consumer
+    this.#host.dismiss(this.#consumer)
+    this.#consumer.end(error)
+    const commands: ControlCommand[] = []
+    if (incarnation !== undefined) commands.push({ type: 'cancel', consumer: incarnation, touched })
+    if (this.#settings.queue === undefined) commands.push({ type: 'deleteQueue', queue: this.#queue })
+    return commands
+  }
+
+  async #tell(commands: readonly ControlCommand[], timeoutMs: number): Promise<void> {
+    await Promise.all(commands.map((command) => this.#host.command(command, timeoutMs).catch(() => {})))
+  }
+
+  #command(command: ControlCommand, onResult?: OnResult): Promise<unknown> {
+    return this.#host.command(command, this.#host.commandTimeoutMs, onResult, this.#signal)
+  }
+}
+
+function reasonOf(result: PromiseSettledResult<unknown>): MeshError | undefined {
+  return result.status === 'rejected' ? (result.reason as MeshError) : undefined
+}

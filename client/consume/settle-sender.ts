@@ -1,0 +1,350 @@
+/**
+ * Sends the settles of deliveries to the cluster. Settles are gathered into runs and frames, kept until the cluster has
+ * confirmed them, and sent again on each new attachment. Sending a settle twice is harmless, since it names the
+ * consumer's incarnation and the delivery. If the delivery is no longer open, the settle fails with LeaseLost and the
+ * outcome `unknown`, because an earlier copy of the same settle may have arrived (trap 40).
+ */
+import { MeshError } from '../../wire/errors.ts'
+import type { SettledNotice } from '../../wire/frames/session.ts'
+import { encodeSettleFrame, type SettleItem, SettleOutcome, staysOpen } from '../../wire/frames/settle.ts'
+import { inFrames } from '../../wire/frames/split.ts'
+import { limits } from '../../wire/limits.ts'
+import type { Clock } from '../base/clock.ts'
+import { Deadlines } from '../base/deadlines.ts'
+import { GROUP, type Identity } from '../connection/session-identity.ts'
+import type { Message } from '../message/message.ts'
+import type { Ending } from '../message/settlement.ts'
+import type { PublisherHost } from '../publish/publisher.ts'
+import type { Telemetry } from '../tracing/telemetry.ts'
+
+/** How a delivery ends, or how long it is extended. */
+export interface Settle extends Ending {
+  readonly consumer: number
+  readonly delivery: number
+}
+
+/** The machine version that knows failures, messages that are postponed, and errors of handlers. */
+const FAILURES_VERSION = 4
+
+export interface SettlesHost extends PublisherHost {
+  /** These deliveries turned out to be no longer open. */
+  stale(consumer: number, first: number, count: number): void
+  /** Sends everything that waits, without waiting for the end of the turn. */
+  sendNow(): void
+  /** So many deliveries of one answer were settled too late. */
+  tooLate(count: number): void
+  /**
+   * The client knows every outcome up to this sequence. Each frame that is sent asks for this number and tells it to
+   * the cluster.
+   */
+  seen(): number
+  /** Whether the cluster follows the rules of this machine version, as far as the client knows. */
+  isUsable(machineVersion: number): boolean
+  /** Returns the same promise, which nobody has to await (client/base/unawaited-promises.ts). */
+  mayFloat<T>(what: string, promise: Promise<T>): Promise<T>
+  readonly telemetry?: Telemetry | undefined
+}
+
+/** The bytes of an item in a frame, and of the length of its error. */
+const ITEM_BYTES = 34
+
+/** A caller that waits for one settle. */
+interface Waiter {
+  readonly settle: Settle
+  readonly deadlineMs: number
+  readonly resolve: () => void
+  readonly reject: (error: MeshError) => void
+  isOver: boolean
+}
+
+/** The settles that are gathered until one flush, and are under way after it. As a rule they fit into one frame. */
+class Batch {
+  readonly waiters: Waiter[] = []
+  readonly stale: SettledNotice['stale'][number][] = []
+  /** Called when the cluster has answered for the whole batch. */
+  readonly onAnswer: (() => void)[] = []
+  framesOpen = 0
+}
+
+interface SentFrame {
+  readonly tag: number
+  readonly batch: Batch
+  readonly items: readonly SettleItem[]
+}
+
+export class Settles {
+  readonly #identity: Identity
+  readonly #timeoutMs: number
+  readonly #host: SettlesHost
+  readonly #deadlines: Deadlines
+  /** Runs that were not sent yet. */
+  #items: Mutable<SettleItem>[] = []
+  #gathering = new Batch()
+  readonly #frames = new Map<number, SentFrame>()
+  readonly #underWay = new Set<Batch>()
+  #lastTag = 0
+  #resend = false
+
+  constructor(identity: Identity, timeoutMs: number, clock: Clock, host: SettlesHost) {
+    this.#identity = identity
+    this.#timeoutMs = timeoutMs
+    this.#host = host
+    this.#deadlines = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
+  }
+
+  /** The prefix of message ids. */
+  get idPrefix(): string {
+    return this.#identity.idPrefix
+  }
+
+  /** Tells a tracing system, if there is one, that a handler or the user settles a message. */
+  trace(message: Message, outcome: SettleOutcome, settled: Promise<void> | undefined): void {
+    const { telemetry } = this.#host
+    if (telemetry === undefined) return
+    const operation =
+      outcome === SettleOutcome.accepted ? 'ack' : outcome === SettleOutcome.rejected ? 'reject' : 'nack'
+    telemetry.settle(operation, message, settled)
+  }
+
+  /** Adds a settle for which nobody waits. */
+  add(settle: Settle): void {
+    const { consumer, delivery, outcome, ms, error } = this.#understood(settle)
+    const last = this.#items[this.#items.length - 1]
+    // Deliveries are mostly settled in order.
+    if (
+      last !== undefined &&
+      last.consumer === consumer &&
+      last.firstDelivery + last.count === delivery &&
+      last.outcome === outcome &&
+      last.ms === ms &&
+      last.error === error
+    ) {
+      last.count++
+      return
+    }
+    if (last === undefined) this.#host.wake()
+    this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
+  }
+
+  /** Lets a suspended consumer take messages again. */
+  resume(consumer: number): void {
+    if (this.#items.length === 0) this.#host.wake()
+    this.#items.push({ consumer, firstDelivery: 1, count: 0, outcome: SettleOutcome.resumed, ms: 0 })
+  }
+
+  /** Sends what has gathered before the caller goes on, and not at the end of the event-loop turn. */
+  sendNow(): void {
+    this.#host.sendNow()
+  }
+
+  /** Resolves when the cluster has applied the settle. Rejects with LeaseLost or SessionLost, or at the deadline. */
+  settle(settle: Settle): Promise<void> {
+    const deadlineMs = this.#host.wake() + this.#timeoutMs
+    this.add(settle)
+    this.#deadlines.add(deadlineMs)
+    return new Promise((resolve, reject) => {
+      this.#gathering.waiters.push({ settle, deadlineMs, resolve, reject, isOver: false })
+    })
+  }
+
+  mayFloat<T>(what: string, promise: Promise<T>): Promise<T> {
+    return this.#host.mayFloat(what, promise)
+  }
+
+  /** Sends the settles that wait. Only allowed while attached. */
+  flush(send: (frame: Uint8Array) => void): void {
+    if (this.#resend) {
+      this.#resend = false
+      for (const { tag, items } of this.#frames.values()) send(this.#encode(tag, items))
+    }
+    if (this.#items.length === 0) return
+    const items = this.#items.length === 1 ? this.#items : merge(this.#items)
+    const batch = this.#gathering
+    this.#underWay.add(batch)
+    this.#items = []
+    this.#gathering = new Batch()
+    for (let i = 0; i < items.length; i += limits.frameSettlesMax) {
+      for (const part of inFrames(items.slice(i, i + limits.frameSettlesMax), itemBytes)) {
+        const frame = { tag: ++this.#lastTag, batch, items: part }
+        batch.framesOpen++
+        this.#frames.set(frame.tag, frame)
+        send(this.#encode(frame.tag, frame.items))
+      }
+    }
+  }
+
+  /**
+   * Sends a frame that settles nothing. It tells the cluster which outcomes were seen when no other frame is there to
+   * do so. Its answer means nothing.
+   */
+  tellSeen(send: (frame: Uint8Array) => void): void {
+    send(this.#encode(++this.#lastTag, []))
+  }
+
+  /** Handles the answer to a frame. If a node sent a frame twice, the second answer means nothing. */
+  settled({ tag, stale }: SettledNotice): void {
+    const frame = this.#frames.get(tag)
+    if (frame === undefined) return
+    this.#frames.delete(tag)
+    const { batch } = frame
+    batch.stale.push(...stale)
+    if (--batch.framesOpen > 0) return
+    this.#underWay.delete(batch)
+    for (const [consumer, first, count] of batch.stale) this.#host.stale(consumer, first, count)
+    if (batch.stale.length > 0) this.#host.tooLate(batch.stale.reduce((sum, [, , count]) => sum + count, 0))
+    for (const waiter of batch.waiters) finish(waiter, batch.stale)
+    for (const tell of batch.onAnswer) tell()
+  }
+
+  attached(): void {
+    this.#resend = true
+  }
+
+  /** The consumer no longer exists. None of its deliveries is open, so settles for them mean nothing. */
+  forget(consumer: number, error: MeshError): void {
+    this.#items = this.#items.filter((item) => item.consumer !== consumer)
+    if (this.#items.length === 0) for (const tell of this.#gathering.onAnswer.splice(0)) tell()
+    for (const waiter of this.#allWaiters()) if (waiter.settle.consumer === consumer) fail(waiter, error)
+  }
+
+  sessionLost(error: MeshError): void {
+    const batches = [...this.#underWay, this.#gathering]
+    this.#items = []
+    this.#gathering = new Batch()
+    this.#frames.clear()
+    this.#underWay.clear()
+    for (const { waiters, onAnswer } of batches) {
+      for (const waiter of waiters) fail(waiter, error)
+      for (const tell of onAnswer) tell()
+    }
+  }
+
+  close(error: MeshError): void {
+    this.#deadlines.stop()
+    this.sessionLost(error)
+  }
+
+  /** The runs of settles of one consumer that are not confirmed. Their deliveries still count as held. */
+  unconfirmed(consumer: number): [first: number, count: number][] {
+    const runs: [number, number][] = []
+    const gather = (items: readonly SettleItem[]) => {
+      for (const item of items) {
+        if (item.consumer !== consumer || item.count === 0 || staysOpen(item.outcome)) continue
+        runs.push([item.firstDelivery, item.count])
+      }
+    }
+    for (const { items } of this.#frames.values()) gather(items)
+    gather(this.#items)
+    return runs
+  }
+
+  /** Resolves when the cluster has answered for everything settled so far. */
+  async barrier(): Promise<void> {
+    const batches = this.#items.length === 0 ? [...this.#underWay] : [...this.#underWay, this.#gathering]
+    await Promise.all(batches.map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
+  }
+
+  /** Resolves when the cluster has answered for everything sent so far. */
+  async answered(): Promise<void> {
+    await Promise.all([...this.#underWay].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
+  }
+
+  /** While the cluster follows the rules of the first release, the outcomes and fields of that release are sent. */
+  #understood(settle: Settle): Settle {
+    const { outcome, error } = settle
+    if (outcome <= SettleOutcome.extended && error === undefined) return settle
+    if (this.#host.isUsable(FAILURES_VERSION)) return settle
+    const { consumer, delivery, ms } = settle
+    return { consumer, delivery, outcome: formerOutcomes[outcome] ?? outcome, ms }
+  }
+
+  #encode(tag: number, items: readonly SettleItem[]): Uint8Array {
+    const { session, epoch } = this.#identity
+    return encodeSettleFrame({ group: GROUP, session, epoch, tag, seen: this.#host.seen() }, items)
+  }
+
+  *#allWaiters(): IterableIterator<Waiter> {
+    for (const batch of this.#underWay) yield* batch.waiters
+    yield* this.#gathering.waiters
+  }
+
+  #expire(nowMs: number): number {
+    let earliestMs = Number.POSITIVE_INFINITY
+    const due: Waiter[] = []
+    for (const waiter of this.#allWaiters()) {
+      if (waiter.isOver) continue
+      if (waiter.deadlineMs <= nowMs) due.push(waiter)
+      else if (waiter.deadlineMs < earliestMs) earliestMs = waiter.deadlineMs
+    }
+    const { code, message } = this.#host.problem()
+    // The settle is sent in any case: what the caller has decided about a delivery is not taken back.
+    const problem = `settle: no answer before the deadline; ${message}`
+    for (const waiter of due) fail(waiter, new MeshError(code, problem, { outcome: 'unknown' }))
+    return earliestMs
+  }
+}
+
+/** The outcomes of the first release that come closest to newer ones. */
+const formerOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
+  [SettleOutcome.postponed]: SettleOutcome.released,
+  [SettleOutcome.failed]: SettleOutcome.released,
+  [SettleOutcome.kept]: SettleOutcome.extended,
+}
+
+type Mutable<T> = { -readonly [K in keyof T]: T[K] }
+
+function finish(waiter: Waiter, stale: Batch['stale']): void {
+  if (waiter.isOver) return
+  const { consumer, delivery } = waiter.settle
+  for (const [of, first, count] of stale) {
+    if (of !== consumer || delivery < first || delivery >= first + count) continue
+    return fail(
+      waiter,
+      new MeshError('LeaseLost', 'the message had gone back to its queue before the cluster got this call'),
+    )
+  }
+  waiter.isOver = true
+  waiter.resolve()
+}
+
+function fail(waiter: Waiter, error: MeshError): void {
+  if (waiter.isOver) return
+  waiter.isOver = true
+  waiter.reject(error)
+}
+
+/**
+ * Merges settles into as few items as possible, since handlers that run side by side finish in any order. Extensions
+ * come first: a delivery that is extended and settled in one turn was extended before. Shorter extensions come before
+ * longer ones, so that the longest counts.
+ */
+function merge(items: Mutable<SettleItem>[]): SettleItem[] {
+  items.sort(
+    (a, b) =>
+      a.consumer - b.consumer || rank(a.outcome) - rank(b.outcome) || a.ms - b.ms || a.firstDelivery - b.firstDelivery,
+  )
+  const merged: Mutable<SettleItem>[] = []
+  for (const item of items) {
+    const last = merged[merged.length - 1]
+    if (
+      last !== undefined &&
+      last.consumer === item.consumer &&
+      last.outcome === item.outcome &&
+      last.ms === item.ms &&
+      last.error === item.error &&
+      last.firstDelivery + last.count === item.firstDelivery
+    ) {
+      last.count += item.count
+    } else merged.push(item)
+  }
+  return merged
+}
+
+function rank(outcome: SettleOutcome): number {
+  return staysOpen(outcome) ? 0 : outcome
+}
+
+/** The most bytes that an item takes in a frame. One character takes at most three bytes in UTF-8. */
+function itemBytes({ error }: SettleItem): number {
+  return ITEM_BYTES + (error === undefined ? 0 : 3 * error.length)
+}

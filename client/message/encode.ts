@@ -1,0 +1,76 @@
+/** Turns what a user publishes, requests or replies into the bytes of a message. */
+import { MeshError } from '../../wire/errors.ts'
+import { limits } from '../../wire/limits.ts'
+import { encodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
+import { checkText } from '../../wire/model/name-checks.ts'
+import { isOptions } from '../base/options.ts'
+import { type Trace, withTrace } from '../tracing/trace-context.ts'
+
+/**
+ * Throws MeshError Validation, which names the place of a value that cannot be sent (`body.items[3].done is a
+ * function`), or PayloadTooLarge. The message continues the trace, unless its own headers name another one.
+ */
+export function encodeChecked(
+  body: unknown,
+  options: MessageProperties | undefined,
+  trace?: Trace,
+  bytesMax: number = limits.messageBytesMax,
+): Uint8Array {
+  const properties = options || trace ? pickProperties(options || {}, trace) : undefined
+  if (properties?.contentType !== undefined) checkTyped(body, properties.contentType)
+  const message = encodeMessage(body, properties, bytesMax)
+  checkSize(message, bytesMax)
+  return message
+}
+
+/** The same for a request or a reply, which may be less long. */
+export function encodeVolatile(body: unknown, options: MessageProperties | undefined, trace?: Trace): Uint8Array {
+  return encodeChecked(body, options, trace, limits.smallMessageBytesMax)
+}
+
+/** Throws MeshError PayloadTooLarge if the encoded message is too large for the cluster. */
+export function checkSize({ length }: Uint8Array, bytesMax: number = limits.messageBytesMax): void {
+  if (length <= bytesMax) return
+  throw new MeshError('PayloadTooLarge', `the message has ${length} bytes, above the limit of ${bytesMax}`)
+}
+
+/** The options that travel with the message. */
+function pickProperties(options: MessageProperties, trace: Trace | undefined): MessageProperties | undefined {
+  const given = options.headers ? checkedFields(options.headers) : undefined
+  const all = trace === undefined ? given : withTrace(given, trace)
+  const headers = all && defined(all)
+  const correlationId = options.correlationId ?? undefined
+  const replyTo = options.replyTo ?? undefined
+  const contentType = options.contentType ?? undefined
+  if (headers === undefined && correlationId === undefined && replyTo === undefined && contentType === undefined) {
+    return undefined
+  }
+  return {
+    ...(headers === undefined ? {} : { headers }),
+    ...(correlationId === undefined ? {} : { correlationId }),
+    ...(replyTo === undefined ? {} : { replyTo }),
+    ...(contentType === undefined ? {} : { contentType }),
+  }
+}
+
+/** A content type says how to read bytes. Any other body arrives as the value that it is. */
+function checkTyped(body: unknown, contentType: string): void {
+  checkText('contentType', contentType)
+  if (body instanceof Uint8Array) return
+  throw new MeshError(
+    'Validation',
+    'contentType is for bodies of bytes (Uint8Array, Buffer); leave it out for others, which arrive as the same value',
+  )
+}
+
+function checkedFields(headers: Headers): Headers {
+  const fields = headers instanceof Map ? Object.fromEntries(headers) : headers
+  if (!isOptions(fields))
+    throw new MeshError('Validation', 'options.headers must be an object with a value for each name')
+  return fields
+}
+
+/** Leaves out headers that are undefined, as JSON.stringify does with fields. */
+function defined(headers: Headers): Headers {
+  return Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== undefined))
+}

@@ -1,0 +1,168 @@
+/**
+ * The parts of a message that can be read from its bytes. Body and properties are decoded when they are first read, so
+ * a message that is only passed on or acknowledged costs no decoding.
+ */
+
+import { errorText } from '../../wire/error-text.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { decodeTyped } from '../../wire/message/content-type.ts'
+import { decodeBody, decodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
+import { judge, type StandardSchema, type Verdict } from './schema.ts'
+
+const nothing = new Uint8Array(0)
+const notDecoded = Symbol('not decoded')
+
+export abstract class Content {
+  #bytes: Uint8Array
+  #parts: { readonly body: Uint8Array; readonly properties: MessageProperties | undefined } | undefined
+  #body: unknown = notDecoded
+  /** Why the body does not fit the schema of its receiver. */
+  #misfit: MeshError | undefined
+
+  abstract readonly id: string
+  abstract readonly topic: string
+  abstract readonly attempt: number
+  abstract readonly timestamp: Date
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes
+  }
+
+  /** Forgets the message's bytes. Nothing of them can be read after that. */
+  protected forgetBytes(): void {
+    this.#bytes = nothing
+    this.#parts = undefined
+  }
+
+  get raw(): Uint8Array {
+    const { body } = this.#read()
+    if (this.contentType === undefined) return body
+    try {
+      const bytes = decodeBody(body)
+      return bytes instanceof Uint8Array ? bytes : body
+    } catch {
+      return body
+    }
+  }
+
+  get body(): unknown {
+    if (this.#misfit !== undefined) throw this.#misfit
+    if (this.#body === notDecoded) {
+      const { body } = this.#read()
+      const { contentType } = this
+      try {
+        const value = decodeBody(body)
+        const isTyped = contentType !== undefined && value instanceof Uint8Array
+        this.#body = isTyped ? decodeTyped(value, contentType) : value
+      } catch (error) {
+        throw undecodable(this, error)
+      }
+    }
+    return this.#body
+  }
+
+  get headers(): Headers {
+    return this.#read().properties?.headers || {}
+  }
+
+  get contentType(): string | undefined {
+    return this.#read().properties?.contentType ?? undefined
+  }
+
+  get correlationId(): string | undefined {
+    return this.#read().properties?.correlationId ?? undefined
+  }
+
+  get replyTo(): string | undefined {
+    return this.#read().properties?.replyTo ?? undefined
+  }
+
+  /** Why the message cannot be decoded, or does not fit its schema; undefined if all is well. Decodes the whole message. */
+  get problem(): MeshError | undefined {
+    try {
+      void this.body
+      return undefined
+    } catch (error) {
+      return error as MeshError
+    }
+  }
+
+  /**
+   * Checks the body, and replaces it by the value that the schema makes of it. If the body does not fit, `problem` says
+   * so from then on. Returns a promise if the validator is asynchronous.
+   */
+  fit(schema: StandardSchema): Promise<void> | undefined {
+    if (this.problem !== undefined) return undefined
+    const keep = (verdict: Verdict) => {
+      if (verdict.error === undefined) this.#body = verdict.value
+      else this.#misfit = verdict.error
+    }
+    const fitting = judge(schema, this.#body, `message ${this.id} on '${this.topic}'`)
+    if (fitting instanceof Promise) return fitting.then(keep)
+    keep(fitting)
+    return undefined
+  }
+
+  /**
+   * For JSON.stringify and for loggers that use it. A value that has no form in JSON is shown in the nearest form that
+   * JSON has.
+   */
+  toJSON(): Record<string, unknown> {
+    const { body, ...fields } = this.#shown()
+    return { ...fields, body: JSON.parse(JSON.stringify(body, jsonForm) ?? 'null') }
+  }
+
+  /** For console.log in Node. */
+  [Symbol.for('nodejs.util.inspect.custom')](
+    depth: number,
+    options: object,
+    inspect: (value: unknown, options: object) => string,
+  ): string {
+    return depth < 0 ? '[Message]' : `Message ${inspect(this.#shown(), options)}`
+  }
+
+  #shown() {
+    const { id, topic, attempt, problem } = this
+    if (problem !== undefined) return { id, topic, attempt, body: `(${problem.message})` }
+    const { headers, correlationId, replyTo, contentType, body } = this
+    return {
+      ...{ id, topic, attempt, headers },
+      ...(correlationId === undefined ? {} : { correlationId }),
+      ...(replyTo === undefined ? {} : { replyTo }),
+      ...(contentType === undefined ? {} : { contentType }),
+      body,
+    }
+  }
+
+  #read() {
+    if (this.#parts !== undefined) return this.#parts
+    try {
+      this.#parts = decodeMessage(this.#bytes)
+    } catch (error) {
+      throw undecodable(this, error)
+    }
+    return this.#parts
+  }
+}
+
+/**
+ * Checks the bodies. Messages that do not fit stay in the list, so that the program can look at them or reject them.
+ * Reading their `body` throws the error.
+ */
+export function fitted<M extends Content>(messages: M[], schema: StandardSchema | undefined): M[] | Promise<M[]> {
+  const checking = schema === undefined ? [] : messages.map((message) => message.fit(schema))
+  return checking.some((each) => each !== undefined) ? Promise.all(checking).then(() => messages) : messages
+}
+
+function undecodable({ id, topic }: Content, error: unknown): MeshError {
+  return new MeshError('Protocol', `message ${id} on '${topic}' cannot be decoded: ${errorText(error)}`, {
+    cause: error,
+  })
+}
+
+function jsonForm(_key: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return String(value)
+  if (value instanceof Map || value instanceof Set) return [...value]
+  if (value instanceof Error) return { ...value, name: value.name, message: value.message }
+  return value
+}

@@ -1,0 +1,79 @@
+/** The API that both entry points of the client export. */
+import type { Clock as ClientClock } from './base/clock.ts'
+import type {
+  Socket as ClientSocket,
+  SocketHandlers as ClientSocketHandlers,
+  OpenSocket as OpenClientSocket,
+} from './connection/socket.ts'
+
+export { type ErrorCode, MeshError, type Outcome } from '../wire/errors.ts'
+export type { DeathReason } from '../wire/frames/deliver.ts'
+export type { QueueConsumer, UserInfo } from '../wire/frames/session.ts'
+export type { DeadLetterRoute, RetryRule } from '../wire/model/queue-settings.ts'
+export type { QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
+export type { DeniedPatterns, UserRights } from '../wire/model/rights.ts'
+export type { Admin, QueueOverride } from './admin/admin.ts'
+export type { LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
+export type { Definitions } from './admin/definitions.ts'
+export type { Exchange, RouteOptions, TopicRoute } from './admin/exchanges.ts'
+export type {
+  Connection,
+  ConnectionOrder,
+  ConnectionPage,
+  ConnectionPageOptions,
+  HistoryPoint,
+  QueueOrder,
+  QueuePage,
+  QueuePageOptions,
+  QueueRow,
+} from './admin/listings.ts'
+export type { UserChanges } from './admin/users.ts'
+export type { CallOptions } from './base/abort.ts'
+export type { Logger } from './base/logger.ts'
+export type { ConnectOptions } from './base/options.ts'
+export type { Status } from './base/status.ts'
+export type { ClientTlsOptions } from './base/tls-options.ts'
+export type { Client, ClientCloseOptions, DrainOptions, DrainReport } from './client.ts'
+export { connectWith } from './connect.ts'
+export type { ReceiveOptions } from './consume/receive.ts'
+export type { Body, DeadLetter, Message } from './message/message.ts'
+export type { StandardSchema } from './message/schema.ts'
+export { type NackOptions, PermanentError, type RejectOptions, RetryAfterError } from './message/settlement.ts'
+export { type Topic, topic } from './message/topic.ts'
+export type { BatchMessage, BatchResult, PublishBatchOptions } from './publish/batch.ts'
+export type { PubAck } from './publish/pending-items.ts'
+export type { PublishOptions } from './publish/publish-options.ts'
+export type { MessageCopy, MessageWhereabouts } from './queue/find.ts'
+export type { HeldMessage, InFlightOptions } from './queue/in-flight.ts'
+export type { PeekOptions, StoredMessage } from './queue/peek.ts'
+export type {
+  DeadLetterCount,
+  PauseOptions,
+  Purged,
+  Queue,
+  QueueChanges,
+  QueueFigures,
+  QueueOptions,
+  QueueStats,
+  StatsOptions,
+} from './queue/queue.ts'
+export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
+export { Reply, type ReplyOptions, reply } from './request/reply.ts'
+export type { RequestOptions } from './request/requester.ts'
+export type { SubscribeOptions } from './subscribe/subscribe-options.ts'
+export type { CloseOptions, Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
+export type { ClientClock, ClientSocket, ClientSocketHandlers, OpenClientSocket }
+
+// Editors offered these names to programs that needed a clock or a socket of their own, so programs of the first
+// release import them.
+
+/** @deprecated Import `ClientClock`. */
+export type Clock = ClientClock
+/** @deprecated Import `ClientSocket`. */
+export type Socket = ClientSocket
+/** @deprecated Import `ClientSocketHandlers`. */
+export type SocketHandlers = ClientSocketHandlers
+/** @deprecated Import `OpenClientSocket`. */
+export type OpenSocket = OpenClientSocket
+export type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
+export type { Transaction } from './queue/transaction.ts'

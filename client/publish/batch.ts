@@ -1,0 +1,68 @@
+/** Publishes many messages with one call. A batch waits while the client's buffer is full. */
+import { MeshError } from '../../wire/errors.ts'
+import { positive, refuseUnknown } from '../base/options.ts'
+import { type BodyFor, partsOf, type Topic } from '../message/topic.ts'
+import type { PubAck } from './pending-items.ts'
+import { MESSAGE_OPTIONS, type MessageOptions } from './publish-options.ts'
+import type { Publisher } from './publisher.ts'
+
+/** One message of a batch. */
+export interface BatchMessage<To extends string | Topic = string | Topic> extends MessageOptions {
+  readonly topic: To
+  readonly body: BodyFor<To>
+}
+
+/** What became of one message of a batch: its id, or the error with which `publish` would have failed. */
+export type BatchResult =
+  | (PubAck & { readonly error?: undefined })
+  | { readonly id?: undefined; readonly error: MeshError }
+
+export interface PublishBatchOptions {
+  /** Ends the waiting. Messages that were already sent may still be stored (outcome `unknown`). */
+  readonly signal?: AbortSignal
+  /** Instead of the client's `publishTimeoutMs`. Each message has this time from the moment when it leaves the batch. */
+  readonly timeoutMs?: number
+}
+
+const BATCH_OPTIONS: readonly (keyof PublishBatchOptions)[] = ['signal', 'timeoutMs']
+
+const MESSAGE_FIELDS: readonly (keyof BatchMessage)[] = ['topic', 'body', ...MESSAGE_OPTIONS]
+
+/** Rejects only with Validation, if the arguments are no batch. */
+export async function publishBatch(
+  publisher: Publisher,
+  messages: readonly BatchMessage[],
+  options: PublishBatchOptions | undefined,
+  defaultTimeoutMs: number,
+): Promise<BatchResult[]> {
+  refuseUnknown('publishBatch', options, BATCH_OPTIONS, 'second')
+  const timeoutMs = positive('timeoutMs', options?.timeoutMs, defaultTimeoutMs)
+  const signal = options?.signal
+  if (!Array.isArray(messages)) throw new MeshError('Validation', 'publishBatch takes a list of messages')
+  const results: (BatchResult | Promise<BatchResult>)[] = []
+  let problem: MeshError | undefined
+  for (const message of messages) {
+    if (problem === undefined && publisher.isBusy) problem = await publisher.untilIdle(timeoutMs, signal)
+    // The messages that are left would wait in vain, too.
+    results.push(problem === undefined ? publishOne(publisher, message, timeoutMs, signal) : { error: problem })
+  }
+  return Promise.all(results)
+}
+
+async function publishOne(
+  publisher: Publisher,
+  message: BatchMessage,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<BatchResult> {
+  try {
+    refuseUnknown('a message of publishBatch', message, MESSAGE_FIELDS)
+    const { topic, body, ...properties } = message
+    const { name, schema } = partsOf(topic)
+    const given = { ...properties, timeoutMs, ...(signal === undefined ? {} : { signal }) }
+    return await publisher.publish(name, body, given, schema, true)
+  } catch (error) {
+    if (error instanceof MeshError) return { error }
+    throw error
+  }
+}

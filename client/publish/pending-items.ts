@@ -1,0 +1,136 @@
+/**
+ * Publishes and control commands that somebody waits for. Each has a promise, which is settled once, by whatever comes
+ * first.
+ */
+
+import type { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../wire/frames/session.ts'
+import type { MessageAttributes } from '../../wire/message/attributes.ts'
+import { rejectWithCaller } from '../base/caller-stack.ts'
+import type { Identity } from '../connection/session-identity.ts'
+import type { Outgoing } from './sequencer.ts'
+
+export interface PubAck {
+  /**
+   * The same as `message.id` wherever the message is delivered. It consists of the cluster's label, the group, the
+   * session and the sequence. Clusters that were founded with release dd7a707 have no label.
+   */
+  readonly id: string
+  /**
+   * True: the cluster remembered the `dedupId`, and has not stored this message. `id` is that of the first message.
+   */
+  readonly duplicate?: true
+}
+
+export type Result = NonNullable<OutcomeNotice['result']>
+
+/** `isLate` is true if the command has failed at its deadline, so that nobody waits for the result any more. */
+export type OnResult = (result: Result, isLate: boolean) => void
+
+/** A message that is ready to be sent. */
+export interface Packed {
+  /** A topic, or one queue (wire/model/destination.ts). */
+  readonly destination: string
+  readonly bytes: Uint8Array
+  /** Undefined for most messages. */
+  readonly attributes: MessageAttributes | undefined
+}
+
+export class PublishItem implements Outgoing {
+  readonly command = undefined
+  readonly topic: string
+  message: Uint8Array | undefined
+  readonly attributes: MessageAttributes | undefined
+  readonly charge: number
+  readonly deadlineMs: number
+  readonly promise: Promise<PubAck>
+  isOver = false
+  ordinal = 0
+  /** Stops listening to the caller's signal. */
+  unwatch: (() => void) | undefined
+  readonly #identity: Identity
+  #resolve!: (ack: PubAck | Promise<never>) => void
+
+  constructor(identity: Identity, { destination, bytes, attributes }: Packed, charge: number, deadlineMs: number) {
+    this.#identity = identity
+    this.topic = destination
+    this.message = bytes
+    this.attributes = attributes
+    this.charge = charge
+    this.deadlineMs = deadlineMs
+    this.promise = new Promise((resolve) => {
+      this.#resolve = resolve
+    })
+  }
+
+  judged(sequence: number, error: MeshError | undefined, result?: Result): void {
+    if (this.isOver) return
+    if (error !== undefined) return this.fail(error)
+    this.isOver = true
+    this.unwatch?.()
+    this.#resolve(ackOf(this.#identity, sequence, result))
+  }
+
+  fail(error: MeshError): void {
+    if (this.isOver) return
+    this.isOver = true
+    this.unwatch?.()
+    rejectWithCaller(this.#resolve, error)
+  }
+}
+
+/** A result names the first message with the same `dedupId`. */
+export function ackOf(identity: Identity, sequence: number, result: Result | undefined): PubAck {
+  if (result === undefined) return { id: identity.messageId(sequence) }
+  return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true }
+}
+
+export class CommandItem implements Outgoing {
+  readonly command: ControlCommand
+  readonly topic = ''
+  readonly message = undefined
+  readonly attributes = undefined
+  readonly charge: number
+  readonly deadlineMs: number
+  readonly promise: Promise<Result>
+  isOver = false
+  ordinal = 0
+  #isJudged = false
+  readonly #onResult: OnResult | undefined
+  #resolve!: (result: Result) => void
+  #reject!: (error: unknown) => void
+
+  constructor(command: ControlCommand, charge: number, deadlineMs: number, onResult?: OnResult) {
+    this.command = command
+    this.charge = charge
+    this.deadlineMs = deadlineMs
+    this.#onResult = onResult
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+  }
+
+  judged(_sequence: number, error: MeshError | undefined, result: Result = {}): void {
+    if (this.#isJudged) return
+    this.#isJudged = true
+    if (error !== undefined) return this.fail(error)
+    try {
+      this.#onResult?.(result, this.isOver)
+    } catch (thrown) {
+      return this.#end(thrown)
+    }
+    this.isOver = true
+    this.#resolve(result)
+  }
+
+  fail(error: MeshError): void {
+    this.#end(error)
+  }
+
+  #end(error: unknown): void {
+    this.isOver = true
+    this.#reject(error)
+  }
+}

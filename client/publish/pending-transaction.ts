@@ -1,0 +1,176 @@
+/** A transaction on its way: messages and acknowledgements that travel in one frame, and are applied together or not at all. */
+import { MeshError } from '../../wire/errors.ts'
+import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
+import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
+import { limits } from '../../wire/limits.ts'
+import type { Identity } from '../connection/session-identity.ts'
+import { excuse } from '../message/settlement.ts'
+import { ackOf, type Packed, type Result } from './pending-items.ts'
+import type { Outgoing } from './sequencer.ts'
+
+export interface TransactionOptions {
+  /** Ends the waiting. A transaction that was already sent may still be applied (outcome `unknown`). */
+  readonly signal?: AbortSignal
+  /** Instead of the client's `publishTimeoutMs`. */
+  readonly timeoutMs?: number
+}
+
+export interface TransactionResult {
+  /** The ids of the published messages, in the order of the calls. */
+  readonly ids: readonly string[]
+}
+
+/** What the frame of a transaction is made of. */
+export interface TransactionContent {
+  readonly builder: PublishFrameBuilder
+  /** Number of published messages. The frame has one empty message if there are none. */
+  readonly messages: number
+  /** The keys of those messages. */
+  readonly keys: readonly string[]
+  /**
+   * Called once, when the cluster has applied the transaction, or when it is certain that this will not happen. `refusal`
+   * says why.
+   */
+  readonly decided: (refusal: MeshError | undefined) => void
+}
+
+/** Throws MeshError PayloadTooLarge if one frame cannot hold the transaction. */
+export function contentOf(
+  messages: readonly Packed[],
+  acks: readonly DeliveryAck[],
+  decided: TransactionContent['decided'],
+): TransactionContent {
+  const builder = new PublishFrameBuilder(acks)
+  for (const { destination, bytes, attributes } of messages) builder.add(destination, bytes, attributes)
+  if (messages.length === 0) builder.add('', new Uint8Array(0))
+  const { frameBytesMax, frameMessagesMax, frameTopicsMax } = limits
+  if (builder.length > frameBytesMax) {
+    const problem = `the transaction has ${builder.length} bytes, above the limit of ${frameBytesMax}`
+    throw new MeshError('PayloadTooLarge', problem)
+  }
+  if (messages.length > frameMessagesMax || new Set(messages.map((each) => each.destination)).size > frameTopicsMax) {
+    const most = `${frameMessagesMax} messages on ${frameTopicsMax} topics`
+    throw new MeshError('PayloadTooLarge', `the transaction has more than ${most}`)
+  }
+  const keys = messages.flatMap(({ attributes }) => attributes?.key ?? [])
+  return { builder, messages: messages.length, keys, decided }
+}
+
+export class TransactionItem implements Outgoing {
+  readonly command = undefined
+  readonly topic = ''
+  readonly attributes = undefined
+  message: Uint8Array | undefined
+  /** Undefined once a frame holds the messages. */
+  builder: PublishFrameBuilder | undefined
+  /** Each stands for one sequence of the frame. */
+  readonly parts: readonly Outgoing[]
+  readonly charge: number
+  readonly deadlineMs: number
+  readonly promise: Promise<TransactionResult>
+  isOver = false
+  ordinal = 0
+  /** Stops listening to the caller's signal. */
+  unwatch: (() => void) | undefined
+  readonly #identity: Identity
+  readonly #messages: number
+  readonly #tellDecided: TransactionContent['decided']
+  readonly #ids: (string | undefined)[]
+  #isDecided = false
+  #resolve!: (result: TransactionResult) => void
+  #reject!: (error: MeshError) => void
+
+  constructor(identity: Identity, content: TransactionContent, charge: number, deadlineMs: number) {
+    this.#identity = identity
+    this.#messages = content.messages
+    this.#tellDecided = content.decided
+    this.builder = content.builder
+    this.charge = charge
+    this.deadlineMs = deadlineMs
+    this.#ids = new Array(content.builder.count).fill(undefined)
+    this.parts = this.#ids.map((_, place) => new Part(this, place))
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+  }
+
+  judged(_sequence: number, error: MeshError | undefined): void {
+    if (error !== undefined) this.refused(error)
+  }
+
+  /** The cluster has applied the message at this place, and so all of them. */
+  applied(place: number, sequence: number, result: Result | undefined): void {
+    this.#ids[place] ??= ackOf(this.#identity, sequence, result).id
+    // Messages with a known id are reported before the others.
+    if (this.#isDecided || this.#ids.includes(undefined)) return
+    this.#decide(undefined)
+    if (this.isOver) return
+    this.#end()
+    this.#resolve({ ids: this.#ids.slice(0, this.#messages) as string[] })
+  }
+
+  /** The cluster has refused the transaction, or has lost the session. */
+  refused(error: MeshError): void {
+    this.#decide(error)
+    this.fail(error)
+  }
+
+  /** Nobody waits any longer. Unless the transaction was never sent, the cluster may still apply it. */
+  fail(error: MeshError): void {
+    if (error.outcome === 'not-applied') this.#decide(error)
+    if (this.isOver) return
+    this.#end()
+    this.#reject(error)
+  }
+
+  #decide(refusal: MeshError | undefined): void {
+    if (this.#isDecided) return
+    this.#isDecided = true
+    // The handler has done its work, and the cluster has no room for the result.
+    if (refusal?.code === 'DiskFull' || refusal?.code === 'QueueFull') excuse(refusal)
+    this.#tellDecided(refusal)
+  }
+
+  #end(): void {
+    this.isOver = true
+    this.unwatch?.()
+  }
+}
+
+class Part implements Outgoing {
+  readonly command = undefined
+  readonly topic = ''
+  readonly message = undefined
+  readonly attributes = undefined
+  readonly charge: number
+  readonly #whole: TransactionItem
+  readonly #place: number
+
+  constructor(whole: TransactionItem, place: number) {
+    this.#whole = whole
+    this.#place = place
+    this.charge = place === 0 ? whole.charge : 0
+  }
+
+  get deadlineMs(): number {
+    return this.#whole.deadlineMs
+  }
+
+  get isOver(): boolean {
+    return this.#whole.isOver
+  }
+
+  get ordinal(): number {
+    return this.#whole.ordinal
+  }
+
+  judged(sequence: number, error: MeshError | undefined, result: Result | undefined): void {
+    if (error === undefined) this.#whole.applied(this.#place, sequence, result)
+    else this.#whole.refused(error)
+  }
+
+  fail(error: MeshError): void {
+    this.#whole.fail(error)
+  }
+}

@@ -1,0 +1,34 @@
+/**
+ * Makes the frames that the client sends in place of a log frame which the node will never take. The sequences of that
+ * frame must be used up all the same, so that the frames behind it can follow.
+ */
+import { viewOf } from '../../wire/frame.ts'
+import { PublishFrameBuilder, readPublishFrame } from '../../wire/frames/publish.ts'
+import type { MessageAttributes } from '../../wire/message/attributes.ts'
+import { encodeMessage } from '../../wire/message/message.ts'
+
+type Stamp = Parameters<PublishFrameBuilder['finish']>[0]
+
+/** A frame that uses up one sequence and has no effect, since the cluster refuses a message without a topic. */
+export function emptyFrame(stamp: Stamp): Uint8Array {
+  return frameOf('', encodeMessage(null, undefined), stamp)
+}
+
+/**
+ * Puts each message of a publish frame into a frame of its own, so that one bad message fails alone. Returns undefined
+ * if the frame cannot be read.
+ */
+export function splitFrame(frame: Uint8Array, stamp: Stamp): Uint8Array[] | undefined {
+  const whole = readPublishFrame(frame, viewOf(frame), 0, frame.length)
+  if (whole === undefined) return undefined
+  return Array.from({ length: whole.count }, (_, i) => {
+    const topic = whole.topic(whole.topicNumber(i))
+    return frameOf(topic, whole.message(i), { ...stamp, sequence: stamp.sequence + i }, whole.attributesOf(i))
+  })
+}
+
+function frameOf(topic: string, message: Uint8Array, stamp: Stamp, attributes?: MessageAttributes): Uint8Array {
+  const builder = new PublishFrameBuilder()
+  builder.add(topic, message, attributes)
+  return builder.finish(stamp)
+}

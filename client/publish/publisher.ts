@@ -1,0 +1,485 @@
+/**
+ * Publishes and control commands as promises, each of which settles by its deadline. This is the first stop on the way
+ * of a message: it is checked and encoded here, once, and then waits for the end of the turn.
+ */
+
+import { type ErrorCode, MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import { limits } from '../../wire/limits.ts'
+import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
+import { checkDestination, checkQueueName, checkTopic, hasHalfCharacter } from '../../wire/model/name-checks.ts'
+import { aborted, onAbort } from '../base/abort.ts'
+import { throwWithCaller } from '../base/caller-stack.ts'
+import type { Clock } from '../base/clock.ts'
+import { Deadlines } from '../base/deadlines.ts'
+import { callersTrace } from '../base/handler-context.ts'
+import { isOptions, positive, refuseUnknown, type Settings } from '../base/options.ts'
+import { within } from '../base/timeouts.ts'
+import type { Identity } from '../connection/session-identity.ts'
+import { checkSize, encodeChecked } from '../message/encode.ts'
+import { checkFit, type StandardSchema, untilFit, type Verdict } from '../message/schema.ts'
+import { KeyOrder } from './key-order.ts'
+import { CommandItem, type OnResult, type Packed, type PubAck, PublishItem, type Result } from './pending-items.ts'
+import {
+  type TransactionContent,
+  TransactionItem,
+  type TransactionOptions,
+  type TransactionResult,
+} from './pending-transaction.ts'
+import { attributesOf, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.ts'
+import { type Outgoing, Sequencer } from './sequencer.ts'
+import { KnownNames } from './topic-check-cache.ts'
+
+/** The part of the client's buffer that a batch may fill. The rest is for calls that do not wait for room. */
+const BATCH_SHARE = 0.5
+/** The cost of a message beside its bytes: promise, record, columns. */
+const MESSAGE_OVERHEAD_BYTES = 256
+
+/** The machine version that brought attributes of messages. */
+const ATTRIBUTES_VERSION = 4
+
+/** The machine version that brought messages above 1 MiB. */
+const LARGE_MESSAGES_VERSION = 4
+
+/** The machine version that brought transactions. */
+const TRANSACTIONS_VERSION = 4
+
+type Item = PublishItem | CommandItem | TransactionItem
+
+/** Waits before a message is sent. Resolves with the milliseconds that are left of `timeoutMs`. */
+type Wait = (timeoutMs: number, signal: AbortSignal | undefined) => Promise<number>
+
+/** Why the cluster judges and answers nothing at the moment. */
+export interface Problem {
+  readonly code: ErrorCode
+  readonly message: string
+  readonly isAttached: boolean
+}
+
+/** The client, as the publisher sees it. */
+export interface PublisherHost {
+  /** Asks for a flush at the end of the turn. Returns the time of the turn in monotonic milliseconds. */
+  wake(): number
+  problem(): Problem
+}
+
+/** The part of MachineVersion that publishers use. */
+export interface Rules {
+  isInForce(version: number): boolean
+  until(version: number, what: string, timeoutMs: number, signal?: AbortSignal): Promise<number>
+}
+
+export class Publisher {
+  readonly sequencer: Sequencer
+  readonly #identity: Identity
+  readonly #settings: Settings
+  readonly #clock: Clock
+  readonly #host: PublisherHost
+  readonly #rules: Rules
+  readonly #deadlines: Deadlines
+  readonly #topics = new KnownNames(checkTopic)
+  readonly #destinations = new KnownNames(checkDestination)
+  /** Publishes that wait for something before they can be sent, such as an asynchronous validator. */
+  readonly #preparing = new Set<Promise<unknown>>()
+  readonly #keyOrder = new KeyOrder()
+  #preparingBytes = 0
+  #closed: MeshError | undefined
+
+  constructor(identity: Identity, settings: Settings, clock: Clock, host: PublisherHost, rules: Rules) {
+    this.#rules = rules
+    this.#identity = identity
+    this.#settings = settings
+    this.#clock = clock
+    this.#host = host
+    this.sequencer = new Sequencer(identity, settings.maxInFlight)
+    this.#deadlines = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
+  }
+
+  /** This function is not `async`: no function of the client is called more often, and one promise is enough for it. */
+  publish(
+    topic: string,
+    body: unknown,
+    options: PublishOptions | undefined,
+    schema: StandardSchema | undefined,
+    isAdmitted = false,
+  ): Promise<PubAck> {
+    const { telemetry } = this.#settings
+    if (telemetry === undefined) return this.#publish(topic, body, options, schema, isAdmitted)
+    const publish = (traced: PublishOptions | undefined) => this.#publish(topic, body, traced, schema, isAdmitted)
+    return telemetry.send('publish', topic, options, callersTrace(), publish)
+  }
+
+  #publish(
+    topic: string,
+    body: unknown,
+    options: PublishOptions | undefined,
+    schema: StandardSchema | undefined,
+    isAdmitted: boolean,
+  ): Promise<PubAck> {
+    if (this.#closed !== undefined) return Promise.reject(this.#closed)
+    let fitting: Promise<Verdict> | undefined
+    let message: Packed
+    let timeoutMs: number
+    try {
+      refuseUnknown('publish', options, PUBLISH_OPTIONS, 'third')
+      this.#topics.check(topic)
+      if (schema !== undefined) fitting = checkFit(schema, body, `the message to '${topic}'`)
+      const bytes = encodeChecked(body, options, callersTrace())
+      message = { destination: topic, bytes, attributes: attributesOf(options, this.#settings.requireQueue) }
+      timeoutMs = this.#timeoutOf(options)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    return this.#submit(message, timeoutMs, options?.signal, isAdmitted, fitting, this.#untilSupported(message))
+  }
+
+  /**
+   * Publishes to one queue alone. `untilSupported` is given if the cluster may still follow rules that do not have this.
+   * The body is encoded before the call waits, because the caller may change it as soon as the call returns.
+   */
+  send(
+    queue: string,
+    body: unknown,
+    options: PublishOptions | undefined,
+    schema: StandardSchema | undefined,
+    untilSupported: Wait | undefined,
+  ): Promise<PubAck> {
+    const { telemetry } = this.#settings
+    if (telemetry === undefined) return this.#send(queue, body, options, schema, untilSupported)
+    const send = (traced: PublishOptions | undefined) => this.#send(queue, body, traced, schema, untilSupported)
+    return telemetry.send('send', queue, options, callersTrace(), send)
+  }
+
+  #send(
+    queue: string,
+    body: unknown,
+    options: PublishOptions | undefined,
+    schema: StandardSchema | undefined,
+    untilSupported: Wait | undefined,
+  ): Promise<PubAck> {
+    try {
+      refuseUnknown('send', options, PUBLISH_OPTIONS, 'second')
+      checkQueueName(queue)
+      const fitting = schema && checkFit(schema, body, `the message to the queue '${queue}'`)
+      const bytes = encodeChecked(body, options, callersTrace())
+      const message = { destination: queueDestination(queue), bytes, attributes: attributesOf(options, false) }
+      const timeoutMs = this.#timeoutOf(options)
+      const wait = this.#untilTaken(bytes) ?? untilSupported
+      return this.#submit(message, timeoutMs, options?.signal, false, fitting, wait)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  /** Sends a message that is encoded already. */
+  forward(message: Packed): Promise<PubAck> {
+    try {
+      this.#destinations.check(message.destination)
+      checkSize(message.bytes)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    const timeoutMs = this.#settings.publishTimeoutMs
+    return this.#submit(message, timeoutMs, undefined, false, undefined, this.#untilSupported(message))
+  }
+
+  /** Sends a transaction once the schemas have accepted its bodies and the cluster supports transactions. */
+  transact(
+    content: TransactionContent,
+    options: TransactionOptions | undefined,
+    fitting: Promise<Verdict> | undefined,
+  ): Promise<TransactionResult> {
+    const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
+    const signal = options?.signal
+    const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
+    const untilSupported: Wait | undefined = this.#rules.isInForce(TRANSACTIONS_VERSION)
+      ? undefined
+      : (leftMs) => this.#rules.until(TRANSACTIONS_VERSION, 'transactions', leftMs, signal)
+    const put = (leftMs: number, isAdmitted: boolean) =>
+      this.#putTransaction(content, charge, leftMs, signal, isAdmitted)
+    const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))
+    if (fitting === undefined && untilSupported === undefined && !isBlocked) return put(timeoutMs, false)
+    const { earlier, release } = this.#keyOrder.reserve(content.keys)
+    const waiting = this.#wait(charge, timeoutMs, signal, false, fitting, untilSupported, earlier)
+    const refuse = (error: MeshError) => {
+      content.decided(error)
+      throw error
+    }
+    const putting = waiting.then((leftMs) => put(leftMs, true), refuse)
+    waiting.then(release, release)
+    return this.prepared(putting)
+  }
+
+  #putTransaction(
+    content: TransactionContent,
+    charge: number,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    isAdmitted: boolean,
+  ): Promise<TransactionResult> {
+    const problem =
+      this.#closed ??
+      (isAdmitted ? undefined : this.#overload(charge)) ??
+      (signal?.aborted ? aborted(signal, 'not-applied') : undefined)
+    if (problem !== undefined) {
+      content.decided(problem)
+      return Promise.reject(problem)
+    }
+    const item = new TransactionItem(this.#identity, content, charge, this.#host.wake() + timeoutMs)
+    if (signal !== undefined)
+      item.unwatch = onAbort(signal, () => this.#abort(item, signal, item.builder === undefined))
+    this.sequencer.push(item)
+    this.#deadlines.add(item.deadlineMs)
+    return item.promise
+  }
+
+  /** Whether any publish waits for its outcome, or for its turn to be sent. */
+  get hasPublishes(): boolean {
+    return this.#preparing.size > 0 || this.sequencer.hasPublishes
+  }
+
+  /** Resolves when everything that was published so far has its outcome. */
+  async barrier(): Promise<void> {
+    if (this.#preparing.size > 0) await Promise.allSettled(this.#preparing)
+    await this.sequencer.barrier()
+  }
+
+  /** Publishes at once, unless the message has to wait for something. */
+  #submit(
+    message: Packed,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    isAdmitted: boolean,
+    fitting: Promise<Verdict> | undefined,
+    untilSupported: Wait | undefined,
+  ): Promise<PubAck> {
+    if (fitting === undefined && untilSupported === undefined && !this.#keyOrder.isBlocked(message.attributes?.key)) {
+      return this.#put(message, timeoutMs, signal, isAdmitted)
+    }
+    return this.#putLater(message, timeoutMs, signal, isAdmitted, fitting, untilSupported)
+  }
+
+  /**
+   * Publishes once the schema has accepted the body, the cluster supports the call, and earlier messages with the same key
+   * are on their way.
+   */
+  #putLater(
+    message: Packed,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    isAdmitted: boolean,
+    fitting: Promise<Verdict> | undefined,
+    untilSupported: Wait | undefined,
+  ): Promise<PubAck> {
+    const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
+    const key = message.attributes?.key
+    const { earlier, release } = this.#keyOrder.reserve(key === undefined ? [] : [key])
+    const waiting = this.#wait(charge, timeoutMs, signal, isAdmitted, fitting, untilSupported, earlier)
+    const putting = waiting.then((leftMs) => this.#put(message, leftMs, signal, true))
+    waiting.then(release, release)
+    return this.prepared(putting).catch(throwWithCaller)
+  }
+
+  /** Waits before something is sent that takes so many bytes. Resolves with the milliseconds that are left. */
+  #wait(
+    charge: number,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    isAdmitted: boolean,
+    fitting: Promise<Verdict> | undefined,
+    untilSupported: Wait | undefined,
+    earlier: Promise<unknown> | undefined,
+  ): Promise<number> {
+    const problem = this.#closed ?? (isAdmitted ? undefined : this.#overload(charge))
+    if (problem !== undefined) return Promise.reject(problem)
+    const wait = async () => {
+      let leftMs = fitting === undefined ? timeoutMs : await untilFit(fitting, this.#clock, timeoutMs, signal)
+      if (untilSupported !== undefined) leftMs = await untilSupported(leftMs, signal)
+      if (earlier === undefined) return leftMs
+      const passed = earlier.then((value) => ({ value }))
+      return await untilFit(passed, this.#clock, leftMs, signal, 'an earlier message with the same key was not sent')
+    }
+    this.#preparingBytes += charge
+    return wait().finally(() => {
+      this.#preparingBytes -= charge
+      this.sequencer.tellProgress()
+    })
+  }
+
+  /** Lets `close` wait for publishes that the sequencer does not know yet. */
+  prepared<T>(publishing: Promise<T>): Promise<T> {
+    this.#preparing.add(publishing)
+    const forget = () => void this.#preparing.delete(publishing)
+    publishing.then(forget, forget)
+    return publishing
+  }
+
+  /** Whether a batch must wait before its next message. */
+  get isBusy(): boolean {
+    return this.#charged >= this.#settings.maxBufferedBytes * BATCH_SHARE
+  }
+
+  /** Waits until the client is no longer busy. Resolves with the error if that lasts too long. */
+  async untilIdle(timeoutMs: number, signal: AbortSignal | undefined): Promise<MeshError | undefined> {
+    const deadlineMs = this.#clock.now() + timeoutMs
+    let cancelAbort = () => {}
+    const abortion = new Promise<void>((resolve) => {
+      if (signal !== undefined) cancelAbort = onAbort(signal, resolve)
+    })
+    try {
+      while (this.isBusy) {
+        const leftMs = deadlineMs - this.#clock.now()
+        if (this.#closed !== undefined) return this.#closed
+        if (signal?.aborted) return aborted(signal, 'not-applied')
+        if (leftMs <= 0) return new MeshError('Overloaded', `no room in the buffer; ${this.#host.problem().message}`)
+        await within(this.#clock, leftMs, Promise.race([this.sequencer.progress(), abortion]))
+      }
+      return undefined
+    } finally {
+      cancelAbort()
+    }
+  }
+
+  /** The bytes of all publishes that have no outcome yet. */
+  get #charged(): number {
+    return this.sequencer.charged + this.#preparingBytes
+  }
+
+  /**
+   * Undefined if the cluster already takes messages of this size. The rules that it waits for have the attributes of
+   * messages and `send` too.
+   */
+  #untilTaken({ length }: Uint8Array): Wait | undefined {
+    const limit = limits.smallMessageBytesMax
+    if (length <= limit || this.#rules.isInForce(LARGE_MESSAGES_VERSION)) return undefined
+    return async (timeoutMs, signal) => {
+      try {
+        return await this.#rules.until(LARGE_MESSAGES_VERSION, 'larger messages', timeoutMs, signal)
+      } catch (error) {
+        if (!(error instanceof MeshError) || error.code !== 'Unsupported') throw error
+        const problem = `the message has ${length} bytes, above the limit of ${limit}: ${error.message}`
+        throw new MeshError('PayloadTooLarge', problem)
+      }
+    }
+  }
+
+  /** Undefined if the cluster already knows everything that the message needs. */
+  #untilSupported({ bytes, attributes }: Packed): Wait | undefined {
+    const untilTaken = this.#untilTaken(bytes)
+    if (untilTaken !== undefined || attributes === undefined || this.#rules.isInForce(ATTRIBUTES_VERSION)) {
+      return untilTaken
+    }
+    const names = Object.entries(attributes).flatMap(([name, value]) => (value === undefined ? [] : [`'${name}'`]))
+    const what = `${names.join(' and ')} of messages`
+    return (timeoutMs, signal) => this.#rules.until(ATTRIBUTES_VERSION, what, timeoutMs, signal)
+  }
+
+  #timeoutOf(options: PublishOptions | undefined): number {
+    return positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
+  }
+
+  /** `isAdmitted`: the buffer has room for the message, as was found before. */
+  #put(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
+    if (this.#closed !== undefined) return Promise.reject(this.#closed)
+    const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
+    const overload = isAdmitted ? undefined : this.#overload(charge)
+    if (overload !== undefined) return Promise.reject(overload)
+    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
+    const item = new PublishItem(this.#identity, message, charge, this.#host.wake() + timeoutMs)
+    if (signal !== undefined)
+      item.unwatch = onAbort(signal, () => this.#abort(item, signal, item.message === undefined))
+    this.sequencer.push(item)
+    this.#deadlines.add(item.deadlineMs)
+    return item.promise
+  }
+
+  /** The error if the buffer has no room for so many bytes. An empty buffer takes any message. */
+  #overload(charge: number): MeshError | undefined {
+    const { maxBufferedBytes } = this.#settings
+    if (this.#charged === 0 || this.#charged + charge <= maxBufferedBytes) return undefined
+    return new MeshError('Overloaded', `more than ${maxBufferedBytes} bytes of publishes wait for their outcome`)
+  }
+
+  /**
+   * Sends a control command. `onResult` is called when the cluster has applied the command, before any later frame is
+   * read, even if the promise has failed at its deadline or was aborted by then.
+   */
+  command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result> {
+    const problem = this.#closed ?? commandProblem(command)
+    if (problem !== undefined) return Promise.reject(problem)
+    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
+    const item = new CommandItem(command, MESSAGE_OVERHEAD_BYTES, this.#host.wake() + timeoutMs, onResult)
+    if (signal !== undefined) {
+      const unwatch = onAbort(signal, () => this.#abort(item, signal, this.sequencer.isSent(item)))
+      item.promise.then(unwatch, unwatch)
+    }
+    this.sequencer.push(item)
+    this.#deadlines.add(item.deadlineMs)
+    return item.promise.catch(throwWithCaller)
+  }
+
+  /** Fails everything, and takes nothing more. */
+  close(error: (isSent: boolean) => MeshError): void {
+    this.#closed ??= error(false)
+    this.#deadlines.stop()
+    for (const { item, isSent } of this.sequencer.outstanding()) (item as Item).fail(error(isSent))
+    this.sequencer.end()
+  }
+
+  #expire(nowMs: number): number {
+    let earliestMs = Number.POSITIVE_INFINITY
+    const due: { item: Item; isSent: boolean }[] = []
+    for (const { item, isSent } of this.sequencer.outstanding()) {
+      if (item.isOver) continue
+      if (item.deadlineMs <= nowMs) due.push({ item: item as Item, isSent })
+      else if (item.deadlineMs < earliestMs) earliestMs = item.deadlineMs
+    }
+    for (const { item, isSent } of due) {
+      item.fail(this.#late(item, isSent))
+      if (!isSent) this.sequencer.withdraw(item)
+    }
+    return earliestMs
+  }
+
+  #late(item: Outgoing, isSent: boolean): MeshError {
+    const what = item.command?.type ?? (item.topic === '' ? 'transaction' : publishTo(item.topic))
+    const { code, message, isAttached } = this.#host.problem()
+    if (isSent)
+      return new MeshError(code, `${what}: no outcome before the deadline; ${message}`, { outcome: 'unknown' })
+    // The client is attached and the item is still unsent: earlier items fill the whole window.
+    const reason = isAttached ? 'Overloaded' : code
+    return new MeshError(reason, `${what}: not sent before the deadline; ${message}`, { outcome: 'not-applied' })
+  }
+
+  #abort(item: Item, signal: AbortSignal, isSent: boolean): void {
+    item.fail(aborted(signal, isSent ? 'unknown' : 'not-applied'))
+    if (!isSent) this.sequencer.withdraw(item)
+  }
+}
+
+/**
+ * Why the cluster could not read the command. Its frame is made only when it is sent, and an error there would reach
+ * nobody.
+ */
+function commandProblem(command: ControlCommand): MeshError | undefined {
+  for (const [field, value] of leavesOf(command)) {
+    const isPlain = value === null || ['undefined', 'boolean', 'number', 'string'].includes(typeof value)
+    if (isPlain && !(typeof value === 'string' && hasHalfCharacter(value))) continue
+    const problem = isPlain ? 'half of a character in it' : `a value of a wrong type (${typeof value})`
+    return new MeshError('Validation', `${command.type}: '${field}' has ${problem}`)
+  }
+  return undefined
+}
+
+/** The values in an object, and in the lists and objects in it, each with the name of its field. */
+function* leavesOf(fields: object): IterableIterator<[field: string, value: unknown]> {
+  for (const [field, value] of Object.entries(fields)) {
+    if (Array.isArray(value) || isOptions(value)) yield* leavesOf(value)
+    else yield [field, value]
+  }
+}
+
+function publishTo(destination: string): string {
+  const queue = destinedQueue(destination)
+  return queue === undefined ? `publish to '${destination}'` : `send to the queue '${queue}'`
+}

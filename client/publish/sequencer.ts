@@ -1,0 +1,424 @@
+/**
+ * Gives publishes and control commands their sequences, in the order of the calls, and keeps each frame until all its
+ * outcomes are known. An item that was sent keeps its sequence. It is sent again, unchanged, on each new attachment
+ * until the cluster has judged it, even if nobody waits for it any more (trap 48).
+ *
+ * Invariants:
+ * 1. Frames cover consecutive sequences that end at `lastSequence`. Every sequence up to `seen` has a known outcome.
+ * 2. An item gets its sequence when its frame is first sent, never before. So an item that was not sent can still be
+ *    withdrawn.
+ *
+ * A node that refuses a frame ends the attachment, and does not say which frame it was. From then on the frames are
+ * sent one at a time until all are judged. If a frame ends the next attachment as well, it is the refused one, and its
+ * calls fail.
+ *
+ * publisher.ts takes care of the deadlines.
+ */
+
+import { Deque } from '../../wire/collections/deque.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { restampLogFrame } from '../../wire/frame.ts'
+import { type ControlCommand, encodeControlFrame } from '../../wire/frames/control.ts'
+import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
+import type { OutcomeNotice } from '../../wire/frames/session.ts'
+import { limits, outcomeFlow } from '../../wire/limits.ts'
+import type { MessageAttributes } from '../../wire/message/attributes.ts'
+import { meshErrorOf } from '../base/errors.ts'
+import { GROUP, type Identity } from '../connection/session-identity.ts'
+import { emptyFrame, splitFrame } from './placeholder-frame.ts'
+
+/** The most bytes in frames without an outcome. A socket that stands still may hold as much. */
+const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024
+
+/** The most withdrawn items that may stay in the queue of unsent items. */
+const WITHDRAWN_MAX = 1024
+
+/** A publish or a control command on its way. */
+export interface Outgoing {
+  readonly command: ControlCommand | undefined
+  readonly topic: string
+  /** The encoded message. Undefined once a frame holds it, or once the publish was withdrawn before it was sent. */
+  message: Uint8Array | undefined
+  readonly attributes: MessageAttributes | undefined
+  /** Of a transaction: its own frame, until that is sent. */
+  builder?: PublishFrameBuilder | undefined
+  /** Of a transaction: an item for each sequence of that frame. */
+  readonly parts?: readonly Outgoing[]
+  /** The bytes that the item counts against the client's buffer. */
+  readonly charge: number
+  readonly deadlineMs: number
+  /** True if nobody waits for the item any more. */
+  readonly isOver: boolean
+  /** Its place among all items that were ever pushed. Only the sequencer writes it. */
+  ordinal: number
+  /**
+   * The cluster has judged the item. Without `error` it was applied. This may be called several times; only the first
+   * call counts.
+   */
+  judged(sequence: number, error: MeshError | undefined, result: OutcomeNotice['result']): void
+}
+
+interface SentFrame {
+  readonly first: number
+  readonly items: readonly Outgoing[]
+  readonly bytes: Uint8Array
+  readonly isControl: boolean
+  /** The items are judged together, and cannot travel alone. */
+  readonly isTransaction?: true
+  /** How many of the items have an outcome. */
+  judged: number
+}
+
+export class Sequencer {
+  readonly #identity: Identity
+  readonly #inFlightMax: number
+  readonly #unsent = new Deque<Outgoing>()
+  /** The number of items that were withdrawn and are still in the queue of unsent items. It may be too high. */
+  #withdrawn = 0
+  readonly #frames = new Deque<SentFrame>()
+  #lastSequence = 0
+  #inFlight = 0
+  #inFlightBytes = 0
+  #charged = 0
+  /** True if this attachment has not yet got the frames that an earlier one had. */
+  #resend = false
+  /** True if the node has refused one of the frames. */
+  #isDoubting = false
+  /** The one frame that was sent on this attachment since a frame was refused. */
+  #doubted: SentFrame | undefined
+  #pushed = 0
+  /**
+   * The sequences whose outcomes the cluster keeps until a frame says that they were seen. They ascend, except for
+   * outcomes that came twice.
+   */
+  #kept: number[] = []
+  /** The number of outcomes since the sequence `#countedFrom`. */
+  #outcomes = 0
+  #countedFrom = 0
+  /** Up to this sequence fewer messages may be in flight (`#window`). */
+  #limitedUntil = 0
+  readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
+  #onProgress: (() => void)[] = []
+
+  constructor(identity: Identity, inFlightMax: number) {
+    this.#identity = identity
+    this.#inFlightMax = inFlightMax
+  }
+
+  /** The bytes of all items that are unsent or have no outcome. */
+  get charged(): number {
+    return this.#charged
+  }
+
+  get hasUnsent(): boolean {
+    return this.#unsent.size > 0
+  }
+
+  /**
+   * True while frames are sent one at a time. Nothing else may be sent then: the next refusal would not tell which
+   * frame was refused.
+   */
+  get isDoubting(): boolean {
+    return this.#isDoubting
+  }
+
+  /** Whether any publish waits for its outcome. */
+  get hasPublishes(): boolean {
+    for (const { item } of this.outstanding()) if (item.command === undefined && !item.isOver) return true
+    return false
+  }
+
+  /** Whether a frame holds the item, which has no outcome yet. */
+  isSent(item: Outgoing): boolean {
+    for (const { items } of this.#frames) if (items.includes(item)) return true
+    return false
+  }
+
+  /** Resolves when every item pushed so far has its outcome or was withdrawn. */
+  barrier(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#barriers.push({ ordinal: this.#pushed, resolve })
+      this.#tellBarriers()
+    })
+  }
+
+  /** Resolves when the next item has its outcome or is withdrawn. */
+  progress(): Promise<void> {
+    return new Promise((resolve) => this.#onProgress.push(resolve))
+  }
+
+  /** The client knows every outcome up to this sequence. */
+  get seen(): number {
+    const oldest = this.#frames.first
+    return oldest === undefined ? this.#lastSequence : oldest.first - 1 + oldest.judged
+  }
+
+  /** Returns `seen` for a frame that is sent now. */
+  tellSeen(): number {
+    const seen = this.seen
+    if (this.#kept.length > 0) this.#kept = this.#kept.filter((sequence) => sequence > seen)
+    return seen
+  }
+
+  /**
+   * True if the cluster keeps so many outcomes for this client that it may soon judge nothing more. A frame must then
+   * say that they were seen.
+   */
+  get owesSeen(): boolean {
+    return this.#kept.length >= outcomeFlow.reportedFrom && this.#kept[0]! <= this.seen
+  }
+
+  push(item: Outgoing): void {
+    this.#charged += item.charge
+    item.ordinal = ++this.#pushed
+    this.#unsent.push(item)
+  }
+
+  /** Takes back an item that was not sent and is over. */
+  withdraw(item: Outgoing): void {
+    item.message = undefined
+    item.builder = undefined
+    this.#charged -= item.charge
+    this.#withdrawn++
+    // Items that are over are skipped when their turn comes. In a long outage it may never come, and they must not pile up.
+    if (this.#withdrawn >= WITHDRAWN_MAX || this.#withdrawn >= this.#unsent.size) {
+      this.#unsent.keep((each) => !each.isOver)
+      this.#withdrawn = 0
+    }
+    this.#tellBarriers()
+  }
+
+  /** Sends as much as there is room for. Only allowed while attached. */
+  flush(send: (frame: Uint8Array) => void): void {
+    if (this.#isDoubting) {
+      const oldest = this.#frames.first
+      if (oldest !== undefined) return this.#sendAlone(oldest, send)
+      this.#isDoubting = false
+    }
+    if (this.#resend) {
+      this.#resend = false
+      for (const { bytes } of this.#frames) send(restampLogFrame(bytes, this.#identity.epoch, this.tellSeen()))
+    }
+    while (this.#inFlight < this.#window && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) {
+      const item = this.#unsent.first
+      if (item === undefined) return
+      if (item.isOver) this.#unsent.shift()
+      else if (item.builder !== undefined) this.#keep(this.#transactionFrame(item, item.builder), send)
+      else this.#keep(item.command === undefined ? this.#publishFrame() : this.#controlFrame(item.command), send)
+    }
+  }
+
+  /** The node has ended the attachment because of a frame. */
+  refused(error: MeshError): void {
+    const oldest = this.#frames.first
+    if (oldest !== undefined && oldest === this.#doubted) this.#replace(oldest, error)
+    this.#isDoubting = true
+  }
+
+  /** Every publish up to `upTo` is judged. The refusals among them were reported before. */
+  confirm(upTo: number): void {
+    if (upTo > this.#lastSequence) throw new MeshError('Protocol', 'the node confirmed a sequence that was never sent')
+    for (const frame of this.#frames) {
+      if (frame.first > upTo) break
+      if (!frame.isControl) this.#judge(frame, upTo)
+    }
+    this.#trim()
+  }
+
+  outcome({ sequence, code, message, result }: OutcomeNotice): void {
+    for (const frame of this.#frames) {
+      const item = frame.items[sequence - frame.first]
+      if (item === undefined) continue
+      const error = code === undefined ? undefined : meshErrorOf(code, message, { outcome: 'not-applied' })
+      if (code !== undefined || result !== undefined) this.#countOutcome(sequence)
+      item.judged(sequence, error, result)
+      if (frame.isControl) this.#judge(frame, sequence)
+      this.#trim()
+      return
+    }
+  }
+
+  /**
+   * The client is attached again. Everything up to `lastSequence` is judged; `outcomes` lists those that are not plain
+   * success.
+   */
+  attached(lastSequence: number, outcomes: readonly OutcomeNotice[]): void {
+    if (lastSequence > this.#lastSequence)
+      throw new MeshError('Protocol', 'the node knows sequences that were never sent')
+    for (const notice of outcomes) this.outcome(notice)
+    // Frames of the earlier attachment, which said what was seen, may not have arrived. The cluster still keeps exactly
+    // these outcomes.
+    this.#kept = outcomes.map(({ sequence }) => sequence)
+    for (const frame of this.#frames) if (frame.first <= lastSequence) this.#judge(frame, lastSequence)
+    this.#trim()
+    this.#resend = true
+    this.#doubted = undefined
+  }
+
+  /**
+   * The session is gone, and nobody will ever know what became of the items that were sent. The others wait for the
+   * next session.
+   */
+  sessionLost(error: MeshError): void {
+    const frames = [...this.#frames]
+    this.#frames.clear()
+    this.#kept = []
+    this.#lastSequence = 0
+    this.#countedFrom = 0
+    this.#limitedUntil = 0
+    this.#inFlight = 0
+    this.#inFlightBytes = 0
+    this.#isDoubting = false
+    for (const { first, items, judged } of frames) {
+      for (let i = judged; i < items.length; i++) this.#giveUp(items[i]!, first + i, error)
+    }
+    this.#tellBarriers()
+  }
+
+  /** Nothing will be judged any more, so nobody needs to wait for it. */
+  end(): void {
+    for (const { resolve } of this.#barriers.splice(0)) resolve()
+    this.tellProgress()
+  }
+
+  /** All sent and unsent items, for code that checks deadlines. */
+  *outstanding(): IterableIterator<{ readonly item: Outgoing; readonly isSent: boolean }> {
+    for (const { items } of this.#frames) for (const item of items) yield { item, isSent: true }
+    for (const item of this.#unsent) yield { item, isSent: false }
+  }
+
+  /**
+   * The most items in flight. Each duplicate and each refused message has an outcome, and the cluster keeps a limited
+   * number of those. Messages beyond that number would be written to the log without effect, and sent again.
+   */
+  get #window(): number {
+    if (this.#lastSequence >= this.#limitedUntil) return this.#inFlightMax
+    return Math.min(this.#inFlightMax, limits.outcomesPerSessionMax)
+  }
+
+  #countOutcome(sequence: number): void {
+    this.#kept.push(sequence)
+    if (sequence - this.#countedFrom >= limits.outcomesPerSessionMax) {
+      this.#countedFrom = sequence
+      this.#outcomes = 0
+    }
+    if (++this.#outcomes >= outcomeFlow.reportedFrom)
+      this.#limitedUntil = this.#lastSequence + outcomeFlow.limitedMessages
+  }
+
+  #sendAlone(frame: SentFrame, send: (frame: Uint8Array) => void): void {
+    if (frame === this.#doubted) return
+    this.#doubted = frame
+    send(restampLogFrame(frame.bytes, this.#identity.epoch, this.tellSeen()))
+  }
+
+  /**
+   * The node will never take this frame, so its call fails. If the frame has several messages, each first gets a frame
+   * of its own.
+   */
+  #replace(frame: SentFrame, error: MeshError): void {
+    const { first, items, isControl, isTransaction, bytes } = frame
+    const parts = items.length === 1 || isControl || isTransaction ? undefined : splitFrame(bytes, this.#stamp(first))
+    const frames = items.map((item, i): SentFrame => {
+      const part = parts?.[i]
+      if (part === undefined) item.judged(first + i, error, undefined)
+      const stands = part ?? emptyFrame(this.#stamp(first + i))
+      return { first: first + i, items: [item], bytes: stands, isControl: false, judged: Number(i < frame.judged) }
+    })
+    const others = [...this.#frames].slice(1)
+    this.#frames.clear()
+    for (const each of [...frames, ...others]) this.#frames.push(each)
+    this.#inFlightBytes += frames.reduce((sum, each) => sum + each.bytes.length, -bytes.length)
+  }
+
+  #giveUp(item: Outgoing, sequence: number, error: MeshError): void {
+    this.#charged -= item.charge
+    item.judged(sequence, error, undefined)
+  }
+
+  #publishFrame(): SentFrame {
+    const builder = new PublishFrameBuilder()
+    const items: Outgoing[] = []
+    const room = this.#window - this.#inFlight
+    for (let item = this.#unsent.first; item !== undefined && items.length < room; item = this.#unsent.first) {
+      if (!item.isOver) {
+        if (item.command !== undefined || item.builder !== undefined || !builder.fits(item.topic, item.message!.length))
+          break
+        builder.add(item.topic, item.message!, item.attributes)
+        item.message = undefined
+        items.push(item)
+      }
+      this.#unsent.shift()
+    }
+    const first = this.#lastSequence + 1
+    const bytes = builder.finish(this.#stamp(first))
+    return { first, items, bytes, isControl: false, judged: 0 }
+  }
+
+  #transactionFrame(item: Outgoing, builder: PublishFrameBuilder): SentFrame {
+    this.#unsent.shift()
+    item.builder = undefined
+    const first = this.#lastSequence + 1
+    const bytes = builder.finish(this.#stamp(first))
+    return { first, items: item.parts!, bytes, isControl: false, isTransaction: true, judged: 0 }
+  }
+
+  #controlFrame(command: ControlCommand): SentFrame {
+    const first = this.#lastSequence + 1
+    const bytes = encodeControlFrame(this.#stamp(first), command)
+    return { first, items: [this.#unsent.shift()!], bytes, isControl: true, judged: 0 }
+  }
+
+  #stamp(sequence: number) {
+    const { session, epoch } = this.#identity
+    return { group: GROUP, session, epoch, sequence, seen: this.tellSeen() }
+  }
+
+  #keep(frame: SentFrame, send: (frame: Uint8Array) => void): void {
+    this.#lastSequence += frame.items.length
+    this.#inFlight += frame.items.length
+    this.#inFlightBytes += frame.bytes.length
+    this.#frames.push(frame)
+    send(frame.bytes)
+  }
+
+  #judge(frame: SentFrame, upTo: number): void {
+    const { first, items } = frame
+    const end = Math.min(items.length, upTo - first + 1)
+    for (let i = frame.judged; i < end; i++) {
+      const item = items[i]!
+      this.#charged -= item.charge
+      item.judged(first + i, undefined, undefined)
+    }
+    if (end <= frame.judged) return
+    this.#inFlight -= end - frame.judged
+    frame.judged = end
+  }
+
+  #trim(): void {
+    for (let frame = this.#frames.first; frame?.judged === frame?.items.length; frame = this.#frames.first) {
+      if (frame === undefined) break
+      this.#inFlightBytes -= frame.bytes.length
+      this.#frames.shift()
+    }
+    this.#tellBarriers()
+  }
+
+  /** There may be room for further items. */
+  tellProgress(): void {
+    if (this.#onProgress.length > 0) for (const tell of this.#onProgress.splice(0)) tell()
+  }
+
+  #tellBarriers(): void {
+    this.tellProgress()
+    if (this.#barriers.length === 0) return
+    const oldest = this.#frames.first?.items[0] ?? this.#oldestUnsent()
+    const passed = oldest === undefined ? this.#pushed : oldest.ordinal - 1
+    while (this.#barriers.length > 0 && this.#barriers[0]!.ordinal <= passed) this.#barriers.shift()!.resolve()
+  }
+
+  #oldestUnsent(): Outgoing | undefined {
+    for (const item of this.#unsent) if (!item.isOver) return item
+    return undefined
+  }
+}

@@ -1,0 +1,89 @@
+/** Messages that a client looks at while they wait in their queue. */
+
+import { MeshError } from '../../wire/errors.ts'
+import { type DeathReason, deathReasons, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import { defaults } from '../../wire/limits.ts'
+import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { integer, refuseUnknown } from '../base/options.ts'
+import { Content } from '../message/lazy-content.ts'
+import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
+
+/** The most messages that a node shows at once. */
+const PEEK_MESSAGES_MAX = 100
+
+/** Chooses dead letters. */
+export interface DeadLetterFilter {
+  /** Only those that came from this queue. */
+  readonly origin?: string
+  /** Only those that left it for this reason. */
+  readonly reason?: DeathReason
+}
+
+export interface PeekOptions extends DeadLetterFilter {
+  /** The most messages to show, up to 100. Default 1. */
+  readonly max?: number
+  /** Ends the waiting. */
+  readonly signal?: AbortSignal
+}
+
+/** A message that waits in a queue. Nobody holds it, so there is nothing to settle. */
+export type StoredMessage<T = unknown> = Pick<
+  Message<T>,
+  | 'id'
+  | 'topic'
+  | 'exchange'
+  | 'body'
+  | 'raw'
+  | 'headers'
+  | 'contentType'
+  | 'correlationId'
+  | 'replyTo'
+  | 'key'
+  | 'priority'
+  | 'timestamp'
+  | 'attempt'
+  | 'deadLetters'
+>
+
+/** A message as the cluster shows it. */
+export type IncomingStored = OutgoingDelivery
+
+export class Stored extends Content implements StoredMessage {
+  readonly id: string
+  readonly topic: string
+  readonly exchange: string | undefined
+  readonly attempt: number
+  readonly timestamp: Date
+  readonly deadLetters: readonly DeadLetter[]
+  readonly key: string | undefined
+  readonly priority: number
+
+  constructor(row: IncomingStored, idPrefix: string) {
+    super(row.message)
+    const { session, sequence, topic, exchange, attempt, wallMs, deaths, key, priority = defaults.priority } = row
+    this.id = `${idPrefix}${session}-${sequence}`
+    this.topic = topic
+    this.exchange = exchange
+    this.attempt = attempt
+    this.timestamp = new Date(wallMs)
+    this.deadLetters = deadLettersOf(deaths)
+    this.key = key
+    this.priority = priority
+  }
+}
+
+/** Throws MeshError Validation. */
+export function readPeekOptions(options: PeekOptions = {}) {
+  refuseUnknown('peek', options, ['max', 'origin', 'reason', 'signal'])
+  const { max, signal } = options
+  return { max: integer('max', max, 1, PEEK_MESSAGES_MAX), ...readFilter(options), signal }
+}
+
+/** Throws MeshError Validation. */
+export function readFilter({ origin, reason }: DeadLetterFilter): DeadLetterFilter {
+  if (origin !== undefined) checkQueueName(origin)
+  if (reason !== undefined && !deathReasons.includes(reason)) {
+    throw new MeshError('Validation', `reason must be one of ${deathReasons.join(', ')}`)
+  }
+  return { ...(origin !== undefined && { origin }), ...(reason !== undefined && { reason }) }
+}

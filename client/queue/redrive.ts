@@ -1,0 +1,189 @@
+/**
+ * Messages that go from one queue to others: redrives bring dead letters back to the queues that they came from, and
+ * moves bring all messages to another queue. The cluster does so by itself, and the client asks now and then how far it
+ * is.
+ */
+
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { aborted, onAbort } from '../base/abort.ts'
+import type { Clock } from '../base/clock.ts'
+import { integer, refuseUnknown } from '../base/options.ts'
+import type { OnResult } from '../publish/pending-items.ts'
+import type { Session } from '../session.ts'
+import { type DeadLetterFilter, readFilter } from './peek.ts'
+
+interface Pace {
+  /** The most messages to move in a second. Default: no limit. */
+  readonly perSecond?: number
+  /** Called with the number of messages that are moved so far. */
+  readonly onProgress?: (moved: number) => void
+  /** Ends the work. What is moved by then stays moved. */
+  readonly signal?: AbortSignal
+}
+
+export interface RedriveOptions extends DeadLetterFilter, Pace {
+  /** The queue to move them to. Default: the queue that each came from. */
+  readonly to?: string
+}
+
+export interface MoveOptions extends Pace {
+  /** The queue to move them to. */
+  readonly to: string
+  /** The most messages to move, the oldest first. Default: all. */
+  readonly max?: number
+}
+
+/** What the figures of a queue say of a redrive. */
+interface Progress {
+  readonly redrive: number
+  readonly moved: number
+  readonly isDone: boolean
+  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+}
+
+/** The machine version that brought redrives. */
+const REDRIVE_VERSION = 4
+/** Time between two questions, milliseconds. The first answers come quickly, since most redrives are short. */
+const PAUSE_MS = 50
+const PAUSE_MS_MAX = 1_000
+
+/** The highest numbers that the cluster takes. */
+const PER_SECOND_MAX = 1_000_000
+const MOVED_MAX = 1_000_000_000
+
+const REDRIVE_OPTIONS: readonly (keyof RedriveOptions)[] = [
+  'to',
+  'origin',
+  'reason',
+  'perSecond',
+  'onProgress',
+  'signal',
+]
+const MOVE_OPTIONS: readonly (keyof MoveOptions)[] = ['to', 'max', 'perSecond', 'onProgress', 'signal']
+
+export async function redrive(
+  queue: string,
+  options: RedriveOptions = {},
+  session: Session,
+  timeoutMs: number,
+): Promise<number> {
+  refuseUnknown('redrive', options, REDRIVE_OPTIONS)
+  checkQueueName(queue)
+  const { to } = options
+  if (to !== undefined) checkQueueName(to)
+  const fields = { ...readFilter(options), ...(to !== undefined && { to }), ...paceOf(options) }
+  return await carryOut({ type: 'redrive', queue, ...fields, mayStop: true }, options, session, timeoutMs)
+}
+
+export async function move(queue: string, options: MoveOptions, session: Session, timeoutMs: number): Promise<number> {
+  refuseUnknown('move', options, MOVE_OPTIONS)
+  checkQueueName(queue)
+  const { to, max } = options ?? {}
+  if (to === undefined) throw new MeshError('Validation', 'move needs the option `to`, the name of a queue')
+  checkQueueName(to)
+  const fields = { to, ...(max !== undefined && { max: integer('max', max, 1, MOVED_MAX) }), ...paceOf(options) }
+  return await carryOut({ type: 'move', queue, ...fields, mayStop: true }, options, session, timeoutMs)
+}
+
+function paceOf({ perSecond }: Pace): Pick<Pace, 'perSecond'> {
+  return perSecond === undefined ? {} : { perSecond: integer('perSecond', perSecond, 1, PER_SECOND_MAX) }
+}
+
+/** Resolves with the number of moved messages when all are moved. */
+async function carryOut(
+  command: Extract<ControlCommand, { readonly type: 'redrive' | 'move' }>,
+  { perSecond, onProgress, signal }: Pace,
+  session: Session,
+  timeoutMs: number,
+): Promise<number> {
+  const { type, queue } = command
+  const leftMs = await session.machineVersion.until(REDRIVE_VERSION, `'${type}'`, timeoutMs, signal)
+  const end = (redrive: number) =>
+    session.publisher.command({ type: 'endRedrive', queue, redrive }, timeoutMs).catch(() => {})
+  const onResult: OnResult = ({ redrive }, isLate) => {
+    // The caller was told that the call has failed, so nobody would follow this redrive.
+    if (isLate) void end(redrive as number)
+  }
+  const result = await session.publisher.command(command, leftMs, onResult, signal)
+  const id = result.redrive as number
+  try {
+    return await follow(queue, id, session, perSecond !== undefined, onProgress, signal)
+  } catch (error) {
+    if (signal?.aborted) await end(id)
+    throw error
+  }
+}
+
+/** Resolves with the number of moved messages when the redrive is over. */
+async function follow(
+  queue: string,
+  id: number,
+  session: Session,
+  hasRate: boolean,
+  onProgress: RedriveOptions['onProgress'],
+  signal: AbortSignal | undefined,
+): Promise<number> {
+  let moved = 0
+  for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    const redrives = await ask(queue, session, signal)
+    const progress = redrives?.find(({ redrive }) => redrive === id)
+    const hasProgressed = progress !== undefined && progress.moved !== moved
+    if (hasProgressed) {
+      moved = progress.moved
+      onProgress?.(moved)
+    }
+    if (redrives !== undefined && (progress === undefined || progress.isDone)) return resultOf(progress, moved)
+    const { clock } = session
+    // A test awaits this call while its time stands still. The cluster needs a millisecond after each full log entry.
+    if (clock.advance && !hasRate && (hasProgressed || pauseMs === PAUSE_MS)) await clock.advance(hasProgressed ? 1 : 0)
+    else await pause(clock, pauseMs, signal)
+  }
+}
+
+/** Throws unless all messages were moved. Without `progress` the cluster has forgotten the redrive. */
+function resultOf(progress: Progress | undefined, moved: number): number {
+  if (progress === undefined) {
+    const message = `the move has ended after at least ${moved} messages, and the cluster no longer knows its result`
+    throw new MeshError('NotFound', message, { outcome: 'unknown', moved })
+  }
+  if (progress.stoppedBy === undefined) return moved
+  const { queue, reason } = progress.stoppedBy
+  const cause = `the queue '${queue}' ${reason === 'full' ? 'is full' : 'was deleted'}`
+  const message = `${cause}: ${moved} messages were moved, and the others stay where they are`
+  const outcome = moved > 0 ? 'applied' : 'not-applied'
+  throw new MeshError(reason === 'full' ? 'QueueFull' : 'NotFound', message, { outcome, moved })
+}
+
+/** Returns undefined if no answer came. The redrive goes on, so the client asks again. */
+async function ask(
+  queue: string,
+  { requests }: Session,
+  signal: AbortSignal | undefined,
+): Promise<readonly Progress[] | undefined> {
+  try {
+    const stats = await requests.query('queue', { name: queue, consistent: true }, { signal })
+    return (stats as { readonly redrives?: readonly Progress[] }).redrives ?? []
+  } catch (error) {
+    if (error instanceof MeshError && error.retryable) return undefined
+    throw error
+  }
+}
+
+function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let unwatch = () => {}
+    const cancel = clock.setTimer(ms, () => {
+      unwatch()
+      resolve()
+    })
+    if (signal === undefined) return
+    const stop = () => {
+      cancel()
+      reject(aborted(signal, 'unknown'))
+    }
+    if (signal.aborted) stop()
+    else unwatch = onAbort(signal, stop)
+  })
+}

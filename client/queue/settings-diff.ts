@@ -1,0 +1,37 @@
+/** Finds the settings in which an existing queue differs from a declaration. The cluster's refusal does not name them. */
+import { MeshError } from '../../wire/errors.ts'
+
+interface Declaration {
+  readonly durable?: boolean
+  readonly exclusive?: boolean
+}
+
+/**
+ * Returns the refusal, together with the differences if they can be found out. `ask` returns the settings of the
+ * existing queue.
+ */
+export async function withDifferences(
+  refusal: MeshError,
+  queue: string,
+  { durable = true, exclusive = false }: Declaration,
+  ask: () => Promise<Required<Declaration>>,
+): Promise<MeshError> {
+  let stats: Required<Declaration>
+  try {
+    stats = await ask()
+  } catch {
+    return refusal
+  }
+  const differences: string[] = []
+  const compare = (name: string, is: boolean, asked: boolean) => {
+    if (is !== asked) differences.push(`is ${is ? '' : 'not '}${name}, declare asked for ${name}: ${asked}`)
+  }
+  compare('durable', stats.durable, durable)
+  compare('exclusive', stats.exclusive, exclusive)
+  // The queue is another one by now.
+  if (differences.length === 0) return refusal
+  const { code, outcome, message } = refusal
+  // An exclusive queue may belong to another session, and the refusal says so.
+  const subject = stats.exclusive ? `${message}: it` : `the queue '${queue}'`
+  return new MeshError(code, `${subject} ${differences.join('; it ')}`, { outcome, cause: refusal })
+}

@@ -1,0 +1,141 @@
+/**
+ * Transactions, as programs use them. The callback of the user only collects messages and acknowledgements. All of them
+ * are sent when it returns.
+ */
+
+import { MeshError } from '../../wire/errors.ts'
+import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
+import { queueDestination } from '../../wire/model/destination.ts'
+import { checkQueueName, checkTopic } from '../../wire/model/name-checks.ts'
+import { bindOnAccess } from '../base/bound-methods.ts'
+import { callersTrace } from '../base/handler-context.ts'
+import { refuseUnknown } from '../base/options.ts'
+import { isThenable } from '../base/timeouts.ts'
+import type { Settles } from '../consume/settle-sender.ts'
+import { encodeChecked } from '../message/encode.ts'
+import { type Body, Delivery, type Message } from '../message/message.ts'
+import { checkFit, type StandardSchema, type Verdict } from '../message/schema.ts'
+import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
+import type { Packed } from '../publish/pending-items.ts'
+import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
+import { attributesOf, MESSAGE_OPTIONS, type MessageOptions } from '../publish/publish-options.ts'
+import type { Publisher } from '../publish/publisher.ts'
+import type { Telemetry } from '../tracing/telemetry.ts'
+
+/** What happens together. Its methods may only be called within the callback of `transaction`. */
+export interface Transaction {
+  /** The message is done. It must come from this client, and must not be settled yet. */
+  ack(message: Message): void
+  /** Publishes to all queues that are bound to the topic. The options are those of `publish` for the message. */
+  publish<Given = unknown>(topic: string | Topic<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
+  /** Puts a message into this queue alone. */
+  send(queue: string, body: unknown, options?: MessageOptions): void
+}
+
+/** The client, as transactions see it. */
+export interface TransactionHost {
+  readonly publisher: Publisher
+  readonly settles: Settles
+  readonly requiresQueue: boolean
+  readonly telemetry: Telemetry | undefined
+}
+
+const TRANSACTION_OPTIONS: readonly (keyof TransactionOptions)[] = ['signal', 'timeoutMs']
+
+export function transact(
+  collect: (transaction: Transaction) => void,
+  options: TransactionOptions | undefined,
+  host: TransactionHost,
+): Promise<TransactionResult> {
+  const collected = new Collector(host)
+  try {
+    refuseUnknown('transaction', options, TRANSACTION_OPTIONS, 'second')
+    if (typeof collect !== 'function') throw new MeshError('Validation', 'transaction takes a function')
+    const returned: unknown = collect(collected)
+    if (isThenable(returned)) {
+      returned.then(undefined, () => {})
+      throw new MeshError('Validation', 'the function of a transaction must not be async: it only says what to do')
+    }
+    return collected.commit(options)
+  } catch (error) {
+    collected.decided(error as MeshError)
+    return Promise.reject(error)
+  }
+}
+
+class Collector implements Transaction {
+  readonly #host: TransactionHost
+  readonly #messages: Packed[] = []
+  readonly #deliveries: Delivery[] = []
+  readonly #acks: DeliveryAck[] = []
+  readonly #fitting: Promise<Verdict>[] = []
+  #isClosed = false
+
+  static {
+    bindOnAccess(Collector.prototype, ['ack', 'publish', 'send'])
+  }
+
+  constructor(host: TransactionHost) {
+    this.#host = host
+  }
+
+  ack(message: Message): void {
+    this.#checkOpen()
+    if (!(message instanceof Delivery) || !message.holder.isOf(this.#host.settles)) {
+      throw new MeshError('Validation', 'a transaction acknowledges only messages that this client got from a queue')
+    }
+    this.#acks.push(message.enlist())
+    this.#deliveries.push(message)
+  }
+
+  publish(topic: string | Topic, body: unknown, options?: MessageOptions): void {
+    const { name, schema } = partsOf(topic)
+    checkTopic(name)
+    this.#add(name, body, options, this.#host.requiresQueue, schema, `the message to '${name}'`)
+  }
+
+  send(queue: string, body: unknown, options?: MessageOptions): void {
+    checkQueueName(queue)
+    this.#add(queueDestination(queue), body, options, false, undefined, '')
+  }
+
+  /** Sends what was collected. Throws PayloadTooLarge if one frame cannot hold it. */
+  commit(options: TransactionOptions | undefined): Promise<TransactionResult> {
+    this.#isClosed = true
+    const messages = this.#messages.length
+    if (messages === 0 && this.#acks.length === 0) return Promise.resolve({ ids: [] })
+    const content = contentOf(this.#messages, this.#acks, (refusal) => this.decided(refusal))
+    const fitting = this.#fitting.length === 0 ? undefined : Promise.all(this.#fitting).then(firstMisfit)
+    return this.#host.publisher.transact(content, options, fitting)
+  }
+
+  /** The messages are acknowledged, or they are as before. */
+  decided(refusal: MeshError | undefined): void {
+    for (const delivery of this.#deliveries) delivery.decided(refusal)
+  }
+
+  #add(
+    destination: string,
+    body: unknown,
+    options: MessageOptions | undefined,
+    requiresQueue: boolean,
+    schema: StandardSchema | undefined,
+    whose: string,
+  ): void {
+    this.#checkOpen()
+    refuseUnknown('a message of a transaction', options, MESSAGE_OPTIONS, 'third')
+    const fitting = schema && checkFit(schema, body, whose)
+    if (fitting !== undefined) this.#fitting.push(fitting)
+    const from = callersTrace()
+    const bytes = encodeChecked(body, options, this.#host.telemetry?.activeTrace?.(from) ?? from)
+    this.#messages.push({ destination, bytes, attributes: attributesOf(options, requiresQueue) })
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw new MeshError('Validation', 'the transaction is sent already: its function has returned')
+  }
+}
+
+function firstMisfit(verdicts: readonly Verdict[]): Verdict {
+  return verdicts.find(({ error }) => error !== undefined) ?? verdicts[0]!
+}

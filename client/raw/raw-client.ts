@@ -1,0 +1,120 @@
+/**
+ * The client, as a door of a node uses it to serve programs that speak another protocol. Those programs encode their
+ * own messages, and settle them whenever they like. So nothing here encodes, retries or sorts by pattern.
+ */
+
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
+import { limits } from '../../wire/limits.ts'
+import type { MessageAttributes } from '../../wire/message/attributes.ts'
+import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { within } from '../base/timeouts.ts'
+import { Client } from '../client.ts'
+import type { Delivery } from '../message/message.ts'
+import type { OnResult, Packed, PubAck, Result } from '../publish/pending-items.ts'
+import { contentOf, type TransactionContent, type TransactionResult } from '../publish/pending-transaction.ts'
+import type { Session } from '../session.ts'
+import { type DirectConsumeOptions, DirectConsumer, type DirectUser } from './raw-consumer.ts'
+import { DirectDelivery } from './raw-delivery.ts'
+
+const QUERY_RETRY_MS = 100
+/** The machine version that brought times to live above a year. */
+const LONG_TTL_VERSION = 5
+
+export class Direct {
+  readonly #session: Session
+  readonly #host: ReturnType<Session['claimHost']>
+
+  private constructor(session: Session) {
+    this.#session = session
+    this.#host = session.claimHost()
+  }
+
+  static of(client: Client): Direct {
+    return new Direct(Client.sessionOf(client))
+  }
+
+  /**
+   * Sends a message that is encoded already (wire/message/message.ts). All calls of one turn share a frame, in their order.
+   * Rejects as `publish` does.
+   */
+  send(destination: string, bytes: Uint8Array, attributes?: MessageAttributes): Promise<PubAck> {
+    return this.#session.publisher.forward({ destination, bytes, attributes })
+  }
+
+  /** The longest `ttlMs` that a message may have. A frame with a longer one would end the session. */
+  get ttlMsMax(): number {
+    return this.#session.machineVersion.isUsable(LONG_TTL_VERSION) ? limits.ttlMsMax : limits.ageMsMax
+  }
+
+  /** `onResult` is called when the command is applied, before anything that the cluster sent later is read. */
+  command(command: ControlCommand, onResult?: OnResult): Promise<Result> {
+    return this.#session.publisher.command(command, this.#host.commandTimeoutMs, onResult)
+  }
+
+  /** The node rejects queries under back pressure. They are retried until the deadline of commands. */
+  async query(what: Query['what'], fields: Omit<Query, 'id' | 'what'>): Promise<unknown> {
+    const { clock, commandTimeoutMs } = this.#host
+    const deadlineMs = clock.now() + commandTimeoutMs
+    for (;;) {
+      try {
+        return await this.#session.requests.query(what, fields)
+      } catch (error) {
+        if (!(error instanceof MeshError) || error.code !== 'Overloaded' || clock.now() >= deadlineMs) throw error
+      }
+      await new Promise<void>((resolve) => clock.setTimer(QUERY_RETRY_MS, resolve))
+    }
+  }
+
+  /** Makes a consumer of the cluster, whose messages go to `user` alone. Rejects with the cluster's refusal. */
+  async consume(queue: string, options: DirectConsumeOptions, user: DirectUser): Promise<DirectConsumer> {
+    this.#session.checkOpen()
+    checkQueueName(queue)
+    const consumer = new DirectConsumer(queue, options, this.#host, user)
+    await consumer.begin()
+    return consumer
+  }
+
+  /** Takes the next message of the queue, if there is one. It stays with the door until that settles it. */
+  async receive(queue: string): Promise<DirectDelivery | undefined> {
+    const untilSettled = { visibilityTimeoutMs: limits.delayMsMax, autoExtend: { maxMs: Number.POSITIVE_INFINITY } }
+    const [message] = await this.#session.receives.receive(queue, undefined, untilSettled)
+    return message === undefined ? undefined : new DirectDelivery(message as Delivery)
+  }
+
+  /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the deadline of commands. */
+  async settled(): Promise<void> {
+    const { clock, commandTimeoutMs, settles } = this.#host
+    let isApplied = false
+    const applied = settles.barrier().then(() => {
+      isApplied = true
+    })
+    await within(clock, commandTimeoutMs, applied)
+    if (!isApplied) throw new MeshError('Timeout', 'settle: no answer before the deadline', { outcome: 'unknown' })
+  }
+
+  /**
+   * Acknowledges deliveries and sends messages, all together or not at all. If the cluster refuses, the deliveries are
+   * open as before. Throws a TypeError or LeaseLost if one of them is not open.
+   */
+  async transaction(acks: readonly DirectDelivery[], messages: readonly Packed[]): Promise<TransactionResult> {
+    if (acks.length === 0 && messages.length === 0) return { ids: [] }
+    return await this.#session.publisher.transact(enlist(acks, messages), undefined, undefined)
+  }
+}
+
+function enlist(deliveries: readonly DirectDelivery[], messages: readonly Packed[]): TransactionContent {
+  const rows: DeliveryAck[] = []
+  const decided = (refusal: MeshError | undefined) => {
+    for (const delivery of deliveries.slice(0, rows.length)) delivery.decided(refusal)
+  }
+  try {
+    for (const delivery of deliveries) rows.push(delivery.enlist())
+    return contentOf(messages, rows, decided)
+  } catch (error) {
+    decided(error as MeshError)
+    throw error
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * One consumer of the cluster for a door. Its messages go to the door as they come, and stay with it until it settles
+ * them. The client gives up a message only if its session, the queue or the consumer ends.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import { limits } from '../../wire/limits.ts'
+import type { Clock } from '../base/clock.ts'
+import { callerGoneOn } from '../base/timeouts.ts'
+import { Consumer, type ConsumerSettings, type ConsumerUser } from '../consume/consumer.ts'
+import type { ClaimHost } from '../consume/consumer-setup.ts'
+import type { Settles } from '../consume/settle-sender.ts'
+import type { Delivery } from '../message/message.ts'
+import { defaultRetry } from '../message/retry.ts'
+import { givenBack } from '../message/settlement.ts'
+import type { OnResult } from '../publish/pending-items.ts'
+import { DirectDelivery } from './raw-delivery.ts'
+
+export interface DirectConsumeOptions {
+  /** The most deliveries that may be open, up to 10,000. */
+  readonly prefetch: number
+  /** Consumers with the same number share the limit of `limitChannel`. */
+  readonly channel?: number | undefined
+  /** The queue must have no other consumer. */
+  readonly exclusive?: boolean
+  /** Consumers with a higher one get messages first. */
+  readonly priority?: number
+}
+
+/** The door, as its consumers see it. */
+export interface DirectUser {
+  /** True from the time that the adapter takes no more messages. They stay buffered, so they count as never delivered. */
+  isClosing?(): boolean
+  /** A message has come. Not called before the caller of `consume` has got the consumer. */
+  deliver(delivery: DirectDelivery): void
+  /**
+   * The consumer is gone, and so are the deliveries that it had. The code says why: `Cancelled` if the queue was
+   * deleted, `SessionLost`, or `Closed`. Not called for a consumer that the door itself has ended.
+   */
+  cancelled(error: MeshError): void
+}
+
+/** The client, as this code sees it. */
+export interface DirectHost extends ClaimHost {
+  readonly settles: Settles
+  readonly clock: Clock
+}
+
+/**
+ * The cluster takes the messages back soon after a session has lost its connection, whatever this time is. So it need
+ * not be short, and extensions are rare.
+ */
+const VISIBILITY_TIMEOUT_MS = limits.delayMsMax
+
+export class DirectConsumer implements ConsumerUser {
+  readonly queue: string
+  readonly #claim: Omit<DirectConsumeOptions, 'prefetch'>
+  readonly #host: DirectHost
+  readonly #consumer: Consumer
+  readonly #user: DirectUser
+  /** `cancelling`: the cluster may still assign messages. `cancelled`: it assigns none. */
+  #state: 'beginning' | 'open' | 'cancelling' | 'cancelled' | 'over' = 'beginning'
+  #isDealing = false
+
+  constructor(queue: string, { prefetch, ...claim }: DirectConsumeOptions, host: DirectHost, user: DirectUser) {
+    this.queue = queue
+    this.#claim = claim
+    this.#host = host
+    this.#user = user
+    const settings: ConsumerSettings = {
+      prefetch,
+      ...defaultRetry,
+      visibilityTimeoutMs: VISIBILITY_TIMEOUT_MS,
+      isDefaultTimeout: false,
+      extendMaxMs: Number.POSITIVE_INFINITY,
+    }
+    this.#consumer = new Consumer(settings, host.settles, host.clock, this)
+  }
+
+  /** Resolves when messages may come. Rejects with the cluster's refusal, or at the deadline. */
+  async begin(): Promise<void> {
+    const { queue } = this
+    const { prefetch } = this.#consumer.settings
+    const onResult: OnResult = ({ consumer }, isLate) => {
+      if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
+      // The caller has given up waiting, so nobody would get this consumer's messages.
+      if (isLate) return void this.#command({ type: 'cancel', consumer, touched: [] })
+      this.#consumer.begin(consumer, queue, undefined)
+      this.#host.enroll(this.#consumer)
+    }
+    const command = { type: 'consume', queue, prefetch, ...this.#claim, ...this.#consumer.timeout } as const
+    await this.#host.command(command, this.#host.commandTimeoutMs, onResult)
+    void callerGoneOn(this.#host.clock).then(() => {
+      if (this.#state !== 'beginning') return
+      this.#state = 'open'
+      this.ready()
+    })
+  }
+
+  /**
+   * Ends the consumer. The deliveries that the door has not settled stay with it. Resolves when no further ones come.
+   */
+  async cancel(): Promise<void> {
+    const { incarnation } = this.#consumer
+    if (incarnation === undefined || this.#state === 'cancelling' || this.#state === 'cancelled') return
+    this.#state = 'cancelling'
+    const stop = () => {
+      if (this.#state === 'cancelling') this.#state = 'cancelled'
+      this.ready()
+    }
+    await this.#command({ type: 'cancel', consumer: incarnation, keeps: true }, stop)
+    void this.#endWhenSettled()
+  }
+
+  /** Ends the consumer. The deliveries that the door has not settled go back to their places in the queue. */
+  async close(): Promise<void> {
+    const { incarnation, touched } = this.#consumer
+    if (incarnation === undefined || this.#state === 'over') return
+    this.#state = 'cancelled'
+    // What the door has settled in this turn is sent with the command. The consumer must know of it until then.
+    await this.#command({ type: 'cancel', consumer: incarnation, touched })
+    this.#part(new MeshError('Closed', 'the consumer is closed'))
+  }
+
+  ready(): void {
+    // A door that settles a message at once makes room for the next one, and this method is called again.
+    if (this.#isDealing || this.#state === 'beginning') return
+    this.#isDealing = true
+    try {
+      for (let next = this.#take(); next !== undefined; next = this.#take()) {
+        if (this.#state === 'cancelled') this.#consumer.settleQuietly(next, givenBack)
+        else this.#user.deliver(new DirectDelivery(next))
+      }
+    } finally {
+      this.#isDealing = false
+    }
+  }
+
+  #take(): Delivery | undefined {
+    return this.#state !== 'cancelled' && this.#user.isClosing?.() === true ? undefined : this.#consumer.take()
+  }
+
+  /** The door learns this when it settles the message. */
+  lost(): void {}
+
+  cancelled(error: MeshError): void {
+    const isExpected = this.#state === 'cancelling' || this.#state === 'cancelled'
+    this.#part(error)
+    if (!isExpected) this.#user.cancelled(error)
+  }
+
+  /** The cluster ends the consumer by itself when its last delivery is settled. */
+  async #endWhenSettled(): Promise<void> {
+    await this.#consumer.finished()
+    await this.#host.settles.barrier()
+    if (this.#state !== 'over') this.#part(new MeshError('Closed', 'the consumer is cancelled'))
+  }
+
+  #part(error: MeshError): void {
+    this.#state = 'over'
+    this.#host.dismiss(this.#consumer)
+    this.#consumer.end(error)
+  }
+
+  /** Never rejects: if the command fails, the end of the session has the same effect. */
+  async #command(command: Parameters<ClaimHost['command']>[0], onResult?: OnResult): Promise<void> {
+    await this.#host.command(command, this.#host.commandTimeoutMs, onResult).catch(() => {})
+  }
+}

@@ -1,0 +1,353 @@
+/**
+ * Requests and queries that are under way. Each gets one answer, or fails at its deadline. The requests of one turn
+ * travel together.
+ */
+
+import { NumberTable } from '../../wire/collections/sequence-map.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { FrameKind } from '../../wire/frame.ts'
+import { encodeRowFrame } from '../../wire/frames/rows.ts'
+import {
+  type Answer,
+  encodeSessionFrame,
+  type Query,
+  type RepliedItem,
+  type RequestItem,
+} from '../../wire/frames/session.ts'
+import { inFrames, rowBytes } from '../../wire/frames/split.ts'
+import { limits } from '../../wire/limits.ts'
+import { checkTopic } from '../../wire/model/name-checks.ts'
+import { aborted, onAbort } from '../base/abort.ts'
+import { rejectWithCaller } from '../base/caller-stack.ts'
+import type { Clock } from '../base/clock.ts'
+import { Deadlines } from '../base/deadlines.ts'
+import { meshErrorOf } from '../base/errors.ts'
+import { callersTrace } from '../base/handler-context.ts'
+import { positive, refuseUnknown } from '../base/options.ts'
+import { thrownError } from '../base/serialize-error.ts'
+import { encodeVolatile } from '../message/encode.ts'
+import { type Message, VolatileMessage } from '../message/message.ts'
+import { checkFit, type StandardSchema, untilFit, type Verdict } from '../message/schema.ts'
+import type { PublisherHost } from '../publish/publisher.ts'
+import { KnownNames } from '../publish/topic-check-cache.ts'
+import type { Telemetry } from '../tracing/telemetry.ts'
+
+/** The most requests without an answer. A node keeps as many for one session. */
+const REQUESTS_MAX = 65_536
+/** The list of unsent requests may always keep this many requests that are over. */
+const UNSENT_OVER_MAX = 1024
+/**
+ * This many requests leave before their turn ends, so that the node and the responders work while the program makes
+ * more. Each further frame of the turn is twice as large, so a long burst takes few writes.
+ */
+const EARLY_REQUESTS = 16
+
+export interface RequestOptions {
+  // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
+  readonly headers?: Readonly<Record<string, any>>
+  /** The MIME type of a body that is bytes, as in `publish`. */
+  readonly contentType?: string
+  readonly correlationId?: string
+  readonly signal?: AbortSignal
+  /** Replaces the client's `requestTimeoutMs`. The longest time is a day: `Infinity` counts as that. */
+  readonly timeoutMs?: number
+}
+
+const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [
+  'headers',
+  'contentType',
+  'correlationId',
+  'signal',
+  'timeoutMs',
+]
+
+/** The most withdrawn requests that one frame names. */
+const WITHDRAWN_AT_ONCE_MAX = 1_024
+const nothing = new Uint8Array(0)
+
+interface RequestsHost extends PublisherHost {
+  wake(isUrgent?: boolean): number
+  /** Sends everything that waits, without waiting for the end of the turn. */
+  sendNow(): void
+}
+
+interface Waiting {
+  readonly what: string
+  /** The topic of a request; empty for a query. */
+  readonly topic: string
+  readonly deadlineMs: number
+  isSent: boolean
+  readonly resolve: (value: never) => void
+  readonly reject: (error: MeshError) => void
+}
+
+export class Requests {
+  readonly #timeoutMs: number
+  readonly #clock: Clock
+  readonly #host: RequestsHost
+  readonly #telemetry: Telemetry | undefined
+  readonly #deadlines: Deadlines
+  readonly #topics = new KnownNames(checkTopic)
+  readonly #waiting = new NumberTable<Waiting>()
+  /** Queries change nothing, so they are sent again on each new attachment. */
+  readonly #queries = new Map<number, Query>()
+  #unsentRequests: RequestItem[] = []
+  /** The unsent requests leave at once when there are this many. */
+  #earlyCount = EARLY_REQUESTS
+  #unsentQueries: Query[] = []
+  /** Requests that were aborted after they were sent. The node is told, since it need not remember them. */
+  #withdrawn: number[] = []
+  /** True if nothing more is asked on this attachment. */
+  #isHeld = false
+  #onRest: (() => void)[] = []
+  #lastNumber = 0
+  #closed: MeshError | undefined
+
+  constructor(timeoutMs: number, clock: Clock, host: RequestsHost, telemetry?: Telemetry) {
+    this.#timeoutMs = timeoutMs
+    this.#telemetry = telemetry
+    this.#clock = clock
+    this.#host = host
+    this.#deadlines = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
+  }
+
+  request(
+    topic: string,
+    body: unknown,
+    options: RequestOptions | undefined,
+    schema: StandardSchema | undefined,
+  ): Promise<Message> {
+    const telemetry = this.#telemetry
+    if (telemetry === undefined) return this.#request(topic, body, options, schema)
+    const request = (traced: RequestOptions | undefined) => this.#request(topic, body, traced, schema)
+    return telemetry.send('request', topic, options, callersTrace(), request)
+  }
+
+  #request(
+    topic: string,
+    body: unknown,
+    options: RequestOptions | undefined,
+    schema: StandardSchema | undefined,
+  ): Promise<Message> {
+    if (this.#closed !== undefined) return Promise.reject(this.#closed)
+    const { signal } = options ?? {}
+    let timeoutMs: number
+    let message: Uint8Array
+    let fitting: Promise<Verdict> | undefined
+    try {
+      refuseUnknown('request', options, REQUEST_OPTIONS, 'third')
+      this.#topics.check(topic)
+      if (schema !== undefined) fitting = checkFit(schema, body, `the request to '${topic}'`)
+      message = encodeVolatile(body, options, callersTrace())
+      timeoutMs = Math.min(positive('timeoutMs', options?.timeoutMs, this.#timeoutMs), limits.delayMsMax)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    if (fitting === undefined) return this.#ask(topic, message, timeoutMs, signal)
+    const fits = untilFit(fitting, this.#clock, timeoutMs, signal)
+    return fits.then((leftMs) => this.#ask(topic, message, leftMs, signal))
+  }
+
+  #ask(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal | undefined): Promise<Message> {
+    if (this.#closed !== undefined) return Promise.reject(this.#closed)
+    if (this.#waiting.size >= REQUESTS_MAX) {
+      return Promise.reject(new MeshError('Overloaded', 'too many requests wait for replies'))
+    }
+    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
+    const number = ++this.#lastNumber
+    this.#pushUnsent([number, topic, timeoutMs, message])
+    const replied = this.#wait<Message>(number, `request to '${topic}'`, topic, timeoutMs)
+    if (this.#unsentRequests.length === this.#earlyCount) this.#sendEarly()
+    return signal === undefined ? replied : this.#abortable(number, replied, signal)
+  }
+
+  #sendEarly(): void {
+    const count = this.#earlyCount
+    this.#host.sendNow()
+    this.#earlyCount = 2 * count
+  }
+
+  /** Resolves with the answer's value. */
+  query(
+    what: Query['what'],
+    options: Omit<Query, 'id' | 'what'>,
+    {
+      timeoutMsMax = Number.POSITIVE_INFINITY,
+      signal,
+    }: { timeoutMsMax?: number; signal?: AbortSignal | undefined } = {},
+  ): Promise<unknown> {
+    if (this.#closed !== undefined) return Promise.reject(this.#closed)
+    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
+    const query: Query = { id: ++this.#lastNumber, what, ...options }
+    this.#queries.set(query.id, query)
+    this.#unsentQueries.push(query)
+    const name = options.name === undefined ? '' : ` '${options.name}'`
+    const answered = this.#wait<unknown>(
+      query.id,
+      `query of ${what}${name}`,
+      '',
+      Math.min(this.#timeoutMs, timeoutMsMax),
+    )
+    return signal === undefined ? answered : this.#abortable(query.id, answered, signal)
+  }
+
+  /** Sends everything that waits. Only allowed while attached. */
+  flush(send: (frame: Uint8Array) => void): void {
+    this.#earlyCount = EARLY_REQUESTS
+    if (this.#isHeld) return
+    const queries = this.#unsentQueries
+    this.#unsentQueries = []
+    for (const query of queries) if (this.#markSent(query.id)) send(encodeSessionFrame(FrameKind.query, query))
+    if (this.#unsentRequests.length === 0) return
+    const requests = this.#unsentRequests
+    this.#unsentRequests = []
+    for (const rows of inFrames(requests, requestBytes)) {
+      const waiting = rows.filter(([number]) => this.#markSent(number))
+      if (waiting.length > 0) send(encodeRowFrame(FrameKind.request, this.#withWithdrawn(waiting)))
+    }
+  }
+
+  /** Asks nothing more until the next attachment. */
+  hold(): void {
+    this.#isHeld = true
+  }
+
+  /**
+   * Resolves when no request that was sent still waits for its reply. Queries do not count, since they are sent again
+   * anyway.
+   */
+  async rested(): Promise<void> {
+    if (this.#awaitsReply()) await new Promise<void>((resolve) => this.#onRest.push(resolve))
+  }
+
+  attached(): void {
+    this.#isHeld = false
+    this.#unsentQueries = [...this.#queries.values()]
+  }
+
+  replied(items: readonly RepliedItem[]): void {
+    const wallMs = this.#clock.wallMs()
+    for (const [number, bytes, code, text, thrown] of items) {
+      const waiting = this.#take(number)
+      if (waiting === undefined) continue
+      if (bytes === null) {
+        const error = code ?? 'Remote'
+        // The responder's own words become the cause. All other texts are the cluster's.
+        const cause = error === 'Remote' ? thrownError(text ?? '', thrown) : undefined
+        waiting.reject(meshErrorOf(error, `${waiting.what}: ${text ?? error}`, { cause }))
+      } else {
+        const fields = { id: `reply-${number}`, topic: waiting.topic, wallMs, bytes }
+        const reply = new VolatileMessage(fields)
+        if (reply.problem === undefined) waiting.resolve(reply as never)
+        else
+          waiting.reject(new MeshError('Protocol', reply.problem.message, { outcome: 'applied', cause: reply.problem }))
+      }
+    }
+  }
+
+  answered({ id, code, message, value }: Answer): void {
+    const waiting = this.#take(id)
+    if (code === undefined) waiting?.resolve(value as never)
+    else waiting?.reject(meshErrorOf(code, message))
+  }
+
+  /** The session is how replies find this client, so without the session they are lost. */
+  sessionLost(error: MeshError): void {
+    this.#withdrawn = []
+    for (const [number, { isSent }] of this.#waiting.entries()) {
+      if (isSent && !this.#queries.has(number)) this.#take(number)?.reject(error)
+    }
+  }
+
+  close(error: (isSent: boolean) => MeshError): void {
+    this.#closed ??= error(false)
+    this.#deadlines.stop()
+    for (const [number, { isSent }] of this.#waiting.entries()) this.#take(number)?.reject(error(isSent))
+  }
+
+  #pushUnsent(row: RequestItem): void {
+    // Requests that are over are skipped when their turn to be sent comes. In a long outage it may never come, and they
+    // must not pile up.
+    if (this.#unsentRequests.length > 2 * this.#waiting.size + UNSENT_OVER_MAX) {
+      this.#unsentRequests = this.#unsentRequests.filter(([number]) => this.#waiting.get(number) !== undefined)
+    }
+    this.#unsentRequests.push(row)
+  }
+
+  #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
+    // If no other call is under way, the next events are unlikely to add calls. So this call is urgent.
+    const deadlineMs = this.#host.wake(this.#waiting.size === 0) + timeoutMs
+    this.#deadlines.add(deadlineMs)
+    return new Promise<T>((resolve) => {
+      this.#waiting.set(number, {
+        what,
+        topic,
+        deadlineMs,
+        isSent: false,
+        resolve: resolve as Waiting['resolve'],
+        reject: (error) => rejectWithCaller(resolve, error),
+      })
+    })
+  }
+
+  #abortable<T>(number: number, answered: Promise<T>, signal: AbortSignal): Promise<T> {
+    const cancel = onAbort(signal, () => {
+      const isQuery = this.#queries.has(number)
+      const waiting = this.#take(number)
+      if (waiting === undefined) return
+      const mayApply = waiting.isSent && !isQuery
+      waiting.reject(aborted(signal, mayApply ? 'unknown' : 'not-applied'))
+      if (mayApply) this.#withdrawn.push(number)
+    })
+    return answered.finally(cancel)
+  }
+
+  /**
+   * Puts the withdrawn requests in front, so that the node has room for the new ones. A row without a topic and a time
+   * withdraws the request of its number. A node that does not know such rows refuses them, and nobody hears of it.
+   */
+  #withWithdrawn(requests: readonly RequestItem[]): readonly RequestItem[] {
+    if (this.#withdrawn.length === 0) return requests
+    const rows = this.#withdrawn.splice(0, WITHDRAWN_AT_ONCE_MAX).map((number): RequestItem => [number, '', 0, nothing])
+    return [...rows, ...requests]
+  }
+
+  #markSent(number: number): boolean {
+    const waiting = this.#waiting.get(number)
+    if (waiting === undefined) return false
+    waiting.isSent = true
+    return true
+  }
+
+  #take(number: number): Waiting | undefined {
+    const waiting = this.#waiting.delete(number)
+    this.#queries.delete(number)
+    if (this.#onRest.length > 0 && !this.#awaitsReply()) for (const tell of this.#onRest.splice(0)) tell()
+    return waiting
+  }
+
+  #awaitsReply(): boolean {
+    return this.#waiting.some((number, { isSent }) => isSent && !this.#queries.has(number))
+  }
+
+  #expire(nowMs: number): number {
+    let earliestMs = Number.POSITIVE_INFINITY
+    for (const [number, { what, deadlineMs, isSent, reject }] of this.#waiting.entries()) {
+      if (deadlineMs > nowMs) {
+        if (deadlineMs < earliestMs) earliestMs = deadlineMs
+        continue
+      }
+      const isQuery = this.#queries.has(number)
+      this.#take(number)
+      const { code, message } = this.#host.problem()
+      if (isSent) {
+        reject(new MeshError('Timeout', `${what}: no answer in time`, { outcome: isQuery ? 'not-applied' : 'unknown' }))
+      } else reject(new MeshError(code, `${what}: not sent in time; ${message}`, { outcome: 'not-applied' }))
+    }
+    return earliestMs
+  }
+}
+
+function requestBytes([, topic, , message]: RequestItem): number {
+  return rowBytes(message, topic)
+}

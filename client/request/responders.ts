@@ -1,0 +1,332 @@
+/**
+ * Answers requests. Each request goes to a responder whose pattern matches, and the answers of one turn are sent
+ * together.
+ */
+
+import { Rounds } from '../../wire/collections/shuffled-round-robin.ts'
+import { errorText } from '../../wire/error-text.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { FrameKind } from '../../wire/frame.ts'
+import { encodeRowFrame } from '../../wire/frames/rows.ts'
+import type { ReplyItem, RequestedItem } from '../../wire/frames/session.ts'
+import { inFrames, rowBytes } from '../../wire/frames/split.ts'
+import { checkPattern } from '../../wire/model/name-checks.ts'
+import { topicMatches } from '../../wire/model/topic-match.ts'
+import { onAbort } from '../base/abort.ts'
+import type { Clock } from '../base/clock.ts'
+import { closedFor, runFor, type Task, Tasks } from '../base/handler-context.ts'
+import { readThrown } from '../base/serialize-error.ts'
+import { isThenable, within } from '../base/timeouts.ts'
+import type { ClaimHost } from '../consume/consumer-setup.ts'
+import { Standing } from '../consume/session-resource.ts'
+import { encodeVolatile } from '../message/encode.ts'
+import { type Message, VolatileMessage } from '../message/message.ts'
+import type { StandardSchema } from '../message/schema.ts'
+import type { OnResult } from '../publish/pending-items.ts'
+import type { CloseOptions, Handler, Subscription } from '../subscribe/subscription.ts'
+import type { Telemetry } from '../tracing/telemetry.ts'
+import { traceOf } from '../tracing/trace-context.ts'
+import { Reply } from './reply.ts'
+
+/**
+ * The most requests that are answered at the same time. Further ones are refused, so that their senders learn of it at
+ * once.
+ */
+const RUNNING_MAX = 16_384
+const CLOSE_TIMEOUT_MS = 30_000
+/** The range of the random numbers that share requests out. It is far larger than the number of responders. */
+const DRAWS = 2 ** 30
+/** The most topics whose responders are remembered. Beyond it all are forgotten and looked up again. */
+const TOPICS_MAX = 1_024
+/** How long the cluster may take to forget a responder, milliseconds. */
+const UNLISTEN_TIMEOUT_MS = 2_000
+
+export interface RespondersHost extends Omit<ClaimHost, 'enroll' | 'dismiss'> {
+  readonly clock: Clock
+  /** Identifies the client for client/base/handler-context.ts. */
+  readonly client: object
+  readonly telemetry: Telemetry | undefined
+  wake(isUrgent: boolean): number
+  /** The responder could not be made again after its session was lost. */
+  ended(pattern: string, error: MeshError): void
+  handlerFailed(pattern: string, error: unknown): void
+}
+
+/** A request that is being answered. */
+interface Running {
+  readonly message: VolatileMessage
+  readonly task: Task
+  readonly pattern: string
+  /** Its place in the list. */
+  at: number
+}
+
+export class Responders {
+  readonly #host: RespondersHost
+  readonly #responders: Responder[] = []
+  #replies: ReplyItem[] = []
+  /** Requests that are being answered, in no order. */
+  readonly #running: Running[] = []
+  /** The requests that are being answered, for callers that wait until none is. */
+  readonly tasks: Tasks
+  /** The responders of each topic. Topics without a responder are not remembered. */
+  readonly #byTopic = new Map<string, Rounds<Responder>>()
+  #onRest: (() => void)[] = []
+
+  constructor(host: RespondersHost) {
+    this.#host = host
+    this.tasks = new Tasks(host.client)
+  }
+
+  async respond(
+    pattern: string,
+    handler: Handler,
+    schema: StandardSchema | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<Subscription> {
+    checkPattern(pattern)
+    if (typeof handler !== 'function') throw new MeshError('Validation', 'respond needs a function that answers')
+    const responder = new Responder(pattern, schema === undefined ? handler : checking(schema, handler), this)
+    this.#responders.push(responder)
+    this.#byTopic.clear()
+    responder.signal = signal
+    try {
+      await responder.standing.make()
+    } catch (error) {
+      this.#remove(responder)
+      throw error
+    }
+    responder.signal = undefined
+    if (signal !== undefined) {
+      const unwatch = onAbort(signal, () => void responder.close())
+      responder.closed.then(unwatch, unwatch)
+    }
+    return responder
+  }
+
+  /** Takes requests that were sent to this client. */
+  requested(items: readonly RequestedItem[]): void {
+    const wallMs = this.#host.clock.wallMs()
+    for (const item of items) this.#take(item, wallMs)
+  }
+
+  #take([token, topic, bytes]: RequestedItem, wallMs: number): void {
+    const responder = this.#responderFor(topic)
+    if (responder === undefined) return this.#refuse(token, `no responder for '${topic}' here`)
+    if (this.#running.length >= RUNNING_MAX) return this.#refuse(token, 'the responder is overloaded')
+    const message = new VolatileMessage({ id: token, topic, wallMs, bytes })
+    const { problem } = message
+    if (problem !== undefined)
+      return this.#reply([token, null, `the request cannot be decoded: ${errorText(problem.cause)}`])
+    const processing = this.#host.telemetry?.process(message, undefined)
+    const task = this.tasks.begin(processing === undefined ? traceOf(message) : processing.trace)
+    const running: Running = { message, task, pattern: responder.pattern, at: this.#running.length }
+    this.#running.push(running)
+    let returned: unknown
+    let isPromised: boolean
+    try {
+      const run = () => runFor(task, responder.handler, message)
+      returned = processing === undefined ? run() : processing.run(run)
+      isPromised = isThenable(returned)
+    } catch (error) {
+      return this.#failed(running, error)
+    }
+    if (!isPromised) return this.#answered(running, returned)
+    // A library's promise may call back twice, or throw. A promise of the language does neither.
+    Promise.resolve(returned).then(
+      (answer) => this.#answered(running, answer),
+      (error: unknown) => this.#failed(running, error),
+    )
+  }
+
+  /** Sends the replies that wait. Only allowed while attached. */
+  flush(send: (frame: Uint8Array) => void): void {
+    if (this.#replies.length === 0) return
+    const replies = this.#replies
+    this.#replies = []
+    for (const rows of inFrames(replies, replyBytes)) send(encodeRowFrame(FrameKind.reply, rows))
+  }
+
+  sessionLost(): void {
+    // Replies go to the lost session's requests, for which nobody waits there any more.
+    this.#replies = []
+    for (const responder of this.#responders) {
+      responder.listener = undefined
+      responder.standing.sessionLost()
+    }
+  }
+
+  /** The number of requests that are being answered. */
+  get running(): number {
+    return this.#running.length
+  }
+
+  /** Takes no more requests. Resolves when the others are answered, or at the deadline. */
+  async drain(timeoutMs: number): Promise<void> {
+    await Promise.all(this.#responders.map((responder) => responder.close({ timeoutMs })))
+  }
+
+  /** Resolves when no request is being answered. */
+  async rested(): Promise<void> {
+    if (this.#running.length > 0) await new Promise<void>((resolve) => this.#onRest.push(resolve))
+  }
+
+  /** The client is closed. Nobody will get the answers that handlers are still working on. */
+  abandon(error: MeshError): void {
+    this.#byTopic.clear()
+    for (const responder of this.#responders.splice(0)) responder.end(undefined)
+    for (const { message } of this.#running) message.abort(error)
+  }
+
+  async close(responder: Responder, timeoutMs: number): Promise<void> {
+    if (responder.listener !== undefined) {
+      const command = { type: 'unlisten', listener: responder.listener } as const
+      responder.listener = undefined
+      await this.#host.command(command, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS)).catch(() => {})
+    }
+    this.#remove(responder)
+    await within(this.#host.clock, timeoutMs, this.rested())
+    responder.end(undefined)
+  }
+
+  async listen(responder: Responder): Promise<void> {
+    const { pattern, standing, signal } = responder
+    const begin: OnResult = ({ listener }, isLate) => {
+      if (typeof listener !== 'number') throw new MeshError('Protocol', 'the answer to listen names no listener')
+      if (!isLate && !standing.isOver) responder.listener = listener
+      else this.#host.command({ type: 'unlisten', listener }, this.#host.commandTimeoutMs).catch(() => {})
+    }
+    await this.#host.command({ type: 'listen', pattern }, this.#host.commandTimeoutMs, begin, signal)
+  }
+
+  /** The responder cannot be made again. */
+  lost(responder: Responder, error: MeshError): void {
+    this.#remove(responder)
+    this.#host.ended(responder.pattern, error)
+    responder.end(error)
+  }
+
+  /** Picks a responder. All responders that match a topic share its requests. */
+  #responderFor(topic: string): Responder | undefined {
+    let rounds = this.#byTopic.get(topic)
+    if (rounds === undefined) {
+      const matching = this.#responders.filter(({ pattern }) => topicMatches(pattern, topic))
+      if (matching.length === 0) return undefined
+      rounds = new Rounds(matching)
+      if (this.#byTopic.size >= TOPICS_MAX) this.#byTopic.clear()
+      this.#byTopic.set(topic, rounds)
+    }
+    return rounds.next(Math.floor(this.#host.clock.random() * DRAWS))
+  }
+
+  #answered(running: Running, answer: unknown): void {
+    const { message } = running
+    let bytes: Uint8Array
+    try {
+      const { body, headers, contentType } = answer instanceof Reply ? answer : new Reply(answer, {})
+      bytes = encodeVolatile(body, { headers, contentType, correlationId: message.correlationId })
+    } catch (error) {
+      return this.#failed(running, error, 'the reply cannot be sent: ')
+    }
+    this.#reply([message.id, bytes])
+    this.#done(running)
+  }
+
+  #failed(running: Running, error: unknown, prefix = ''): void {
+    const { message, pattern } = running
+    const { text, facts } = readThrown(error)
+    this.#reply([message.id, null, `${prefix}${text}`, facts])
+    this.#done(running)
+    try {
+      this.#host.handlerFailed(pattern, error)
+    } catch {
+      // The user's logger failed. Other requests must get their answers all the same.
+    }
+  }
+
+  /** Refuses a request that no handler has seen, so that the cluster may ask another responder. */
+  #refuse(token: string, problem: string): void {
+    this.#reply([token, null, problem, { unseen: true }])
+  }
+
+  #reply(item: ReplyItem): void {
+    // If no other request is being answered, no later event adds a reply.
+    if (this.#replies.length === 0) this.#host.wake(this.#running.length <= 1)
+    this.#replies.push(item)
+  }
+
+  #remove(responder: Responder): void {
+    const at = this.#responders.indexOf(responder)
+    if (at >= 0) this.#responders.splice(at, 1)
+    this.#byTopic.clear()
+  }
+
+  #done({ task, at }: Running): void {
+    this.tasks.end(task)
+    const last = this.#running.pop()!
+    if (at < this.#running.length) {
+      this.#running[at] = last
+      last.at = at
+    }
+    if (this.#running.length > 0 || this.#onRest.length === 0) return
+    for (const resolve of this.#onRest.splice(0)) resolve()
+  }
+}
+
+/** A handler that gets only requests that fit the schema. The others fail, so their senders get the error. */
+function checking(schema: StandardSchema, handler: Handler): Handler {
+  const answer = (message: Message) => {
+    const { problem } = message as VolatileMessage
+    if (problem !== undefined) throw problem
+    return handler(message)
+  }
+  return (message) => (message as VolatileMessage).fit(schema)?.then(() => answer(message)) ?? answer(message)
+}
+
+class Responder implements Subscription {
+  readonly pattern: string
+  readonly handler: Handler
+  readonly closed: Promise<void>
+  readonly #responders: Responders
+  /** The number that the cluster gave the listener; undefined while the cluster has no such listener. */
+  listener: number | undefined
+  readonly standing: Standing
+  /** Aborts the first `listen`. */
+  signal: AbortSignal | undefined
+  #closing: Promise<void> | undefined
+  #end!: (error: MeshError | undefined) => void
+
+  constructor(pattern: string, handler: Handler, responders: Responders) {
+    this.pattern = pattern
+    this.handler = handler
+    this.#responders = responders
+    this.standing = new Standing(
+      () => responders.listen(this),
+      (error) => responders.lost(this, error),
+    )
+    this.closed = new Promise((resolve, reject) => {
+      this.#end = (error) => (error === undefined ? resolve() : reject(error))
+    })
+    // A rejection must not end the process if nobody looks at `closed`.
+    this.closed.catch(() => {})
+  }
+
+  close({ timeoutMs = CLOSE_TIMEOUT_MS }: CloseOptions = {}): Promise<void> {
+    this.standing.end()
+    this.#closing ??= this.#responders.close(this, timeoutMs)
+    return closedFor(this.#closing, [this.#responders.tasks], undefined)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  end(error: MeshError | undefined): void {
+    this.standing.end()
+    this.#end(error)
+  }
+}
+
+function replyBytes([token, message, error, about]: ReplyItem): number {
+  return rowBytes(message, token, error) + rowBytes(undefined, about?.name)
+}

@@ -1,0 +1,72 @@
+/**
+ * Watches the subscriptions that share a queue. If one of them makes no progress, the messages that wait for it use up
+ * the credit of all, and the others get no more messages. Then the waiting messages make way. As long as every
+ * subscription makes progress, messages come in the order of the queue.
+ */
+
+import type { QueueObserver } from '../consume/queue-info.ts'
+import type { Lane, Lanes, Taker } from './pattern-buffers.ts'
+import type { Strays } from './undeliverable.ts'
+
+/** Time between two checks, milliseconds. A lane that hands out nothing in between makes no progress. */
+const LOOK_MS = 3_000
+
+export class Crowding {
+  readonly #queue: string
+  readonly #host: QueueObserver
+  readonly #lanes: Lanes
+  readonly #strays: Strays
+  #takers: readonly Taker[] = []
+  #cancelTimer: (() => void) | undefined
+
+  constructor(queue: string, host: QueueObserver, lanes: Lanes, strays: Strays) {
+    this.#queue = queue
+    this.#host = host
+    this.#lanes = lanes
+    this.#strays = strays
+  }
+
+  /** Checks again and again while messages are waiting. */
+  watch(takers: readonly Taker[]): void {
+    this.#takers = takers
+    if (takers.length < 2 || this.#cancelTimer !== undefined || !this.#isWaiting()) return
+    for (const lane of this.#lanes) lane.handedBefore = lane.handedOut
+    this.#cancelTimer = this.#host.clock.setTimer(LOOK_MS, () => this.#look())
+  }
+
+  stop(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+  }
+
+  #isWaiting(): boolean {
+    for (const lane of this.#lanes) if (lane.isPassedOver || lane.first !== undefined) return true
+    return false
+  }
+
+  #look(): void {
+    this.#cancelTimer = undefined
+    const isSomebodyIdle = this.#takers.some(({ hasRoom }) => hasRoom)
+    const stuck: Lane[] = []
+    for (const lane of this.#lanes) {
+      if (!isSomebodyIdle) lane.isPassedOver = false
+      else if (lane.first !== undefined && lane.handedOut === lane.handedBefore) stuck.push(lane)
+    }
+    if (stuck.length > 0) void this.#makeWay(stuck)
+    this.watch(this.#takers)
+  }
+
+  /**
+   * Lets the waiting messages of these lanes make way. This happens only if the queue has more messages for this
+   * client: otherwise the idle subscriptions have nothing to wait for.
+   */
+  async #makeWay(stuck: readonly Lane[]): Promise<void> {
+    const { ready } = await this.#host.factsOf(this.#queue).catch(() => ({ ready: 0 }))
+    if (ready === 0) return
+    for (const lane of stuck) {
+      if (lane.handedOut !== lane.handedBefore || lane.nextTaker() !== undefined) continue
+      lane.isPassedOver = true
+      this.#strays.makeWay(lane)
+    }
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * The common part of both kinds of subscriptions (handler-subscription.ts, iterable-subscription.ts). It handles their
+ * end, and connects the claim (what the cluster knows) with the consumer (what is held). The shared queue decides which
+ * messages a subscription gets.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import { onAbort } from '../base/abort.ts'
+import { closedFor, Tasks } from '../base/handler-context.ts'
+import type { LostMessage, Status } from '../base/status.ts'
+import { within } from '../base/timeouts.ts'
+import { Consumer } from '../consume/consumer.ts'
+import { Claim, type QueueHost } from '../consume/consumer-setup.ts'
+import type { QueueObserver } from '../consume/queue-info.ts'
+import type { Settles } from '../consume/settle-sender.ts'
+import type { Delivery, Message } from '../message/message.ts'
+import { givenBack } from '../message/settlement.ts'
+import type { Telemetry } from '../tracing/telemetry.ts'
+import type { SharedQueue } from './dispatcher.ts'
+import type { Taker } from './pattern-buffers.ts'
+import type { SubscribeSettings } from './subscribe-options.ts'
+
+/**
+ * If the handler returns or resolves, the message is acknowledged. If it throws or rejects, the message is nacked, or
+ * rejected after a PermanentError. After a RetryAfterError the message comes again later, and that is no failure.
+ */
+export type Handler<T = unknown, R = unknown> = (message: Message<T>) => R
+
+export interface CloseOptions {
+  /** How long handlers may take to finish. Default 30 000. */
+  readonly timeoutMs?: number
+}
+
+export interface Subscription extends AsyncDisposable {
+  /** The topics of its messages. `#` for `queue.consume`, which takes all messages of its queue. */
+  readonly pattern: string
+  /**
+   * Resolves when the subscription was closed. Rejects if the cluster ended it, for example with Cancelled because its
+   * queue was deleted.
+   */
+  readonly closed: Promise<void>
+  /**
+   * Hands out no more messages, waits for those that are handed out, and gives the rest back. Never rejects.
+   *
+   * A handler, or the body of a loop, may call this too. The call then does not wait for the caller's own message,
+   * which is settled as usual, and `closed` tells when the subscription has ended. (A browser recognises such a call
+   * only before the first `await` of the handler. After an `await`, call `close` there without waiting for it.)
+   */
+  close(options?: CloseOptions): Promise<void>
+}
+
+/** An iterator of messages, for a loop. */
+export interface MessageIterator<T = unknown> extends Subscription, AsyncIterableIterator<Message<T>> {
+  /**
+   * Resolves when the queue is bound, and rejects if the cluster refuses that. Messages that this client publishes
+   * after `subscribe` arrive in any case. Wait for `ready` before you let others publish.
+   */
+  readonly ready: Promise<void>
+}
+
+/** The client, as a subscription sees it. */
+export interface SubscriptionHost extends QueueHost, QueueObserver {
+  readonly settles: Settles
+  readonly telemetry: Telemetry | undefined
+  /** Identifies the client for client/base/handler-context.ts. */
+  readonly client: object
+  add(subscription: BaseSubscription): void
+  remove(subscription: BaseSubscription): void
+  /** Without a name: a queue for this subscription alone. */
+  sharedQueue(name: string | undefined): SharedQueue
+  tell(status: Status): void
+  /** This client no longer holds a message that was handed out. */
+  leaseLost(message: LostMessage): void
+}
+
+const CLOSE_TIMEOUT_MS = 30_000
+/** How long the cluster may take to take back the messages that a closed subscription held, milliseconds. */
+const CANCEL_TIMEOUT_MS = 2_000
+
+export abstract class BaseSubscription implements Subscription, Taker {
+  readonly pattern: string
+  readonly closed: Promise<void>
+  /** The messages that the user's code is busy with. */
+  readonly tasks: Tasks
+  protected readonly settings: SubscribeSettings
+  protected readonly host: SubscriptionHost
+  protected readonly claim: Claim
+  protected readonly queue: SharedQueue
+  /** The number of messages that are handed out and neither settled nor lost. */
+  protected handed = 0
+  /** The number of those messages whose schema has not answered yet. */
+  protected checking = 0
+  readonly #consumer: Consumer
+  #closing: Promise<number> | undefined
+  /** Stops waiting for the messages that are handed out. */
+  #waitNoMore = () => {}
+  #end!: (error: MeshError | undefined) => void
+
+  constructor(settings: SubscribeSettings, host: SubscriptionHost) {
+    this.pattern = settings.pattern
+    this.settings = settings
+    this.host = host
+    this.tasks = new Tasks(host.client)
+    this.queue = host.sharedQueue(this.settings.queue)
+    this.#consumer = new Consumer(this.settings, host.settles, host.clock, {
+      keep: (delivery) => this.queue.keep(delivery),
+      ready: () => this.dispatch(),
+      suspended: () => this.#suspended(),
+      lost: (delivery) => host.leaseLost(delivery),
+      cancelled: (error) => this.cancelled(error),
+    })
+    this.claim = new Claim(this.settings, this.#consumer, host, (error) => this.fail(error))
+    this.closed = new Promise((resolve, reject) => {
+      this.#end = (error) => (error === undefined ? resolve() : reject(error))
+    })
+    // A rejection must not end the process if nobody looks at `closed`.
+    this.closed.catch(() => {})
+  }
+
+  get lease(): SubscribeSettings {
+    return this.settings
+  }
+
+  /** Names the subscription in logs and errors. */
+  get title(): string {
+    const { queue, binds } = this.settings
+    const title = binds ? `the subscription to '${this.pattern}'` : 'the consumer'
+    return queue === undefined ? title : `${title} on the queue '${queue}'`
+  }
+
+  /** Whether this subscription has as many messages in hand as it may. It must not use the credit of other subscriptions. */
+  protected get isFull(): boolean {
+    return this.handed >= Math.min(this.settings.concurrency, this.settings.prefetch)
+  }
+
+  abstract readonly hasRoom: boolean
+
+  take(delivery: Delivery): void {
+    this.handed++
+    const { schema } = this.settings
+    if (schema === undefined) return this.give(delivery)
+    const checking = delivery.fit(schema)
+    if (checking === undefined) return this.#checked(delivery)
+    this.checking++
+    void checking.then(() => {
+      this.checking--
+      this.#checked(delivery)
+      this.dispatch()
+    })
+  }
+
+  letGo(_delivery: Delivery): void {
+    this.handed--
+    // The message may have come through the consumer of another subscription.
+    if (this.#consumer.isSuspended && this.hasRoom) this.#consumer.resume()
+  }
+
+  /** Hands out buffered messages. A suspended consumer resumes if more could be handed out, and else buffers none. */
+  protected dispatch(): void {
+    this.queue.deal()
+    if (!this.#consumer.isSuspended) return
+    if (this.hasRoom) this.#consumer.resume()
+    else this.#consumer.returnBuffered()
+  }
+
+  #suspended(): void {
+    this.dispatch()
+    if (!this.#consumer.isSuspended || this.#closing !== undefined) return
+    const { pattern, queue } = this.settings
+    const problem = `${this.title} takes too long with its messages, and gets no more until it is ready for the next one`
+    this.host.logger.warn(problem, { pattern, queue, open: this.handed })
+  }
+
+  /** Gives a message to the user's code. */
+  protected abstract give(delivery: Delivery): void
+
+  /** No more messages are coming. */
+  protected abstract ended(error: MeshError | undefined): void
+
+  /** Joins the queue. Messages come as soon as the claim is made. */
+  protected begin(): Promise<void> {
+    this.host.add(this)
+    this.queue.join(this, this.#consumer)
+    const { signal } = this.settings
+    if (signal !== undefined) {
+      const close = () => void this.finish(CLOSE_TIMEOUT_MS)
+      const unwatch = onAbort(signal, close)
+      this.closed.then(unwatch, unwatch)
+      if (signal.aborted) close()
+    }
+    return this.claim.make(signal)
+  }
+
+  sessionLost(error: MeshError): void {
+    if (this.#closing === undefined) this.claim.sessionLost(error)
+    else this.#abandonClaim(error)
+  }
+
+  /** Hands out no more messages. */
+  stop(): void {
+    this.queue.leave(this)
+  }
+
+  /** The cluster has ended the consumer. */
+  cancelled(error: MeshError): void {
+    if (this.#closing !== undefined) this.#abandonClaim(error)
+    else if (this.claim.cancelled(error)) this.fail(error)
+  }
+
+  async close({ timeoutMs = CLOSE_TIMEOUT_MS }: CloseOptions = {}): Promise<void> {
+    await closedFor(this.finish(timeoutMs), [this.tasks], 0)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /**
+   * The same as `close`, for callers that are no handlers. Resolves with the number of messages that were not finished
+   * in time.
+   */
+  finish(timeoutMs: number): Promise<number> {
+    this.#closing ??= this.#finish(timeoutMs)
+    return this.#closing
+  }
+
+  /** The client is closed, so nothing can be sent to the cluster any more. */
+  abandon(error: MeshError): void {
+    this.claim.abandon(error)
+    this.#part()
+    this.ended(undefined)
+    this.#end(undefined)
+  }
+
+  /** Gives up the messages that are in hand. Whoever closes the subscription no longer waits for them. */
+  protected giveUp(): void {
+    this.#waitNoMore()
+  }
+
+  #checked(delivery: Delivery): void {
+    if (!delivery.isOpen) return
+    const { problem } = delivery
+    if (problem !== undefined) this.queue.refuse(delivery, problem)
+    else if (this.#closing === undefined) this.give(delivery)
+    else delivery.holder.settleQuietly(delivery, givenBack)
+  }
+
+  async #finish(timeoutMs: number): Promise<number> {
+    this.queue.leave(this)
+    this.ended(undefined)
+    const { clock, settles } = this.host
+    const givenUp = new Promise<void>((resolve) => {
+      this.#waitNoMore = resolve
+    })
+    await within(clock, timeoutMs, Promise.race([this.tasks.done(), givenUp]))
+    const unfinished = this.tasks.open
+    await within(clock, CANCEL_TIMEOUT_MS, settles.barrier())
+    const error = new MeshError('Closed', 'the subscription is closed')
+    await this.queue.part(this, this.#consumer, async () => {
+      // Other subscriptions may have settled messages that came through this consumer.
+      await within(clock, CANCEL_TIMEOUT_MS, settles.barrier())
+      await this.claim.drop(error, CANCEL_TIMEOUT_MS)
+      this.#part()
+    })
+    this.#end(undefined)
+    return unfinished
+  }
+
+  protected fail(error: MeshError): void {
+    this.#part()
+    const { pattern } = this
+    const { queue } = this.settings
+    try {
+      this.host.logger.error(`${this.title} has ended, and gets no more messages: ${error.message}`, {
+        pattern,
+        queue,
+        error,
+      })
+    } finally {
+      // The user's logger may throw.
+      this.host.tell({ type: 'subscriptionEnded', pattern, error })
+      this.ended(error)
+      this.#end(error)
+    }
+  }
+
+  /** Gives up the claim. There is nothing left that closing could give back. */
+  #abandonClaim(error: MeshError): void {
+    this.claim.abandon(error)
+    this.queue.deal()
+  }
+
+  #part(): void {
+    this.queue.leave(this)
+    this.queue.forget(this.#consumer)
+    this.host.remove(this)
+  }
+}

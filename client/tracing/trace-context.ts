@@ -1,0 +1,23 @@
+/**
+ * Passes W3C Trace Context (`traceparent`, `tracestate`) from a message on to those that its handler sends. So a tracing
+ * system sees them as one story, even if the service itself has no tracing.
+ */
+import type { Headers } from '../../wire/message/message.ts'
+
+/** The headers that carry a trace. With OpenTelemetry they are all that its propagator writes, such as `baggage`. */
+export type Trace = Readonly<Record<string, string>>
+
+/** Returns the trace that a message belongs to, if any. */
+export function traceOf({ headers }: { readonly headers: Headers }): Trace | undefined {
+  const { traceparent, tracestate } = headers
+  if (typeof traceparent !== 'string') return undefined
+  return typeof tracestate === 'string' ? { traceparent, tracestate } : { traceparent }
+}
+
+/**
+ * Adds the trace to the headers of a message. The sender's own headers count. The state belongs to its parent, so a
+ * sender who names another parent gets no state either.
+ */
+export function withTrace(headers: Headers | undefined, trace: Trace): Headers {
+  return headers !== undefined && 'traceparent' in headers ? headers : { ...trace, ...headers }
+}

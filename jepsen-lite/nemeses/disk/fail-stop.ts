@@ -1,0 +1,91 @@
+/**
+ * Breaks the disks of nodes, which must then stop themselves: with an error message, at once, and without a new try,
+ * since a failed sync may have lost its data. The faults that use this class let the nodes end by themselves, and start
+ * them again.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { EndFileFault, ExpectedEnd, FaultTarget, FileFault, Totals } from '../../nemesis.ts'
+import { sumOf } from './stats.ts'
+
+const LOOK_MS = 20
+/** Time limit for a node to notice the broken disk and end. */
+const END_MS = 5_000
+
+export interface BreakingOptions {
+  readonly target: FaultTarget
+  readonly nodes: readonly string[]
+  /** The error code that a node must end with. Any other end counts as a crash. */
+  readonly code: string
+  /** Whether the failure may also end the node later: LevelDB may report it only at its next write. */
+  readonly isLasting?: boolean
+}
+
+export class BreakingDisks {
+  readonly nodes: readonly string[]
+  readonly #target: FaultTarget
+  readonly #isLasting: boolean
+  readonly #expected: ReadonlyMap<string, ExpectedEnd>
+  readonly #ends = new Map<string, EndFileFault>()
+
+  /** From now on these nodes may end by themselves. */
+  constructor({ target, nodes, code, isLasting = false }: BreakingOptions) {
+    this.nodes = nodes
+    this.#target = target
+    this.#isLasting = isLasting
+    this.#expected = new Map(nodes.map((node) => [node, target.expectEnd(node, { codes: [code] })]))
+  }
+
+  /** The nodes that ended by themselves, even if they were started again since. */
+  get ended(): string[] {
+    return this.nodes.filter((node) => this.#expected.get(node)!.count > 0)
+  }
+
+  async break(fault: FileFault): Promise<void> {
+    const begun = async (node: string) => this.#ends.set(node, await this.#target.breakFiles(node, fault))
+    await Promise.all(this.nodes.map(begun))
+  }
+
+  /** Resolves when all of them are down, or after a time limit. */
+  async waitForEnd(): Promise<void> {
+    const deadline = performance.now() + END_MS
+    while (this.nodes.some((node) => this.#target.isRunning(node)) && performance.now() < deadline) await sleep(LOOK_MS)
+  }
+
+  /**
+   * Repairs the disks. A node that had a failed write or sync must end now if it has not yet. Nodes that ended are
+   * started again. Resolves with the effects of the faults, and with `ownEnds`.
+   */
+  async mended(): Promise<Totals> {
+    const mending = this.nodes.map((node) => this.#mend(node))
+    try {
+      return sumOf([...(await Promise.all(mending)), { ownEnds: this.ended.length }])
+    } finally {
+      // If one repair fails, the other nodes may still have to end.
+      await Promise.allSettled(mending)
+      for (const expected of this.#expected.values()) this.#isLasting ? expected.overWithItsLife() : expected.over()
+      await Promise.all(this.ended.map((node) => this.#target.start(node)))
+    }
+  }
+
+  async #mend(node: string): Promise<Totals | undefined> {
+    const done = await this.#ends.get(node)?.()
+    // This runs in the same turn as the answer of the node's process, so that this process must end, not one that
+    // follows it.
+    if (failures(done) > 0) await this.#target.mustEnd(node)
+    return done
+  }
+}
+
+function failures({ failedWrites = 0, failedSyncs = 0, writesWithoutRoom = 0, refused = 0 }: Totals = {}): number {
+  return failedWrites + failedSyncs + writesWithoutRoom + refused
+}
+
+/** How many of these nodes report that their disks are full. */
+export async function countFull(target: FaultTarget, nodes: readonly string[]): Promise<number> {
+  const told = await Promise.all(nodes.map((node) => target.metric(node, 'meshmq_disk_full')))
+  return told.filter((isFull) => isFull === 1).length
+}
+
+export function didFill({ toldFull = 0, ownEnds = 0 }: Totals): string | undefined {
+  return toldFull + ownEnds > 0 ? undefined : 'no node noticed that its disk was full'
+}

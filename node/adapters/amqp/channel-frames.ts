@@ -1,0 +1,196 @@
+/**
+ * The connection's end of one channel: puts its frames together, answers `channel.open` and `channel.close`, and passes
+ * all other methods on to the channel itself. However a channel ends, the methods that came before take effect first, and
+ * only then the client gets `channel.close` or `channel.close-ok`.
+ */
+import type { Client } from '../../../client/index.ts'
+import type { Clock } from '../../../raft/index.ts'
+import type { ChannelHost, OpenChannel, ReceivingChannel } from './channel-context.ts'
+import { CommandReader } from './codec/command-reader.ts'
+import { AmqpError } from './codec/errors.ts'
+import { FrameType } from './codec/frame-reader.ts'
+import { nameOf } from './codec/methods.ts'
+import type { Content, Method, MethodName } from './codec/types.ts'
+import type { FrameStream } from './frame-stream.ts'
+
+/** The connection, as the end of a channel sees it. */
+export interface ChannelEndUser {
+  readonly clock: Clock
+  readonly client: Client
+  /** The name with which the client has logged in. */
+  readonly user: string
+  readonly hearsOfCancels: boolean
+  readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
+  /** The client is there, and the node has not sent `connection.close`. */
+  isConnected(): boolean
+  readonly openChannel: OpenChannel
+  readonly bodyBytesMax: number
+  /** Closes the channel, or the connection for a hard error. `cause` is the method that failed. */
+  fail(error: unknown, cause?: MethodName): void
+  /** The channel's number is free again. */
+  closed(): void
+  /** So many more bytes of methods and messages wait for their outcome, or fewer. */
+  undecided(bytes: number): void
+}
+
+/** A pending method counts with this many bytes beside the body and properties of its message. */
+const METHOD_BYTES = 256
+
+export class ChannelEnd {
+  readonly number: number
+  readonly #user: ChannelEndUser
+  readonly #reader: CommandReader
+  #channel: ReceivingChannel | undefined
+  /** Methods that the channel has received and not finished. */
+  #pending = 0
+  #onDrained = () => {}
+  /** Set as soon as either side has begun to close the channel. */
+  #draining: Promise<void> | undefined
+  #closing: Promise<void> | undefined
+  /** The node's `channel.close`. Once it is set, only the client's `channel.close` and `channel.close-ok` are read. */
+  #rejection: Method | undefined
+  #isClosedByClient = false
+  /** The client knows that the channel is closed. It would not understand what still came on it. */
+  #isOver = false
+
+  constructor(number: number, user: ChannelEndUser) {
+    this.number = number
+    this.#user = user
+    this.#reader = new CommandReader(user.bodyBytesMax, (method, content) => this.#receive(method, content))
+  }
+
+  /** The bytes of a message that is not complete yet. */
+  get unfinishedBytes(): number {
+    return this.#reader.bodyBytes
+  }
+
+  read(type: number, payload: Uint8Array): void {
+    if (this.#rejection !== undefined) return this.#awaitAnswer(type, payload)
+    try {
+      this.#reader.read(type, payload)
+    } catch (error) {
+      this.#user.fail(error, this.#reader.unfinished?.name ?? (type === FrameType.method ? nameOf(payload) : undefined))
+    }
+  }
+
+  /** Tells the client why its channel ends. */
+  refuse({ code, replyText }: AmqpError, cause: { readonly classId: number; readonly methodId: number }): void {
+    if (this.#rejection !== undefined) return
+    this.#rejection = { name: 'channel.close', replyCode: code, replyText, ...cause }
+    void this.close().then(() => this.#announceClose())
+  }
+
+  /** Accepts no further methods. Resolves when those that came before are finished. */
+  drain(): Promise<void> {
+    this.#draining ??= new Promise((resolve) => {
+      this.#onDrained = resolve
+      if (this.#pending === 0) resolve()
+    })
+    return this.#draining
+  }
+
+  /** Drains the channel, and resolves when it has requeued its unacknowledged messages. Never rejects. */
+  close(): Promise<void> {
+    this.#closing ??= this.drain()
+      .then(() => this.#channel?.close())
+      .catch((error: unknown) => this.#user.fail(error))
+    return this.#closing
+  }
+
+  #receive(method: Method, content: Content | undefined): void {
+    const { name } = method
+    if (name === 'channel.open') return this.#open()
+    if (this.#channel === undefined) throw new AmqpError(504, `expected 'channel.open', got '${name}'`)
+    if (name === 'channel.close') return this.#closeForClient()
+    // It answers a close that the node had not sent.
+    if (name === 'channel.close-ok') return
+    if (this.#draining !== undefined) return
+    this.#pass(this.#channel, method, content)
+  }
+
+  #open(): void {
+    if (this.#channel !== undefined) throw new AmqpError(504, "second 'channel.open' seen")
+    this.#channel = this.#user.openChannel(this.#makeHost(), this.number)
+    this.#user.stream.send(this.number, { name: 'channel.open-ok' })
+  }
+
+  #pass(channel: ReceivingChannel, method: Method, content: Content | undefined): void {
+    const { name } = method
+    let done: void | Promise<void>
+    try {
+      done = channel.receive(method, content)
+    } catch (error) {
+      return this.#user.fail(error, name)
+    }
+    if (done === undefined) return
+    const bytes = METHOD_BYTES + (content === undefined ? 0 : content.body.length + content.properties.length)
+    this.#pending++
+    this.#user.undecided(bytes)
+    done.then(
+      () => this.#finished(bytes),
+      (error: unknown) => {
+        this.#user.fail(error, name)
+        this.#finished(bytes)
+      },
+    )
+  }
+
+  #finished(bytes: number): void {
+    if (--this.#pending === 0) this.#onDrained()
+    this.#user.undecided(-bytes)
+  }
+
+  #closeForClient(): void {
+    this.#isClosedByClient = true
+    // Both sides have closed the channel at the same time.
+    if (this.#isOver) this.#send({ name: 'channel.close-ok' })
+    else void this.close().then(() => this.#announceClose())
+  }
+
+  /** If a method before the client's close has failed, the client gets the error and then the answer to its close. */
+  #announceClose(): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    if (this.#rejection !== undefined) this.#send(this.#rejection)
+    if (this.#isClosedByClient) this.#send({ name: 'channel.close-ok' })
+    if (this.#rejection === undefined) this.#user.closed()
+  }
+
+  /** Everything that the client sent between the error and its answer is dropped. */
+  #awaitAnswer(type: number, payload: Uint8Array): void {
+    this.#reader.forget()
+    if (type !== FrameType.method) return
+    const name = nameOf(payload)
+    if (name === 'channel.close') this.#closeForClient()
+    if (name === 'channel.close-ok' && this.#isOver) this.#user.closed()
+  }
+
+  #send(method: Method, content?: Content): void {
+    if (this.#user.isConnected()) this.#user.stream.send(this.number, method, content)
+  }
+
+  #makeHost(): ChannelHost {
+    const { clock, client, user, hearsOfCancels, stream, fail, isConnected } = this.#user
+    const isDraining = () => this.#draining !== undefined
+    return {
+      clock,
+      client,
+      user,
+      hearsOfCancels,
+      get isConnected() {
+        return isConnected()
+      },
+      get isClosing() {
+        return isDraining() || !isConnected()
+      },
+      get isCongested() {
+        return stream.isCongested
+      },
+      onDrain: (callback) => stream.onDrain(callback),
+      send: (method, content) => {
+        if (!this.#isOver) this.#send(method, content)
+      },
+      fail: (error) => fail(error),
+    }
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * What a channel of AMQP does. Its methods take effect in the order in which they came: one that has an answer is done
+ * before the next one begins. Publishes and acknowledgements have none, so they follow each other without a pause. The
+ * cluster applies them in their order, and before the commands that are sent later.
+ */
+
+import { Direct } from '../../../client/raw/raw-client.ts'
+import { Deque } from '../../../wire/collections/deque.ts'
+import type { ChannelHost, ReceivingChannel } from './channel-context.ts'
+import { AmqpError } from './codec/errors.ts'
+import type { Content, Method, Methods } from './codec/types.ts'
+import { asAmqpError } from './errors.ts'
+import type { UnknownArguments } from './mapping/unknown-arguments.ts'
+import { Consumers } from './methods/consumers.ts'
+import { Exchanges } from './methods/exchanges.ts'
+import type { Answers } from './methods/local-replies.ts'
+import { Publications } from './methods/publisher.ts'
+import { Queues } from './methods/queues.ts'
+import { ReplyAddress } from './methods/reply-address.ts'
+import { Transaction } from './methods/transaction.ts'
+
+type Publish = Methods['basic.publish']
+
+export class Channel implements ReceivingChannel {
+  readonly #host: ChannelHost
+  readonly #direct: Direct
+  readonly #replies: ReplyAddress
+  readonly #queues: Queues
+  readonly #exchanges: Exchanges
+  readonly #consumers: Consumers
+  readonly #publications: Publications
+  /** Set by `tx.select`. */
+  #transaction: Transaction | undefined
+  /** Methods that came while another one is under way. */
+  readonly #waiting = new Deque<() => void>()
+  #isBusy = false
+  /** The channel is closed, or its connection is about to close it because of an error. */
+  #isOver = false
+
+  constructor(host: ChannelHost, number: number, unknown: UnknownArguments, answers: Answers) {
+    this.#host = host
+    this.#direct = Direct.of(host.client)
+    this.#replies = new ReplyAddress(this.#direct, answers)
+    this.#queues = new Queues(this.#direct, unknown)
+    this.#exchanges = new Exchanges(this.#direct)
+    this.#consumers = new Consumers(host, this.#direct, number, this.#replies)
+    this.#publications = new Publications(host, this.#direct, this.#replies, answers)
+  }
+
+  receive(method: Method, content?: Content): void | Promise<void> {
+    if (!this.#isBusy) return this.#perform(method, content)
+    return new Promise((resolve, reject) => {
+      this.#waiting.push(() => {
+        try {
+          resolve(this.#perform(method, content))
+        } catch (error) {
+          reject(error)
+        }
+      })
+    })
+  }
+
+  async close(): Promise<void> {
+    this.#isOver = true
+    this.#transaction?.rollBack()
+    await this.#consumers.close()
+    this.#publications.checkNoneLost()
+  }
+
+  #perform(method: Method, content: Content | undefined): void | Promise<void> {
+    if (this.#isOver) return undefined
+    try {
+      switch (method.name) {
+        case 'basic.publish':
+          return this.#publish(method, content!)
+        case 'basic.ack':
+          return this.#settle(method.deliveryTag, method.multiple, 'ack')
+        case 'basic.nack':
+          return this.#settle(method.deliveryTag, method.multiple, method.requeue ? 'requeue' : 'reject')
+        case 'basic.reject':
+          return this.#settle(method.deliveryTag, false, method.requeue ? 'requeue' : 'reject')
+        default:
+          return this.#inTurn(this.#reply(method))
+      }
+    } catch (error) {
+      throw this.#failed(error)
+    }
+  }
+
+  /** The methods behind this one wait until it is done. */
+  async #inTurn(done: Promise<void>): Promise<void> {
+    this.#isBusy = true
+    try {
+      await done
+    } catch (error) {
+      throw this.#failed(error)
+    } finally {
+      this.#isBusy = false
+      this.#goOn()
+    }
+  }
+
+  #goOn(): void {
+    while (this.#waiting.size > 0 && !this.#isBusy) this.#waiting.shift()!()
+  }
+
+  /** The connection closes the channel now. Whatever the client has sent behind the error has no effect. */
+  #failed(error: unknown): unknown {
+    this.#isOver = true
+    return asAmqpError(error)
+  }
+
+  #publish(method: Publish, content: Content): void | Promise<void> {
+    const publication = this.#publications.prepare(method, content)
+    if (this.#transaction !== undefined) return this.#transaction.publish(publication)
+    const sent = this.#publications.send(publication).catch((error: unknown) => {
+      throw this.#failed(error)
+    })
+    // If the exchange does not exist, what the client has sent behind this message must have no effect.
+    return this.#publications.isKnown(method.exchange) ? sent : this.#inTurn(sent)
+  }
+
+  #settle(tag: number, multiple: boolean, verdict: 'ack' | 'requeue' | 'reject'): void {
+    const deliveries = this.#consumers.unacknowledged.take(tag, multiple)
+    if (this.#transaction !== undefined) this.#transaction.settle(deliveries, verdict)
+    else for (const [, delivery] of deliveries) this.#consumers.settle(delivery, verdict)
+  }
+
+  async #reply(method: Method): Promise<void> {
+    const answer = await this.#answer(method)
+    if (answer !== undefined && !('noWait' in method && method.noWait)) this.#host.send(answer)
+  }
+
+  async #answer(method: Method): Promise<Method | undefined> {
+    switch (method.name) {
+      case 'queue.declare':
+        return await this.#queues.declare(method)
+      case 'queue.bind':
+        return await this.#queues.bind(method)
+      case 'queue.unbind':
+        return await this.#queues.unbind(method)
+      case 'queue.purge':
+        return await this.#queues.purge(method)
+      case 'queue.delete':
+        return await this.#queues.delete(method)
+      case 'exchange.declare':
+        return await this.#exchanges.declare(method)
+      case 'exchange.delete':
+        return await this.#exchanges.delete(method)
+      case 'exchange.bind':
+        return await this.#exchanges.bind(method)
+      case 'exchange.unbind':
+        return await this.#exchanges.unbind(method)
+      case 'basic.qos':
+        return await this.#consumers.limit(method)
+      case 'basic.consume':
+        return await this.#consumers.consume(this.#queues.resolve(method.queue), method)
+      case 'basic.cancel':
+        return await this.#consumers.cancel(method)
+      case 'basic.get':
+        return await this.#consumers.get(this.#queues.resolve(method.queue), method)
+      case 'basic.recover':
+      case 'basic.recover-async':
+        return this.#recover(method)
+      case 'channel.flow':
+        if (!method.active) throw new AmqpError(540, 'active=false')
+        return { name: 'channel.flow-ok', active: true }
+      case 'confirm.select':
+        if (this.#transaction !== undefined) throw new AmqpError(406, 'cannot switch from tx to confirm mode')
+        this.#publications.confirm()
+        return { name: 'confirm.select-ok' }
+      case 'tx.select':
+        if (this.#publications.isConfirming) throw new AmqpError(406, 'cannot switch from confirm to tx mode')
+        this.#transaction ??= new Transaction(this.#publications, this.#consumers)
+        return { name: 'tx.select-ok' }
+      case 'tx.commit':
+        await this.#transactional().commit()
+        return { name: 'tx.commit-ok' }
+      case 'tx.rollback':
+        this.#transactional().rollBack()
+        return { name: 'tx.rollback-ok' }
+      default:
+        throw new AmqpError(503, `a client cannot send ${method.name} here`)
+    }
+  }
+
+  #transactional(): Transaction {
+    if (this.#transaction === undefined) throw new AmqpError(406, 'channel is not transactional')
+    return this.#transaction
+  }
+
+  #recover({ name, requeue }: Method & { readonly requeue: boolean }): Method | undefined {
+    if (!requeue) throw new AmqpError(540, 'requeue=false')
+    for (const [, delivery] of this.#consumers.unacknowledged.takeAll()) this.#consumers.settle(delivery, 'requeue')
+    return name === 'basic.recover' ? { name: 'basic.recover-ok' } : undefined
+  }
+}

@@ -1,0 +1,353 @@
+/**
+ * One AMQP connection: its negotiation, its channels, and how it ends. What a channel does is the business of channel.ts.
+ *
+ * A client can never fill the memory. While it does not read, its channels deliver nothing more. While too many bytes of
+ * its messages are undecided, or the disks of the cluster are full, the node reads nothing more from it.
+ */
+import type { Duplex } from 'node:stream'
+import type { Client } from '../../../client/index.ts'
+import type { Clock } from '../../../raft/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { Logger } from '../../logging/logger.ts'
+import type { OpenChannel } from './channel-context.ts'
+import { ChannelEnd } from './channel-frames.ts'
+import { CommandReader } from './codec/command-reader.ts'
+import { AmqpError } from './codec/errors.ts'
+import { FrameType } from './codec/frame-reader.ts'
+import { nameOf, numbersOf } from './codec/methods.ts'
+import type { Method, MethodName, Table } from './codec/types.ts'
+import { FrameStream } from './frame-stream.ts'
+import { Heartbeats } from './heartbeats.ts'
+import { type LargeBodies, OwnLargeBodies } from './large-bodies.ts'
+import type { Login } from './login.ts'
+import { type Agreement, FRAME_MAX, Negotiation } from './negotiation.ts'
+
+/** While more bytes of messages than this are undecided, nothing is read from the client. */
+const UNDECIDED_BYTES_MAX = 16 * 1024 * 1024
+/** The most bytes of messages that are not complete, over all channels. */
+const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
+/** The time that a client has to answer `connection.close`, milliseconds. */
+const CLOSE_MS = 2_000
+/** How long the frames of a client that is gone wait for space on full disks, milliseconds. */
+const BLOCKED_MS_MAX = 30_000
+
+export interface ConnectionOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly serverProperties: Table
+  readonly openChannel: OpenChannel
+  readonly bodyBytesMax: number
+  readonly largeBodies: LargeBodies
+  /** How long a client may take for the negotiation, milliseconds. */
+  readonly handshakeTimeoutMs: number
+  /** The disks of the cluster are full, so it takes no messages. */
+  readonly isFull: () => boolean
+  /** Connects the SDK client of the connection. `name` is for listings. Rejects with MeshError. */
+  readonly connect: (login: Login, name: string) => Promise<Client>
+}
+
+export class AmqpConnection {
+  /** Resolves when the socket is closed, and everything that the client held is given back. */
+  readonly ended: Promise<void>
+  readonly #options: ConnectionOptions
+  readonly #stream: FrameStream
+  readonly #negotiation: Negotiation
+  readonly #control = new CommandReader(0, (method) => this.#receive(method))
+  readonly #channels = new Map<number, ChannelEnd>()
+  readonly #largeBodies: OwnLargeBodies
+  #agreement: Agreement | undefined
+  #heartbeats: Heartbeats | undefined
+  #cancelTimer: () => void
+  #cancelBlockedTimer = () => {}
+  #undecidedBytes = 0
+  #unfinishedBytes = 0
+  /** The client has a message that the cluster does not take now. */
+  #isBlocked = false
+  /** The node has sent `connection.close`, and waits for the answer. */
+  #isClosing = false
+  #released: Promise<void> | undefined
+
+  /** Takes a socket whose client has sent the protocol header. */
+  constructor(socket: Duplex, options: ConnectionOptions) {
+    this.#options = options
+    const { clock } = options
+    this.#largeBodies = new OwnLargeBodies(options.largeBodies)
+    let closed = () => {}
+    const isClosed = new Promise<void>((resolve) => {
+      closed = resolve
+    })
+    this.ended = isClosed.then(() => {
+      this.#cancelTimer()
+      this.#cancelBlockedTimer()
+      this.#heartbeats?.stop()
+      this.#largeBodies.close()
+      return this.#release()
+    })
+    this.#stream = new FrameStream(socket, FRAME_MAX, clock, {
+      onFrame: (...frame) => this.#frame(...frame),
+      failed: (error) => {
+        this.#fail(error)
+        this.#stream.end()
+      },
+      received: () => this.#heartbeats?.heard(),
+      disconnected: () => this.#limitBlockedWait(),
+      closed: () => closed(),
+    })
+    this.#negotiation = this.#negotiate()
+    this.#cancelTimer = clock.setTimer(options.handshakeTimeoutMs, () => this.#stream.terminate())
+    this.#negotiation.start()
+  }
+
+  /** The disks of the cluster have room again. */
+  unblock(): void {
+    if (!this.#isBlocked) return
+    this.#isBlocked = false
+    this.#cancelBlockedTimer()
+    if (this.#agreement?.hearsOfBlocks === true) this.#stream.send(0, { name: 'connection.unblocked' })
+    this.#stream.resume('blocked')
+  }
+
+  /** Sends the client elsewhere, once its publishes are decided or `graceMs` is over. */
+  async shut(graceMs: number): Promise<void> {
+    this.#stream.pause('shutdown')
+    await new Promise<void>((resolve) => {
+      const cancel = this.#options.clock.setTimer(graceMs, resolve)
+      void this.#closeChannels().then(() => {
+        cancel()
+        resolve()
+      })
+    })
+    this.#stream.resume('shutdown')
+    this.#fail(new AmqpError(320, "broker forced connection closure with reason 'shutdown'"))
+    // Methods that are still pending after the grace period fail.
+    await this.#negotiation.client?.close()
+    await this.ended
+  }
+
+  #negotiate(): Negotiation {
+    const { clock, handshakeTimeoutMs, serverProperties } = this.#options
+    const stream = this.#stream
+    return new Negotiation({
+      serverProperties,
+      send: (method) => this.#stream.send(0, method),
+      connect: (login, name) => this.#connect(login, name),
+      pause: () => {
+        // A password may have to wait for its check.
+        this.#cancelTimer()
+        stream.pause('login')
+      },
+      resume: () => {
+        this.#cancelTimer = clock.setTimer(handshakeTimeoutMs, () => stream.terminate())
+        stream.resume('login')
+      },
+      tuned: ({ frameMax, heartbeatSeconds }) => {
+        stream.frameMax = frameMax
+        if (heartbeatSeconds > 0) this.#beat(heartbeatSeconds * 1_000)
+      },
+      agreed: (agreement) => {
+        this.#cancelTimer()
+        this.#agreement = agreement
+        void this.#watchClient(agreement.client)
+      },
+      failed: (error) => this.#fail(error, 'connection.start-ok'),
+      hangUp: () => stream.end(),
+    })
+  }
+
+  async #connect(login: Login, name: string): Promise<Client> {
+    const client = await this.#options.connect(login, name)
+    if (this.#released === undefined) return client
+    await client.close()
+    throw new MeshError('Closed', 'the client has left')
+  }
+
+  #beat(intervalMs: number): void {
+    const stream = this.#stream
+    this.#heartbeats = new Heartbeats(this.#options.clock, intervalMs, {
+      beat: () => stream.heartbeat(),
+      silent: () => {
+        this.#options.logger.warn('an AMQP client sent no heartbeats', { intervalMs })
+        stream.terminate()
+      },
+      get isPaused() {
+        return stream.isPaused
+      },
+    })
+  }
+
+  /** The cluster may end the client's session, for example when its user is removed. */
+  async #watchClient(client: Client): Promise<void> {
+    for await (const status of client.status()) {
+      if (status.type === 'closed' && status.error !== undefined) this.#fail(new AmqpError(320, status.error.message))
+    }
+  }
+
+  #frame(type: number, channel: number, payload: Uint8Array): boolean {
+    if (this.#isClosing) this.#awaitAnswer(type, channel, payload)
+    else if (channel === 0 && type === FrameType.heartbeat) return true
+    else if (channel === 0) this.#readControl(type, payload)
+    else if (this.#options.isFull() && isPublish(type, payload)) return this.#leaveUnread()
+    else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitRoom()
+    else this.#readChannel(type, channel, payload)
+    return true
+  }
+
+  /** The body of the message waits in the socket until other large messages are decided. */
+  #awaitRoom(): false {
+    this.#options.largeBodies.onRoom(() => this.#stream.resume('room'))
+    this.#stream.pause('room')
+    return false
+  }
+
+  /** The publish waits in the socket until the cluster takes messages again. */
+  #leaveUnread(): false {
+    this.#isBlocked = true
+    if (this.#agreement?.hearsOfBlocks === true)
+      this.#stream.send(0, { name: 'connection.blocked', reason: 'low on disk' })
+    this.#stream.pause('blocked')
+    if (!this.#stream.isConnected) this.#limitBlockedWait()
+    return false
+  }
+
+  /** Without this limit, clients that are gone would use up the connections, and keep their unacknowledged messages. */
+  #limitBlockedWait(): void {
+    if (!this.#isBlocked) return
+    this.#cancelBlockedTimer()
+    this.#cancelBlockedTimer = this.#options.clock.setTimer(BLOCKED_MS_MAX, () => {
+      this.#options.logger.warn('the disks are full, so the last messages of a disconnected AMQP client are dropped')
+      this.#stream.end()
+    })
+  }
+
+  #readControl(type: number, payload: Uint8Array): void {
+    try {
+      this.#control.read(type, payload)
+    } catch (error) {
+      this.#fail(error, type === FrameType.method ? nameOf(payload) : undefined)
+    }
+  }
+
+  #readChannel(type: number, number: number, payload: Uint8Array): void {
+    const end = this.#channels.get(number) ?? this.#addChannel(number)
+    if (end === undefined) return
+    const before = end.unfinishedBytes
+    end.read(type, payload)
+    this.#unfinishedBytes += end.unfinishedBytes - before
+    if (type !== FrameType.header && end.unfinishedBytes === 0) this.#largeBodies.ended(number)
+    if (this.#unfinishedBytes > UNFINISHED_BYTES_MAX) {
+      this.#fail(new AmqpError(506, `the messages that are not complete have more than ${UNFINISHED_BYTES_MAX} bytes`))
+    }
+  }
+
+  #addChannel(number: number): ChannelEnd | undefined {
+    const agreement = this.#agreement
+    if (agreement === undefined) {
+      this.#fail(new AmqpError(503, "expected 'connection.open', got a method of a channel"))
+      return undefined
+    }
+    const { channelMax, client, hearsOfCancels, login } = agreement
+    if (this.#channels.size >= channelMax) {
+      const limit = `the negotiated channel_max (${channelMax})`
+      this.#fail(new AmqpError(530, `number of channels opened (${this.#channels.size}) has reached ${limit}`))
+      return undefined
+    }
+    const stream = this.#stream
+    const end = new ChannelEnd(number, {
+      clock: this.#options.clock,
+      client,
+      user: login.user,
+      hearsOfCancels,
+      stream,
+      isConnected: () => stream.isConnected && !this.#isClosing,
+      openChannel: this.#options.openChannel,
+      bodyBytesMax: this.#options.bodyBytesMax,
+      fail: (error, cause) => this.#fail(error, cause, end),
+      closed: () => {
+        this.#channels.delete(number)
+        this.#largeBodies.ended(number)
+      },
+      undecided: (bytes) => this.#countUndecided(bytes),
+    })
+    this.#channels.set(number, end)
+    return end
+  }
+
+  #countUndecided(bytes: number): void {
+    this.#undecidedBytes += bytes
+    this.#largeBodies.undecided(bytes)
+    if (this.#undecidedBytes > UNDECIDED_BYTES_MAX) this.#stream.pause('undecided')
+    else if (this.#undecidedBytes <= UNDECIDED_BYTES_MAX / 2) this.#stream.resume('undecided')
+  }
+
+  #receive(method: Method): void {
+    switch (method.name) {
+      case 'connection.close':
+        return this.#answerClose()
+      case 'connection.close-ok':
+        return
+      case 'connection.update-secret':
+        // The session goes on with what the client has logged in with. RabbitMQ's own users have it the same way.
+        return this.#stream.send(0, { name: 'connection.update-secret-ok' })
+      default:
+        if (this.#agreement !== undefined)
+          throw new AmqpError(504, `'${method.name}' has no meaning here on an open connection`)
+        this.#negotiation.receive(method)
+    }
+  }
+
+  #answerClose(): void {
+    void this.#release().then(() => {
+      this.#stream.send(0, { name: 'connection.close-ok' })
+      this.#stream.end()
+    })
+  }
+
+  /** Closes the channel if the error is a soft one, or else the connection. `cause` is the method that failed. */
+  #fail(reason: unknown, cause?: MethodName, end?: ChannelEnd): void {
+    if (this.#isClosing) return
+    const error = this.#errorOf(reason)
+    const numbers = cause === undefined ? { classId: 0, methodId: 0 } : numbersOf(cause)
+    if (end !== undefined && !error.isHard) return end.refuse(error, numbers)
+    this.#isClosing = true
+    const { code: replyCode, replyText } = error
+    this.#stream.send(0, { name: 'connection.close', replyCode, replyText, ...numbers })
+    this.#cancelTimer()
+    this.#cancelTimer = this.#options.clock.setTimer(CLOSE_MS, () => this.#stream.end())
+    // The answer may stand behind what was left unread.
+    this.#stream.resumeAll()
+    void this.#release()
+  }
+
+  #errorOf(reason: unknown): AmqpError {
+    if (reason instanceof AmqpError) return reason
+    // The cluster does not serve this client now. Another attempt may help.
+    if (reason instanceof MeshError) return new AmqpError(320, reason.message, { cause: reason })
+    this.#options.logger.error('an AMQP connection failed', { error: reason })
+    return new AmqpError(541, 'the node failed, and its log tells why', { cause: reason })
+  }
+
+  /** The node has closed the connection. Everything that the client sent before it knew is dropped. */
+  #awaitAnswer(type: number, channel: number, payload: Uint8Array): void {
+    if (type !== FrameType.method || channel !== 0) return
+    const name = nameOf(payload)
+    if (name === 'connection.close') this.#answerClose()
+    if (name === 'connection.close-ok') this.#stream.end()
+  }
+
+  /** Gives everything back that the client holds. Never rejects. */
+  #release(): Promise<void> {
+    this.#released ??= this.#closeChannels().then(() => this.#negotiation.client?.close())
+    return this.#released
+  }
+
+  async #closeChannels(): Promise<void> {
+    const ends = [...this.#channels.values()]
+    // The end of one channel's consumers may delete a queue or an exchange that the methods of another still need.
+    await Promise.all(ends.map((end) => end.drain()))
+    await Promise.all(ends.map((end) => end.close()))
+  }
+}
+
+function isPublish(type: number, payload: Uint8Array): boolean {
+  return type === FrameType.method && nameOf(payload) === 'basic.publish'
+}

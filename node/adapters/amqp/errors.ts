@@ -1,0 +1,70 @@
+/**
+ * Errors of the cluster in the words of RabbitMQ. Programs compare the codes, and people look for the texts.
+ */
+import { MeshError } from '../../../wire/errors.ts'
+import { AmqpError, type ReplyCode } from './codec/errors.ts'
+
+/** As error texts name things: `queue 'orders' in vhost '/'`. */
+export function named(what: 'queue' | 'exchange', name: string): string {
+  return `${what} '${name}' in vhost '/'`
+}
+
+export function notFound(what: 'queue' | 'exchange', name: string): AmqpError {
+  return new AmqpError(404, `no ${named(what, name)}`)
+}
+
+export function locked(queue: string): AmqpError {
+  const reason = 'it belongs to another connection, or one of the two declarations is not exclusive'
+  return new AmqpError(405, `cannot obtain exclusive access to locked ${named('queue', queue)}: ${reason}`)
+}
+
+export function reserved(what: 'queue' | 'exchange', name: string): AmqpError {
+  return new AmqpError(403, `${what} name '${name}' contains reserved prefix 'amq.*'`)
+}
+
+/** `value` is as RabbitMQ shows it, with its quotes. */
+export function inequivalent(argument: string, what: string, received: string, current: string): AmqpError {
+  return new AmqpError(
+    406,
+    `inequivalent arg '${argument}' for ${what}: received ${received} but current is ${current}`,
+  )
+}
+
+const codes: { readonly [code in MeshError['code']]?: ReplyCode } = {
+  Forbidden: 403,
+  Unauthorized: 403,
+  NotFound: 404,
+  PayloadTooLarge: 406,
+  Validation: 406,
+  Precondition: 406,
+  LimitExceeded: 406,
+  QueueFull: 406,
+  DiskFull: 506,
+  Overloaded: 506,
+  // The client connects again, and finds another node or a cluster that works again.
+  Closed: 320,
+  Connection: 320,
+  Draining: 320,
+  NoQuorum: 320,
+  SessionLost: 320,
+  Timeout: 320,
+}
+
+/** Returns an error of the cluster as the client is told of it, and every other error unchanged. */
+export function asAmqpError(error: unknown): unknown {
+  if (!(error instanceof MeshError)) return error
+  return new AmqpError(codes[error.code] ?? 541, error.message, { cause: error })
+}
+
+export function isRefusal(error: unknown, code: MeshError['code']): error is MeshError {
+  return error instanceof MeshError && error.code === code
+}
+
+/**
+ * The refusal of a command on this queue, in the words of RabbitMQ. The only precondition of most commands is that the queue
+ * is not exclusive to somebody else.
+ */
+export function ofQueue(error: unknown, queue: string): unknown {
+  if (queue === '' || isRefusal(error, 'NotFound')) return notFound('queue', queue)
+  return isRefusal(error, 'Precondition') ? locked(queue) : error
+}

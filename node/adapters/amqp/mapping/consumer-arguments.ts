@@ -1,0 +1,25 @@
+/** What a client of AMQP says when it begins to consume. */
+import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { AmqpError } from '../codec/errors.ts'
+import type { Table } from '../codec/types.ts'
+
+const PRIORITY_MAX = 2 ** 31
+
+/** Throws AmqpError 406. */
+export function priorityIn(table: Table): number {
+  const priority = Number(table['x-priority'] ?? 0)
+  if (Number.isInteger(priority) && Math.abs(priority) <= PRIORITY_MAX) return priority
+  throw new AmqpError(406, `invalid arg 'x-priority' for a consumer: it must be a whole number of 32 bits`)
+}
+
+/**
+ * Returns how long the client may keep a message of the queue, milliseconds; infinity if it has no limit. The argument of
+ * the consumer counts before that of the queue. Throws AmqpError 406.
+ */
+export function ackTimeoutOf({ amqp }: QueueSettings, table: Table = {}): number {
+  const timeoutMs = Number(table['x-consumer-timeout'] ?? amqp?.['x-consumer-timeout'] ?? 0)
+  if (!Number.isInteger(timeoutMs) || timeoutMs < 0) {
+    throw new AmqpError(406, `invalid arg 'x-consumer-timeout' for a consumer: it must be a number of milliseconds`)
+  }
+  return timeoutMs === 0 ? Number.POSITIVE_INFINITY : timeoutMs
+}

@@ -1,0 +1,63 @@
+/** Headers of messages between AMQP, which has tables of values, and the SDK, which has objects. */
+import type { Headers } from '../../../../wire/message/message.ts'
+import { Decimal, type Table, type Value } from '../codec/types.ts'
+import { jsonOf } from './json.ts'
+
+/** The most bytes of a name in a table. */
+const NAME_BYTES_MAX = 255
+/** Deeper values become JSON. Clients refuse tables with many levels. */
+const DEPTH_MAX = 50
+
+/** Returns what a program with the SDK gets of a table. A decimal becomes the nearest number. */
+export function headersOf(table: Table): Headers {
+  const headers: Record<string, unknown> = {}
+  for (const name of Object.keys(table)) {
+    // The SDK refuses this name, since it could replace the prototype of an object.
+    if (name !== '__proto__') headers[name] = plainOf(table[name]!)
+  }
+  return headers
+}
+
+function plainOf(value: Value): unknown {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array || value instanceof Date) return value
+  if (value instanceof Decimal) return value.toNumber()
+  return isList(value) ? value.map(plainOf) : headersOf(value)
+}
+
+function isList(value: readonly Value[] | Table): value is readonly Value[] {
+  return Array.isArray(value)
+}
+
+/** Returns the table for a client of AMQP. Headers whose names are too long for AMQP are left out. */
+export function tableOf(headers: Headers, depth = 1): Table {
+  const table: Record<string, Value> = {}
+  for (const [name, value] of Object.entries(headers)) {
+    if (Buffer.byteLength(name) <= NAME_BYTES_MAX) table[name] = fieldOf(value, depth)
+  }
+  return table
+}
+
+function fieldOf(value: unknown, depth: number): Value {
+  switch (typeof value) {
+    case 'string':
+    case 'number':
+    case 'boolean':
+    case 'bigint':
+      return value
+    case 'object':
+      return value === null ? null : objectOf(value, depth)
+    default:
+      return null
+  }
+}
+
+function objectOf(value: object, depth: number): Value {
+  if (value instanceof Uint8Array) return value
+  // AMQP has no times before 1970.
+  if (value instanceof Date) return value.getTime() >= 0 ? value : (JSON.parse(jsonOf(value)) as string | null)
+  if (depth >= DEPTH_MAX) return jsonOf(value)
+  if (Array.isArray(value)) return Array.from(value, (each) => fieldOf(each, depth + 1))
+  if (Object.getPrototypeOf(value) === Object.prototype) return tableOf(value, depth + 1)
+  // A Map, a Set and the like.
+  return fieldOf(JSON.parse(jsonOf(value)), depth + 1)
+}

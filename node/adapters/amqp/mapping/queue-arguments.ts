@@ -1,0 +1,255 @@
+/**
+ * What a client of AMQP says when it declares a queue, as settings of the cluster. The setting `amqp` keeps the
+ * declaration itself, since RabbitMQ compares the next one with it.
+ */
+import { limits } from '../../../../wire/limits.ts'
+import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { AmqpError } from '../codec/errors.ts'
+import type { Methods, Table, Value } from '../codec/types.ts'
+import { inequivalent, named } from '../errors.ts'
+import { encodeName } from './names.ts'
+import { encodeKey, keyOfValue } from './routing-keys.ts'
+
+type QueueType = 'classic' | 'quorum' | 'stream'
+
+interface Argument {
+  /** Says why the argument cannot have this value, as RabbitMQ does. Undefined if it can. */
+  readonly problem: (value: Value) => string | undefined
+  /** The setting that the argument stands for. Undefined: it is true here anyway, or no client sees a difference. */
+  readonly setting?: keyof QueueSettings
+  /** The only type of queues that takes the argument. */
+  readonly type?: QueueType
+  /** A later declaration may differ in it. */
+  readonly isFree?: true
+  /** Its value is remembered all the same, since consumers need it. */
+  readonly isKept?: true
+}
+
+const PRIORITY_MAX = 255
+/** The most attempts that a queue counts (`maxAttempts`). */
+const ATTEMPTS_MAX = 10_000
+/** RabbitMQ 4 gives quorum queues this `x-delivery-limit`. */
+const USUAL_DELIVERY_LIMIT = 20
+
+const knownArguments: Readonly<Record<string, Argument>> = {
+  'x-expires': { setting: 'expiresMs', problem: (value) => (value === 0 ? '{value_zero,0}' : msProblem(value)) },
+  'x-message-ttl': { setting: 'ttlMs', problem: msProblem },
+  'x-dead-letter-exchange': { setting: 'deadLetter', problem: textProblem },
+  'x-dead-letter-routing-key': { setting: 'deadLetter', problem: textProblem },
+  'x-max-length': { setting: 'maxLength', problem: numberProblem },
+  'x-max-length-bytes': { setting: 'maxBytes', problem: numberProblem },
+  'x-max-priority': { setting: 'maxPriority', problem: priorityProblem },
+  'x-overflow': {
+    setting: 'overflow',
+    problem: oneOf(['drop-head', 'reject-publish', 'reject-publish-dlx'], () => 'invalid_overflow'),
+  },
+  'x-delivery-limit': { setting: 'maxAttempts', problem: integerProblem, type: 'quorum' },
+  'x-single-active-consumer': {
+    setting: 'singleActive',
+    problem: (value) => (typeof value === 'boolean' ? undefined : unacceptable(value)),
+  },
+  'x-queue-type': {
+    problem: oneOf(['classic', 'quorum', 'stream'], (value) => `"unsupported queue type '${value}'"`),
+  },
+  'x-queue-mode': {
+    problem: oneOf(['default', 'lazy'], (value) => `"unsupported queue mode '${value}'"`),
+    type: 'classic',
+  },
+  'x-consumer-timeout': { problem: numberProblem, isFree: true, isKept: true },
+  'x-queue-version': { problem: numberProblem, type: 'classic', isFree: true },
+  'x-queue-master-locator': { problem: textProblem, type: 'classic', isFree: true },
+  'x-queue-leader-locator': {
+    problem: oneOf(['client-local', 'balanced', 'random', 'least-leaders'], () => 'invalid_queue_locator_arg'),
+    isFree: true,
+  },
+  'x-dead-letter-strategy': {
+    problem: oneOf(['at-most-once', 'at-least-once'], () => 'invalid_dlx_strategy'),
+    type: 'quorum',
+    isFree: true,
+  },
+  'x-quorum-initial-group-size': { problem: numberProblem, type: 'quorum', isFree: true },
+  'x-max-in-memory-length': { problem: numberProblem, type: 'quorum', isFree: true },
+  'x-max-in-memory-bytes': { problem: numberProblem, type: 'quorum', isFree: true },
+  'x-max-age': { problem: textProblem, type: 'stream' },
+  'x-stream-max-segment-size-bytes': { problem: numberProblem, type: 'stream' },
+  'x-stream-filter-size-bytes': { problem: numberProblem, type: 'stream' },
+  'x-initial-cluster-size': { problem: numberProblem, type: 'stream' },
+}
+
+const overflows = {
+  'drop-head': 'drop-oldest',
+  'reject-publish': 'reject',
+  'reject-publish-dlx': 'reject-dead-letter',
+} as const
+
+const comparedArguments = Object.keys(knownArguments).filter((name) => !knownArguments[name]!.isFree)
+
+/** The names of the arguments that mean nothing here. RabbitMQ accepts any. */
+export function unknownArguments(table: Table): string[] {
+  return Object.keys(table).filter((name) => !Object.hasOwn(knownArguments, name))
+}
+
+/** Throws AmqpError 406 if an argument has a bad value or is for queues of another type. */
+export function readDeclaration(queue: string, method: Methods['queue.declare']): QueueSettings {
+  const { durable, autoDelete, exclusive } = method
+  const declared = readArguments(queue, method.arguments)
+  const type = method.arguments['x-queue-type']
+  if (type === 'stream') throw new AmqpError(406, `cannot declare ${named('queue', queue)}: there are no streams here`)
+  const problem = durable ? (exclusive ? 'exclusive-owner' : autoDelete ? 'auto-delete' : undefined) : 'non-durable'
+  if (type === 'quorum' && problem !== undefined) {
+    throw new AmqpError(406, `invalid property '${problem}' for ${named('queue', queue)}`)
+  }
+  const amqp = { durable: durable && !exclusive, autoDelete, ...declared }
+  // A queue that is not durable here goes with its last consumer. That is what AMQP calls auto-delete.
+  return { durable: !autoDelete, exclusive, ...settingsOf(declared), amqp }
+}
+
+function readArguments(queue: string, table: Table): AmqpDeclaration {
+  const declared: Record<string, string | number | boolean> = {}
+  const type = table['x-queue-type']
+  for (const [name, given] of Object.entries(table)) {
+    if (!Object.hasOwn(knownArguments, name)) continue
+    const value = name === 'x-dead-letter-routing-key' ? keyOfValue(given) : given
+    const argument = knownArguments[name]!
+    const problem = argument.problem(value)
+    if (problem !== undefined) throw invalid(queue, name, problem)
+    if (!isFor(argument, type)) {
+      throw new AmqpError(406, `invalid arg '${name}' for ${named('queue', queue)} of queue type ${type ?? 'classic'}`)
+    }
+    // Queues are classic ones if their clients do not say anything else.
+    const isUsual = name === 'x-queue-type' && value === 'classic'
+    const isKept = argument.isKept ?? !argument.isFree
+    if (isKept && !isUsual) declared[name] = typeof value === 'bigint' ? Number(value) : (value as string)
+  }
+  if (declared['x-dead-letter-routing-key'] !== undefined && declared['x-dead-letter-exchange'] === undefined) {
+    throw invalid(queue, 'x-dead-letter-routing-key', 'routing_key_but_no_dlx_defined')
+  }
+  return declared
+}
+
+/** A queue without a type takes the arguments of classic and of quorum queues. */
+function isFor(argument: Argument, type: Value | undefined): boolean {
+  if (argument.type === undefined || argument.type === type) return true
+  return type === undefined && argument.type !== 'stream'
+}
+
+function settingsOf(declared: AmqpDeclaration): QueueSettings {
+  const number = (name: string, max: number) => {
+    const value = declared[name]
+    return value === undefined ? undefined : Math.min(value as number, max)
+  }
+  const maxLength = number('x-max-length', limits.queueMessagesMax)
+  const maxBytes = number('x-max-length-bytes', limits.queueMessagesMax * limits.smallMessageBytesMax)
+  const isLimited = maxLength !== undefined || maxBytes !== undefined
+  const overflow = (declared['x-overflow'] ?? 'drop-head') as keyof typeof overflows
+  const settings: { readonly [K in keyof QueueSettings]: QueueSettings[K] | undefined } = {
+    ttlMs: number('x-message-ttl', limits.ttlMsMax),
+    expiresMs: number('x-expires', limits.ttlMsMax),
+    maxLength,
+    maxBytes,
+    overflow: isLimited ? overflows[overflow] : undefined,
+    // Quorum queues always have priorities, and classic queues only if they are declared with them.
+    maxPriority: number('x-max-priority', PRIORITY_MAX) ?? (isQuorum(declared) ? undefined : 0),
+    maxAttempts: maxAttemptsOf(declared),
+    singleActive: declared['x-single-active-consumer'] === true ? true : undefined,
+    deadLetter: deadLetterOf(declared),
+  }
+  return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined))
+}
+
+/**
+ * A negative limit means none. A queue without a dead-letter exchange has no limit by itself, because RabbitMQ then deletes
+ * messages that nobody has asked it to delete.
+ */
+function maxAttemptsOf(declared: AmqpDeclaration): number | undefined {
+  const isLimited = isQuorum(declared) && declared['x-dead-letter-exchange'] !== undefined
+  const limit = declared['x-delivery-limit'] ?? (isLimited ? USUAL_DELIVERY_LIMIT : -1)
+  return Number(limit) < 0 ? undefined : Math.min(Number(limit) + 1, ATTEMPTS_MAX)
+}
+
+function isQuorum(declared: AmqpDeclaration): boolean {
+  return declared['x-queue-type'] === 'quorum'
+}
+
+function deadLetterOf(declared: AmqpDeclaration): QueueSettings['deadLetter'] {
+  const exchange = declared['x-dead-letter-exchange'] as string | undefined
+  const key = declared['x-dead-letter-routing-key'] as string | undefined
+  if (exchange === undefined) return { drop: true }
+  const route = { exchange: exchange && encodeName(exchange) }
+  if (key === undefined) return route
+  // The default exchange takes the key as the name of a queue.
+  return { ...route, key: exchange === '' ? encodeName(key) : encodeKey(key) }
+}
+
+/** Throws AmqpError 406 if a queue that was declared as `current` is not as `wanted`. */
+export function checkEquivalence(queue: string, current: AmqpDeclaration, wanted: AmqpDeclaration): void {
+  const names = ['durable', 'autoDelete', ...comparedArguments]
+  const name = names.find((each) => current[each] !== wanted[each])
+  if (name === undefined) return
+  const [received, is] = [wanted[name], current[name]]
+  const isInBoth = received !== undefined && is !== undefined
+  const text = (value: typeof is) => (isInBoth ? `'${value}'` : shown(value))
+  throw inequivalent(name === 'autoDelete' ? 'auto_delete' : name, named('queue', queue), text(received), text(is))
+}
+
+/**
+ * Throws AmqpError 406 if a queue that a program of the SDK has declared differs from an argument of the client. What the
+ * client does not mention may be as it is.
+ */
+export function checkFit(queue: string, current: QueueSettings, wanted: QueueSettings): void {
+  for (const [name, value] of Object.entries(wanted.amqp ?? {})) {
+    const setting = knownArguments[name]?.setting
+    if (setting === undefined) continue
+    const [is, asked] = [JSON.stringify(current[setting]), JSON.stringify(wanted[setting])]
+    if (is !== asked) throw inequivalent(name, named('queue', queue), shown(value), is ?? 'none')
+  }
+}
+
+function invalid(queue: string, argument: string, problem: string): AmqpError {
+  return new AmqpError(406, `invalid arg '${argument}' for ${named('queue', queue)}: ${problem}`)
+}
+
+function integerProblem(value: Value): string | undefined {
+  return typeof value === 'bigint' || Number.isInteger(value) ? undefined : `"expected integer, got ${typeName(value)}"`
+}
+
+function numberProblem(value: Value): string | undefined {
+  return integerProblem(value) ?? (Number(value) < 0 ? `{value_negative,${value}}` : undefined)
+}
+
+function msProblem(value: Value): string | undefined {
+  return numberProblem(value) ?? (Number(value) > limits.ttlMsMax ? `{value_too_large,${value}}` : undefined)
+}
+
+function priorityProblem(value: Value): string | undefined {
+  return numberProblem(value) ?? (Number(value) > PRIORITY_MAX ? `{max_value_exceeded,${value}}` : undefined)
+}
+
+function textProblem(value: Value): string | undefined {
+  return typeof value === 'string' ? undefined : unacceptable(value)
+}
+
+function oneOf(values: readonly string[], problem: (value: string) => string): Argument['problem'] {
+  return (value) => {
+    if (typeof value !== 'string') return unacceptable(value)
+    return values.includes(value) ? undefined : problem(value)
+  }
+}
+
+function unacceptable(value: Value): string {
+  return `{unacceptable_type,${typeName(value)}}`
+}
+
+function shown(value: AmqpDeclaration[string] | undefined): string {
+  return value === undefined ? 'none' : `the value '${value}' of type '${typeName(value)}'`
+}
+
+/** RabbitMQ's name for the type that such a value has in most clients. */
+function typeName(value: Value): string {
+  if (value === null) return 'void'
+  if (typeof value === 'string') return 'longstr'
+  if (typeof value === 'boolean') return 'bool'
+  if (typeof value === 'bigint') return 'long'
+  if (typeof value === 'number') return Number.isInteger(value) ? 'signedint' : 'double'
+  return Array.isArray(value) ? 'array' : 'table'
+}

@@ -1,0 +1,58 @@
+/** Finds out that the client of a channel keeps a message for longer than `x-consumer-timeout` allows. */
+import type { Clock } from '../../../../raft/index.ts'
+
+/** Timers of the platform cannot run for longer. */
+const TIMER_MS_MAX = 2 ** 31 - 1
+
+interface Deadline {
+  readonly atMs: number
+  readonly timeoutMs: number
+}
+
+export class AckTimeouts<Delivery extends object> {
+  readonly #clock: Clock
+  readonly #open: () => Iterable<Delivery>
+  readonly #exceeded: (timeoutMs: number) => void
+  readonly #deadlines = new WeakMap<Delivery, Deadline>()
+  /** When the deliveries are looked at again. */
+  #nextMs = Number.POSITIVE_INFINITY
+  #cancelTimer = () => {}
+
+  /** `open` returns the deliveries that the client has not settled. */
+  constructor(clock: Clock, open: () => Iterable<Delivery>, exceeded: (timeoutMs: number) => void) {
+    this.#clock = clock
+    this.#open = open
+    this.#exceeded = exceeded
+  }
+
+  /** The client gets the delivery now. */
+  begin(delivery: Delivery, timeoutMs: number): void {
+    const atMs = this.#clock.now() + timeoutMs
+    this.#deadlines.set(delivery, { atMs, timeoutMs })
+    if (atMs < this.#nextMs) this.#lookAt(atMs)
+  }
+
+  stop(): void {
+    this.#cancelTimer()
+  }
+
+  #lookAt(atMs: number): void {
+    this.#cancelTimer()
+    this.#nextMs = atMs
+    const restMs = Math.min(atMs - this.#clock.now(), TIMER_MS_MAX)
+    // After a stall of this process, acknowledgements are already waiting. They are read before the judgement.
+    this.#cancelTimer = this.#clock.setTimer(restMs, () => this.#clock.defer(() => this.#look()))
+  }
+
+  #look(): void {
+    let first: Deadline | undefined
+    for (const delivery of this.#open()) {
+      const deadline = this.#deadlines.get(delivery)
+      if (deadline !== undefined && deadline.atMs < (first?.atMs ?? Number.POSITIVE_INFINITY)) first = deadline
+    }
+    this.#nextMs = Number.POSITIVE_INFINITY
+    if (first === undefined) return
+    if (first.atMs > this.#clock.now()) this.#lookAt(first.atMs)
+    else this.#exceeded(first.timeoutMs)
+  }
+}

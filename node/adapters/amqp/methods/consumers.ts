@@ -1,0 +1,224 @@
+/** What a channel takes from queues: its consumers, single messages, and the deliveries that its client has to settle. */
+
+import { accepted, type Ending, givenBack } from '../../../../client/message/settlement.ts'
+import type { Direct } from '../../../../client/raw/raw-client.ts'
+import type { DirectConsumer } from '../../../../client/raw/raw-consumer.ts'
+import type { DirectDelivery } from '../../../../client/raw/raw-delivery.ts'
+import type { MeshError } from '../../../../wire/errors.ts'
+import { SettleOutcome } from '../../../../wire/frames/settle.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import type { ChannelHost } from '../channel-context.ts'
+import { AmqpError } from '../codec/errors.ts'
+import type { Method, Methods } from '../codec/types.ts'
+import { ofQueue } from '../errors.ts'
+import { ackTimeoutOf, priorityIn } from '../mapping/consumer-arguments.ts'
+import { deliveredContent, originOf, tellsDeliveries } from '../mapping/delivery.ts'
+import { generatedName } from '../mapping/generated-name.ts'
+import { encodeName } from '../mapping/names.ts'
+import { AckTimeouts } from './ack-timeouts.ts'
+import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
+import { Unacknowledged } from './unacknowledged.ts'
+
+/** What a client says of a delivery. `requeue`: the message goes back to its place. */
+export type Verdict = 'ack' | 'reject' | 'requeue'
+
+const endings: Readonly<Record<Verdict, Ending>> = {
+  ack: accepted,
+  reject: { outcome: SettleOutcome.rejected, ms: 0 },
+  // It counts for `x-delivery-limit`, which is `maxAttempts` here.
+  requeue: { outcome: SettleOutcome.released, ms: 0 },
+}
+
+/** Messages that the node may have sent to a client that acknowledges none. */
+const UNCHECKED_PREFETCH = 1_000
+
+/** How messages get from one queue to the client. */
+interface Way {
+  readonly consumerTag: string
+  readonly noAck: boolean
+  /** The cluster's name of the queue. */
+  readonly queue: string
+  readonly tellsCount: boolean
+  /** How long the client may keep a message; infinity if it has no limit. */
+  readonly ackTimeoutMs: number
+}
+
+export class Consumers {
+  readonly unacknowledged = new Unacknowledged<DirectDelivery>()
+  readonly #host: ChannelHost
+  readonly #direct: Direct
+  readonly #number: number
+  readonly #replies: ReplyAddress
+  readonly #consumers = new Map<string, DirectConsumer>()
+  readonly #ackTimeouts: AckTimeouts<DirectDelivery>
+  /** For consumers that begin from now on; 0: no limit. */
+  #prefetch = 0
+  #lastTag = 0
+  /** All consumers of the channel share a limit. */
+  #isLimited = false
+
+  constructor(host: ChannelHost, direct: Direct, number: number, replies: ReplyAddress) {
+    this.#number = number
+    this.#host = host
+    this.#direct = direct
+    this.#replies = replies
+    this.#ackTimeouts = new AckTimeouts(
+      host.clock,
+      () => this.unacknowledged.deliveries(),
+      (timeoutMs) => this.#ackTimedOut(timeoutMs),
+    )
+  }
+
+  async limit({ prefetchSize, prefetchCount, global }: Methods['basic.qos']): Promise<Method> {
+    if (prefetchSize !== 0) throw new AmqpError(540, `prefetch_size!=0 (${prefetchSize})`)
+    if (global) await this.#limitChannel(prefetchCount)
+    else this.#prefetch = prefetchCount
+    return { name: 'basic.qos-ok' }
+  }
+
+  /** `queue` is the one that the method means. */
+  async consume(queue: string, method: Methods['basic.consume']): Promise<Method> {
+    const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
+    if (this.#consumers.has(consumerTag)) throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
+    const { noAck, arguments: table } = method
+    const priority = priorityIn(table)
+    const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
+    const prefetch = noAck ? UNCHECKED_PREFETCH : Math.min(this.#prefetch || limits.prefetchMax, limits.prefetchMax)
+    const name = encodeName(source)
+    // Another node may know more about the queue than this one.
+    const querying = this.#direct.query('queue', { name, consistent: true }).catch((error: unknown) => {
+      throw ofQueue(error, source)
+    })
+    const settings = (await querying) as QueueSettings
+    const ackTimeoutMs = ackTimeoutOf(settings, table)
+    const way = { consumerTag, noAck, queue: name, tellsCount: tellsDeliveries(settings), ackTimeoutMs }
+    const user = {
+      isClosing: () => this.#host.isClosing,
+      deliver: (delivery: DirectDelivery) => this.#deliver(way, delivery),
+      cancelled: (error: MeshError) => this.#cancelled(consumerTag, error),
+    }
+    // Messages that nobody acknowledges do not count for the limit of the channel.
+    const claim = {
+      exclusive: method.exclusive,
+      priority,
+      ...(!noAck && { channel: this.#number }),
+    }
+    const consuming = this.#direct.consume(name, { prefetch, ...claim }, user)
+    const consumer = await consuming.catch((error: unknown) => {
+      throw ofQueue(error, source)
+    })
+    this.#consumers.set(consumerTag, consumer)
+    if (queue === REPLY_TO) this.#awaitAnswers(consumerTag, source)
+    return { name: 'basic.consume-ok', consumerTag }
+  }
+
+  /** The deliveries of the consumer stay with the client. It is no error if the consumer is gone already. */
+  async cancel({ consumerTag }: Methods['basic.cancel']): Promise<Method> {
+    const consumer = this.#consumers.get(consumerTag)
+    await consumer?.cancel()
+    this.#consumers.delete(consumerTag)
+    if (consumer?.queue === this.#replies.address) this.#replies.close()
+    return { name: 'basic.cancel-ok', consumerTag }
+  }
+
+  async get(queue: string, { noAck }: Methods['basic.get']): Promise<Method | undefined> {
+    const name = encodeName(queue)
+    const delivery = await this.#direct.receive(name).catch((error: unknown) => {
+      throw ofQueue(error, queue)
+    })
+    if (delivery === undefined) return { name: 'basic.get-empty' }
+    const found = (await this.#direct.query('queue', { name })) as QueueSettings & { readonly ready: number }
+    if (!this.#host.isConnected) return void delivery.end(givenBack)
+    const taken = this.#take(delivery, noAck, ackTimeoutOf(found))
+    const fields = { ...taken, ...originOf(delivery, name), messageCount: found.ready }
+    this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, tellsDeliveries(found))
+    return undefined
+  }
+
+  settle(delivery: DirectDelivery, verdict: Verdict): void {
+    delivery.end(endings[verdict])
+  }
+
+  /** Ends all consumers. What the client has not settled goes back to the places that it had. */
+  async close(): Promise<void> {
+    this.#ackTimeouts.stop()
+    this.#replies.close()
+    const consumers = [...this.#consumers.values()]
+    this.#consumers.clear()
+    await Promise.all(consumers.map((consumer) => consumer.close()))
+    // What is still open came from `basic.get`, or from consumers that the client had cancelled.
+    for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
+    await this.#direct.settled()
+    // The next channel may get the same number.
+    if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
+  }
+
+  async #limitChannel(prefetch: number): Promise<void> {
+    this.#isLimited = prefetch > 0
+    await this.#direct.command({ type: 'limitChannel', channel: this.#number, prefetch })
+  }
+
+  #deliver({ consumerTag, noAck, queue, tellsCount, ackTimeoutMs }: Way, delivery: DirectDelivery): void {
+    const fields = { consumerTag, ...this.#take(delivery, noAck, ackTimeoutMs), ...originOf(delivery, queue) }
+    this.#passOn({ name: 'basic.deliver', ...fields }, delivery, tellsCount)
+  }
+
+  #passOn(method: Method, delivery: DirectDelivery, tellsCount: boolean): void {
+    this.#host.send(method, deliveredContent(delivery, tellsCount))
+    delivery.passedOn()
+  }
+
+  /** Gives the delivery its tag. */
+  #take(
+    delivery: DirectDelivery,
+    noAck: boolean,
+    ackTimeoutMs: number,
+  ): { readonly deliveryTag: number; readonly redelivered: boolean } {
+    const deliveryTag = ++this.#lastTag
+    if (!noAck) {
+      this.unacknowledged.add(deliveryTag, delivery)
+      if (ackTimeoutMs !== Number.POSITIVE_INFINITY) this.#ackTimeouts.begin(delivery, ackTimeoutMs)
+    } else if (!this.#host.isCongested) delivery.end(accepted)
+    // The client gets no further messages until it has read these.
+    else this.#host.onDrain(() => delivery.end(accepted))
+    return { deliveryTag, redelivered: delivery.attempt > 1 }
+  }
+
+  /** The channel is closed, and its messages go back to their queues. */
+  #ackTimedOut(timeoutMs: number): void {
+    const what = `delivery acknowledgement on channel ${this.#number} timed out`
+    this.#host.fail(new AmqpError(406, `${what}. Timeout value used: ${timeoutMs} ms (x-consumer-timeout)`))
+  }
+
+  /** The queue is gone. If the session is, the connection ends. */
+  #cancelled(consumerTag: string, { code }: MeshError): void {
+    if (this.#consumers.get(consumerTag)?.queue === this.#replies.address) this.#replies.close()
+    if (!this.#consumers.delete(consumerTag) || code !== 'Cancelled' || !this.#host.hearsOfCancels) return
+    this.#host.send({ name: 'basic.cancel', consumerTag, noWait: true })
+  }
+
+  #awaitAnswers(consumerTag: string, address: string): void {
+    let isSlow = false
+    this.#replies.begin((answer) => {
+      // A client that reads too slowly gets all further answers through its queue, so that they stay in their order.
+      isSlow ||= this.#host.isCongested
+      if (isSlow) return false
+      const fields = {
+        consumerTag,
+        deliveryTag: ++this.#lastTag,
+        redelivered: false,
+        exchange: '',
+        routingKey: address,
+      }
+      this.#host.send({ name: 'basic.deliver', ...fields }, answer)
+      return true
+    })
+  }
+
+  async #openReplies(noAck: boolean): Promise<string> {
+    if (!noAck) throw new AmqpError(406, 'reply consumer cannot acknowledge')
+    if (this.#replies.address !== undefined) throw new AmqpError(406, 'reply consumer already set')
+    return await this.#replies.open()
+  }
+}

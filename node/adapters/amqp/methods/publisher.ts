@@ -1,0 +1,247 @@
+/**
+ * The messages that a channel publishes: where each goes, and what its client hears of it. A message that nobody wants
+ * comes back if it is `mandatory`. With confirms, the client is told when a majority has stored it.
+ */
+
+import type { Packed } from '../../../../client/publish/pending-items.ts'
+import type { Direct } from '../../../../client/raw/raw-client.ts'
+import type { DirectDelivery } from '../../../../client/raw/raw-delivery.ts'
+import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
+import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
+import { headersText } from '../../../../wire/message/header-text.ts'
+import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
+import type { ChannelHost } from '../channel-context.ts'
+import { AmqpError } from '../codec/errors.ts'
+import { editHeaders, editProperties, readProperties, withPortableLongs } from '../codec/properties.ts'
+import type { Content, Methods, Properties, Table } from '../codec/types.ts'
+import { isRefusal, notFound } from '../errors.ts'
+import { messageOf } from '../mapping/message.ts'
+import { encodeName } from '../mapping/names.ts'
+import { encodeKey, keysOfList } from '../mapping/routing-keys.ts'
+import { Confirms } from './confirms.ts'
+import type { Answers } from './local-replies.ts'
+import { isReplyAddress, REPLY_TO, type ReplyAddress } from './reply-address.ts'
+
+export interface Publication {
+  readonly method: Methods['basic.publish']
+  /** As the client sent it. */
+  readonly content: Content
+  /** As consumers get it. */
+  readonly forwarded: Content
+  /** All keys that the message has. */
+  readonly keys: readonly string[]
+  readonly headers: Table
+  readonly bytes: Uint8Array
+  readonly attributes: MessageAttributes | undefined
+}
+
+const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 'NoQuorum', 'Timeout', 'Connection']
+/** A client that publishes to more exchanges than this is no reason to remember all of them. */
+const KNOWN_MAX = 1_000
+
+export class Publications {
+  readonly #host: ChannelHost
+  readonly #direct: Direct
+  readonly #replies: ReplyAddress
+  readonly #answers: Answers
+  #confirms: Confirms | undefined
+  /** Exchanges that have taken a message of this channel. True: they need the headers of messages. */
+  readonly #known = new Map<string, boolean>([['', false]])
+  /** Why the cluster has not stored a message that has no confirm to tell the client so. */
+  #loss: MeshError | undefined
+
+  constructor(host: ChannelHost, direct: Direct, replies: ReplyAddress, answers: Answers) {
+    this.#host = host
+    this.#direct = direct
+    this.#replies = replies
+    this.#answers = answers
+  }
+
+  get isConfirming(): boolean {
+    return this.#confirms !== undefined
+  }
+
+  confirm(): void {
+    this.#confirms ??= new Confirms((method) => this.#host.send(method))
+  }
+
+  isKnown(exchange: string): boolean {
+    return this.#known.has(exchange)
+  }
+
+  /** Checks and encodes a message. Throws AmqpError. */
+  prepare(method: Methods['basic.publish'], content: Content): Publication {
+    if (method.immediate) throw new AmqpError(540, 'immediate=true')
+    const longs: number[] = []
+    const properties = readProperties(content.properties, (position) => longs.push(position))
+    const { userId, headers = {} } = properties
+    if (userId !== undefined && userId !== this.#host.user) {
+      throw new AmqpError(406, `user_id property set to '${userId}' but authenticated user was '${this.#host.user}'`)
+    }
+    const keys = [method.routingKey, ...keysIn(headers, 'CC'), ...keysIn(headers, 'BCC')]
+    const forwarded = {
+      ...content,
+      properties: this.#forwarded(withPortableLongs(content.properties, longs), properties),
+    }
+    const attributes = attributesOf(method, properties, this.#direct)
+    return { method, content, forwarded, keys, headers, bytes: messageOf(forwarded), attributes }
+  }
+
+  /** Resolves when the message is decided. Rejects with AmqpError if the channel has to be closed. */
+  async send(publication: Publication): Promise<void> {
+    const number = this.#confirms?.next()
+    try {
+      if (!this.#answer(publication)) {
+        await this.#put(publication, this.needsHeaders(publication.method.exchange))
+      }
+      if (number !== undefined) this.#confirms!.store(number)
+    } catch (error) {
+      if (!isTemporary(error)) throw publishRefusal(error, publication.method.exchange)
+      if (number !== undefined) this.#confirms!.refuse(number)
+      // A queue that rejects messages at its limit does what it was declared to do.
+      else if (error.code !== 'QueueFull') this.#loss ??= error
+    }
+  }
+
+  /**
+   * Stores the messages and acknowledges the deliveries, all together or not at all. Messages that nobody wants come back
+   * then, if they are mandatory.
+   */
+  async sendAll(publications: readonly Publication[], acknowledged: readonly DirectDelivery[]): Promise<void> {
+    const mandatory = publications.filter(({ method }) => method.mandatory)
+    const unroutable = await this.#unroutable(mandatory)
+    const commit = (tellsHeaders: (exchange: string) => boolean) => {
+      const messages = publications.map((each) => packed(each, tellsHeaders(each.method.exchange)))
+      return this.#direct.transaction(acknowledged, messages)
+    }
+    await commit((exchange) => this.needsHeaders(exchange)).catch(async (error: unknown) => {
+      if (!isRefusal(error, 'HeadersNeeded')) throw error
+      await commit(() => true)
+    })
+    for (const publication of unroutable) this.return(publication)
+  }
+
+  async #unroutable(publications: readonly Publication[]): Promise<Publication[]> {
+    const isRouted = (each: Publication) =>
+      this.#direct.query('isRouted', { name: destinationOf(each, true), consistent: true })
+    const answers = await Promise.all(publications.map(isRouted))
+    return publications.filter((_, i) => answers[i] !== true)
+  }
+
+  /** Throws AmqpError if a publish without a confirm has failed, since `close-ok` would say that it has taken effect. */
+  checkNoneLost(): void {
+    if (this.#loss === undefined) return
+    const text = `messages that were published without confirms may be lost: ${this.#loss.message}`
+    throw new AmqpError(320, text, { cause: this.#loss })
+  }
+
+  /** Gives a message back to its publisher, because no queue takes it. */
+  return({ method: { exchange, routingKey }, content }: Publication): void {
+    const fields = { replyCode: 312, replyText: 'NO_ROUTE', exchange, routingKey }
+    this.#host.send({ name: 'basic.return', ...fields }, content)
+  }
+
+  /** Whether messages to this exchange must tell their headers. */
+  needsHeaders(exchange: string): boolean {
+    return this.#known.get(exchange) === true
+  }
+
+  /** Returns whether the message was an answer to a requester on this node, who has it now. */
+  #answer({ method: { exchange, routingKey }, keys, forwarded }: Publication): boolean {
+    if (exchange !== '' || keys.length > 1 || !isReplyAddress(routingKey)) return false
+    return this.#answers.pass(this.#host.user, routingKey, forwarded)
+  }
+
+  /** Resolves when the message is stored, or when it is certain that nobody wants it. */
+  async #put(publication: Publication, tellsHeaders: boolean): Promise<void> {
+    const { method, bytes, attributes } = publication
+    const { exchange } = method
+    try {
+      await this.#direct.send(destinationOf(publication, tellsHeaders), bytes, attributes)
+    } catch (error) {
+      if (isRefusal(error, 'HeadersNeeded') && !tellsHeaders) {
+        this.#learn(exchange, true)
+        return await this.#put(publication, true)
+      }
+      // No queue has the key as its name, or none can, as with an empty one.
+      const isNoQueue = exchange === '' && (isRefusal(error, 'NotFound') || isRefusal(error, 'Validation'))
+      const isUnroutable = isNoQueue || isRefusal(error, 'Unroutable')
+      if (!isUnroutable) throw error
+      if (method.mandatory) this.return(publication)
+    }
+    if (!this.#known.has(exchange)) this.#learn(exchange, false)
+  }
+
+  #learn(exchange: string, needsHeaders: boolean): void {
+    if (this.#known.size < KNOWN_MAX) this.#known.set(exchange, needsHeaders)
+  }
+
+  /** The properties that consumers get. */
+  #forwarded(bytes: Uint8Array, { headers, replyTo }: Properties): Uint8Array {
+    const visible = headers !== undefined && 'BCC' in headers ? editHeaders(bytes, { BCC: undefined }) : bytes
+    if (replyTo !== REPLY_TO) return visible
+    const { address } = this.#replies
+    if (address === undefined) throw new AmqpError(406, 'fast reply consumer does not exist')
+    return editProperties(visible, { replyTo: address })
+  }
+}
+
+function destinationOf({ method, keys, headers }: Publication, tellsHeaders: boolean): string {
+  const { exchange } = method
+  if (exchange === '' && keys.length === 1) return queueDestination(encodeName(keys[0]!))
+  if (exchange === '') return exchangeDestination({ exchange, keys: keys.map(encodeName) })
+  const told = tellsHeaders ? headersText(headers) : undefined
+  return exchangeDestination({ exchange: encodeName(exchange), keys: keys.map(encodeKey), headers: told })
+}
+
+/**
+ * The message, as a transaction has it. There a message that must have a queue would make all others fail, and so would one
+ * that names a queue which is not there.
+ */
+function packed(publication: Publication, tellsHeaders: boolean): Packed {
+  const { attributes, bytes, keys, method } = publication
+  const destination =
+    method.exchange === ''
+      ? exchangeDestination({ exchange: '', keys: keys.map(encodeName) })
+      : destinationOf(publication, tellsHeaders)
+  return { destination, bytes, attributes: attributes && { ...attributes, requireQueue: undefined } }
+}
+
+/** The cluster did not store the message, and may do so later. */
+function isTemporary(error: unknown): error is MeshError {
+  return error instanceof MeshError && temporary.includes(error.code)
+}
+
+/** Says in RabbitMQ's words why nobody can publish the message. */
+function publishRefusal(error: unknown, exchange: string): unknown {
+  if (isRefusal(error, 'NotFound')) return notFound('exchange', exchange)
+  return error
+}
+
+function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
+  const keys = headers[name]
+  if (keys === undefined) return []
+  if (Array.isArray(keys)) return keysOfList(keys)
+  throw new AmqpError(406, `invalid message: the header ${name} is no list of routing keys`)
+}
+
+function attributesOf(
+  { mandatory }: Methods['basic.publish'],
+  properties: Properties,
+  direct: Direct,
+): MessageAttributes | undefined {
+  const { expiration, priority } = properties
+  if (expiration === undefined && priority === undefined && !mandatory) return undefined
+  return {
+    ttlMs: expiration === undefined ? undefined : ttlOf(expiration, direct.ttlMsMax),
+    priority,
+    requireQueue: mandatory ? 1 : undefined,
+  }
+}
+
+function ttlOf(expiration: string, ttlMsMax: number): number {
+  const ttlMs = /^\d+$/.test(expiration) ? Number(expiration) : Number.NaN
+  if (ttlMs <= ttlMsMax) return ttlMs
+  const wanted = `a number of milliseconds up to ${ttlMsMax}`
+  throw new AmqpError(406, `invalid expiration '${expiration}': it must be ${wanted}`)
+}

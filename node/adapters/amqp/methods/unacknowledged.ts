@@ -1,0 +1,50 @@
+/** The deliveries of a channel that its client has not settled, by their tags. */
+import { AmqpError } from '../codec/errors.ts'
+
+/** A delivery with its tag. */
+export type Tagged<Delivery> = readonly [tag: number, delivery: Delivery]
+
+export class Unacknowledged<Delivery> {
+  /** In the order of the tags. */
+  #open = new Map<number, Delivery>()
+
+  /** In the order of their tags. */
+  deliveries(): IterableIterator<Delivery> {
+    return this.#open.values()
+  }
+
+  add(tag: number, delivery: Delivery): void {
+    this.#open.set(tag, delivery)
+  }
+
+  /**
+   * Removes the delivery with this tag, with `multiple` also all before it, or all if the tag is 0. Throws AmqpError 406 if
+   * there is no such delivery.
+   */
+  take(tag: number, multiple: boolean): Tagged<Delivery>[] {
+    if (tag === 0 && multiple) return this.takeAll()
+    const delivery = this.#open.get(tag)
+    if (delivery === undefined) throw new AmqpError(406, `unknown delivery tag ${tag}`)
+    const taken: Tagged<Delivery>[] = []
+    if (!multiple) taken.push([tag, delivery])
+    else {
+      for (const entry of this.#open) {
+        if (entry[0] > tag) break
+        taken.push(entry)
+      }
+    }
+    for (const [each] of taken) this.#open.delete(each)
+    return taken
+  }
+
+  takeAll(): Tagged<Delivery>[] {
+    const taken = [...this.#open]
+    this.#open.clear()
+    return taken
+  }
+
+  /** Takes back what `take` has given. */
+  putBack(taken: readonly Tagged<Delivery>[]): void {
+    if (taken.length > 0) this.#open = new Map([...this.#open, ...taken].sort(([a], [b]) => a - b))
+  }
+}

@@ -1,0 +1,31 @@
+/** The first bytes of an AMQP client: the name of the protocol, and its version. */
+import type { Socket } from 'node:net'
+import type { Clock } from '../../../raft/index.ts'
+
+const HEADER = Buffer.from('AMQP\x00\x00\x09\x01')
+/** What clients send for AMQP 0-9. They go on as those of 0-9-1 do, so RabbitMQ takes them too. */
+const FORMER_HEADER = Buffer.from('AMQP\x01\x01\x00\x09')
+
+/**
+ * Calls `accept` when the client has said that it speaks AMQP 0-9-1, and `refuse` when it has said anything else. As the
+ * specification asks, the last answer to such a client is the header that it should have sent.
+ */
+export function awaitHeader(
+  socket: Socket,
+  clock: Clock,
+  timeoutMs: number,
+  accept: () => void,
+  refuse: (answer: Buffer) => void,
+): void {
+  const destroy = () => void socket.destroy()
+  const cancel = clock.setTimer(timeoutMs, destroy)
+  const look = () => {
+    const header: Buffer | null = socket.read(HEADER.length)
+    if (header === null) return
+    cancel()
+    socket.off('readable', look).off('error', destroy).off('close', cancel)
+    if (header.equals(HEADER) || header.equals(FORMER_HEADER)) accept()
+    else refuse(HEADER)
+  }
+  socket.on('readable', look).on('error', destroy).on('close', cancel)
+}

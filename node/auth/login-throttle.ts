@@ -1,0 +1,144 @@
+/**
+ * Checks passwords one at a time, and slows down whoever guesses them.
+ *
+ * After a few failures of one user from one address, each further attempt from there waits longer, two seconds at most.
+ * So a guesser gets nowhere, and keeps nobody else out: the same user from another address does not wait. Addresses take
+ * turns, so that many attempts from one of them do not hold up the others.
+ *
+ * Attempts with the same password that wait together are one guess, and share one check. So all workers of a machine can
+ * log in at once.
+ *
+ * Tokens and tickets do not come here. Nobody can guess them, and programs must get in again at once after a restart.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+
+/** So many failures cost nothing, since people mistype. */
+const FREE_FAILURES = 3
+const PAUSE_MS = 100
+const PAUSE_MS_MAX = 2_000
+/** Failures are forgotten after this time, milliseconds. */
+const FORGET_MS = 15 * 60_000
+/** The most pairs of a user and an address that are remembered. */
+const GUESSERS_MAX = 10_000
+/** The most different passwords that wait: for one user from one address, and from one address. */
+const WAITING_PER_GUESSER_MAX = 4
+const WAITING_PER_ADDRESS_MAX = 256
+/** The most attempts that share one check. */
+const ATTEMPTS_PER_GUESS_MAX = 10_000
+
+interface Guess {
+  readonly isRight: Promise<boolean>
+  attempts: number
+}
+
+interface Guesser {
+  failures: number
+  /** By the fingerprints of their passwords. */
+  readonly waiting: Map<unknown, Guess>
+  /** The next attempt waits until then. */
+  untilMs: number
+}
+
+export class Logins {
+  readonly #clock: Pick<Clock, 'now' | 'setTimer'>
+  /** By user and address. Those that failed last come last. */
+  readonly #guessers = new Map<string, Guesser>()
+  /** The attempts of each address that wait for their turn. */
+  readonly #lines = new Map<string, (() => Promise<unknown>)[]>()
+  #isBusy = false
+
+  constructor(clock: Pick<Clock, 'now' | 'setTimer'>) {
+    this.#clock = clock
+  }
+
+  /**
+   * Resolves with the answer of `check`. Rejects with MeshError Overloaded if too many attempts wait already. Attempts
+   * with the same `fingerprint` must have checks with the same answer.
+   */
+  async attempt(
+    user: string,
+    address: string,
+    check: () => Promise<boolean>,
+    fingerprint: unknown = Symbol(),
+  ): Promise<boolean> {
+    const guesser = this.#guesser(`${address} ${user}`)
+    const { waiting } = guesser
+    const known = waiting.get(fingerprint)
+    // A full list refuses the passwords in it too. Otherwise refusals would tell a guesser, at no cost, which ones wait.
+    if (waiting.size >= WAITING_PER_GUESSER_MAX || known?.attempts === ATTEMPTS_PER_GUESS_MAX) {
+      throw tooMany(`of the user '${user}' from this address`)
+    }
+    if (known !== undefined) {
+      // For the same reason.
+      this.#checkCapacity(address)
+      known.attempts++
+      return known.isRight
+    }
+    const isRight = this.#check(guesser, address, check).finally(() => waiting.delete(fingerprint))
+    waiting.set(fingerprint, { isRight, attempts: 1 })
+    return isRight
+  }
+
+  async #check(guesser: Guesser, address: string, check: () => Promise<boolean>): Promise<boolean> {
+    const waitMs = guesser.untilMs - this.#clock.now()
+    if (waitMs > 0) await new Promise<void>((resolve) => void this.#clock.setTimer(waitMs, resolve))
+    const isRight = await this.inTurn(address, check)
+    if (isRight) guesser.failures = 0
+    else this.#failed(guesser)
+    return isRight
+  }
+
+  #checkCapacity(address: string): void {
+    if ((this.#lines.get(address)?.length ?? 0) >= WAITING_PER_ADDRESS_MAX) throw tooMany('from this address')
+  }
+
+  #guesser(key: string): Guesser {
+    const known = this.#guessers.get(key)
+    const isOld = known !== undefined && known.waiting.size === 0 && this.#clock.now() - known.untilMs > FORGET_MS
+    const guesser = known === undefined || isOld ? { failures: 0, waiting: new Map(), untilMs: 0 } : known
+    this.#guessers.delete(key)
+    this.#guessers.set(key, guesser)
+    if (this.#guessers.size > GUESSERS_MAX) this.#guessers.delete(this.#guessers.keys().next().value!)
+    return guesser
+  }
+
+  #failed(guesser: Guesser): void {
+    guesser.failures++
+    const more = guesser.failures - FREE_FAILURES
+    const pauseMs = more < 0 ? 0 : Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** more)
+    guesser.untilMs = this.#clock.now() + pauseMs
+  }
+
+  /** Does long work, such as a hash, when no other is under way. Rejects with Overloaded if too much waits already. */
+  inTurn<T>(address: string, work: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#checkCapacity(address)
+      const line = this.#lines.get(address) ?? []
+      line.push(() => work().then(resolve, reject))
+      this.#lines.set(address, line)
+      if (!this.#isBusy) void this.#doAll()
+    })
+  }
+
+  async #doAll(): Promise<void> {
+    this.#isBusy = true
+    for (let next = this.#next(); next !== undefined; next = this.#next()) await next()
+    this.#isBusy = false
+  }
+
+  /** The address whose work is taken goes to the end. */
+  #next(): (() => Promise<unknown>) | undefined {
+    for (const [address, line] of this.#lines) {
+      const work = line.shift()
+      this.#lines.delete(address)
+      if (line.length > 0) this.#lines.set(address, line)
+      return work
+    }
+    return undefined
+  }
+}
+
+function tooMany(which: string): MeshError {
+  return new MeshError('Overloaded', `too many logins ${which} are waiting`)
+}

@@ -1,0 +1,117 @@
+/** Where `meshmq backup` writes: a file that appears only when it is complete, a pipe, or standard output. */
+import { randomBytes } from 'node:crypto'
+import { fstatSync, fsync, type Stats, writeFile } from 'node:fs'
+import { link, lstat, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { MeshError } from '../../../wire/errors.ts'
+import { printBytes } from '../io/output.ts'
+
+const STDOUT = 1
+/** A backup that is under way writes at least once a minute. An unfinished file that is this old has no writer. */
+const ABANDONED_MS = 3_600_000
+const UNFINISHED = /^\.[0-9a-f]{12}\.unfinished$/
+
+export interface BackupOutput {
+  /** The command must print nothing else there. */
+  readonly isStdout: boolean
+  write(bytes: Uint8Array): Promise<void>
+  /** Resolves when the backup is durable and has its name. */
+  commit(): Promise<void>
+  /** Removes what was written, if that is possible. */
+  abandon(): Promise<void>
+}
+
+/** `-` is standard output. Opening a named pipe waits for its reader. */
+export async function openBackupOutput(file: string, force: boolean): Promise<BackupOutput> {
+  if (file === '-') return standardOutput()
+  const found = await stat(file).catch(() => undefined)
+  if (found === undefined) return newFile(file, force)
+  if (isStandardOutput(found)) return standardOutput()
+  if (found.isFIFO() || found.isCharacterDevice()) return pipe(file)
+  if (!found.isFile()) throw new MeshError('Validation', `${file} is neither a file nor a pipe`)
+  if (!force) throw fileExists(file)
+  return newFile(file, force)
+}
+
+function isStandardOutput({ dev, ino }: Stats): boolean {
+  const output = fstatSync(STDOUT)
+  return output.dev === dev && output.ino === ino
+}
+
+function standardOutput(): BackupOutput {
+  if (process.stdout.isTTY) {
+    throw new MeshError('Validation', 'a backup is not written to a terminal: name a file, or redirect the output')
+  }
+  // process.stdout does not notice when a file takes only a part of a write, as on a full disk.
+  const isFile = fstatSync(STDOUT).isFile()
+  return {
+    isStdout: true,
+    write: (bytes) =>
+      (isFile ? promisify(writeFile)(STDOUT, bytes) : printBytes(bytes)).catch((cause: unknown) => {
+        // For other commands a reader that closes the pipe is a normal end.
+        throw new MeshError('Precondition', 'the backup is incomplete', { cause })
+      }),
+    commit: async () => (isFile ? promisify(fsync)(STDOUT) : undefined),
+    abandon: async () => {},
+  }
+}
+
+async function pipe(file: string): Promise<BackupOutput> {
+  const out = await open(file, 'w')
+  return {
+    isStdout: false,
+    write: (bytes) => out.writeFile(bytes),
+    commit: () => out.close(),
+    // Closing waits for a write that is under way, and a reader that hangs may never take it.
+    abandon: async () => void out.close().catch(() => {}),
+  }
+}
+
+/** Each backup writes to a name of its own, so that backups which overlap do not mix. */
+async function newFile(file: string, force: boolean): Promise<BackupOutput> {
+  await removeAbandoned(file)
+  const unfinished = `${file}.${randomBytes(6).toString('hex')}.unfinished`
+  const out = await open(unfinished, 'wx', 0o600)
+  const abandon = async () => {
+    await out.close()
+    await rm(unfinished, { force: true })
+  }
+  return {
+    isStdout: false,
+    write: (bytes) => out.writeFile(bytes),
+    async commit() {
+      await out.sync()
+      await (force ? rename(unfinished, file) : renameUnlessTaken(unfinished, file))
+      await abandon()
+      const folder = await open(dirname(file))
+      await folder.sync().finally(() => folder.close())
+    },
+    abandon,
+  }
+}
+
+/** Another process may have made a file of this name meanwhile, and that file stays. */
+async function renameUnlessTaken(unfinished: string, file: string): Promise<void> {
+  try {
+    await link(unfinished, file)
+  } catch {
+    if ((await lstat(file).catch(() => undefined)) !== undefined) throw fileExists(file)
+    // The file system has no hard links.
+    await rename(unfinished, file)
+  }
+}
+
+/** Removes the files that killed backups of this name have left. */
+async function removeAbandoned(file: string): Promise<void> {
+  const [folder, own] = [dirname(file), basename(file)]
+  for (const name of await readdir(folder).catch(() => [])) {
+    if (!name.startsWith(own) || !UNFINISHED.test(name.slice(own.length))) continue
+    const found = await stat(join(folder, name)).catch(() => undefined)
+    if (found !== undefined && Date.now() - found.mtimeMs > ABANDONED_MS) await rm(join(folder, name)).catch(() => {})
+  }
+}
+
+function fileExists(file: string): MeshError {
+  return new MeshError('Precondition', `${file} exists already: choose another name, or replace it with --force`)
+}

@@ -1,0 +1,166 @@
+/** `meshmq backup` writes a whole cluster to one file, and `meshmq restore` makes the members of a new one from it. */
+import { type Command, Option } from 'commander'
+import { MeshError } from '../../../wire/errors.ts'
+import type { BackupVerification } from '../../index.ts'
+import { aborted, addSessionOptions, type SessionOptions, stopSignal, withStoppableClient } from '../connect/connect.ts'
+import { printJson, printLine, printNote } from '../io/output.ts'
+import { collectMembers } from '../io/parse.ts'
+import { Progress } from '../io/progress.ts'
+import { expandHome } from '../io/text-file.ts'
+import { type BackupOutput, openBackupOutput } from './backup-output.ts'
+
+interface BackupOptions extends SessionOptions {
+  readonly data?: string
+  readonly acceptLoss?: boolean
+  readonly force?: boolean
+  readonly json?: boolean
+}
+
+interface RestoreOptions {
+  readonly id: string
+  readonly cluster: Readonly<Record<string, string>>
+  readonly data: string
+  readonly json?: boolean
+}
+
+export function addBackupCommands(program: Command): void {
+  const backup = program
+    .command('backup')
+    .description('write the whole cluster to one file, while it works')
+    .argument('<file>', 'the file that is made, a named pipe, or - for standard output')
+    .option('-f, --force', 'replace the file if there is one')
+    .addOption(
+      new Option('--data <dir>', 'read the data directory of a stopped node, in place of the cluster').conflicts([
+        'server',
+        'context',
+      ]),
+    )
+    .option('--accept-loss', 'back up what is left if messages are damaged on the disk')
+    .option('--json', 'print a JSON object: file, bytes')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ meshmq backup monday.backup
+  $ meshmq backup - | gzip > monday.backup.gz
+  $ meshmq backup rescued.backup --data ./data/n1    # the disks of the other nodes are lost
+
+The file has all messages that were confirmed before the command began, with queues, settings and users. The command
+verifies it, and fails if it could not be restored. With --data the newest confirmed messages may be missing.`,
+    )
+  addSessionOptions(backup).action(makeBackup)
+  program
+    .command('restore')
+    .description('make the data directory of a member of a new cluster from a backup')
+    .argument('<file>', 'the file that meshmq backup has made, a named pipe, or - for standard input')
+    .requiredOption('--id <id>', 'name of the member, one of --cluster')
+    .requiredOption('--cluster <members>', 'all members of the new cluster: n1=ws://host:port,n2=…', collectMembers)
+    .requiredOption('--data <dir>', 'data directory of the member; must be missing or empty')
+    .option('--json', 'print a JSON object: node, clusterId, madeAt, queues, messages')
+    .addHelpText(
+      'after',
+      `
+Example:
+  $ meshmq restore monday.backup --id n1 --data ./data/n1 \\
+      --cluster n1=ws://10.0.0.1:7101,n2=ws://10.0.0.2:7101,n3=ws://10.0.0.3:7101
+
+Run it for each member, with the same file and the same --cluster. Then start all of them with 'meshmq start'.`,
+    )
+    .action(restoreMember)
+}
+
+async function makeBackup(given: string, options: BackupOptions): Promise<void> {
+  const { acceptLoss = false, data, force = false, json, ...session } = options
+  const file = expandHome(given)
+  const out = await openBackupOutput(file, force)
+  let bytes: number
+  try {
+    // The node's code is loaded only when it is needed.
+    const { backupNode, verifyBackup } = await import('../../index.ts')
+    const save = (parts: AsyncIterable<Uint8Array>, stop: AbortSignal) =>
+      write(parts, out, stop, async (written) => checkVerification(await verifyBackup(written), options))
+    bytes = await (data === undefined
+      ? withStoppableClient(session, (client, stop) => save(client.admin.backup({ signal: stop }), stop))
+      : save(backupNode(expandHome(data), { acceptLoss }), stopSignal()))
+    await out.commit()
+  } catch (error) {
+    await out.abandon()
+    throw error
+  }
+  if (data !== undefined) {
+    printNote(
+      `the backup has what ${data} has: the newest confirmed messages may be missing, if only other nodes had them`,
+    )
+  }
+  if (!out.isStdout) await (json ? printJson({ file, bytes }) : printLine(`${file}: ${bytes} bytes`))
+  else if (json) process.stderr.write(`${JSON.stringify({ file, bytes })}\n`)
+}
+
+/**
+ * Writes the parts while `verify` reads them, and returns their size. The last part is written only when `verify` has
+ * resolved, so that the reader of a pipe never gets a bad backup that looks complete.
+ */
+async function write(
+  parts: AsyncIterable<Uint8Array>,
+  out: BackupOutput,
+  stop: AbortSignal,
+  verify: (parts: AsyncIterable<Uint8Array>) => Promise<void>,
+): Promise<number> {
+  let bytes = 0
+  let last: Uint8Array = new Uint8Array(0)
+  const mebibytes = (count: number) => `${(count / 2 ** 20).toFixed(0)} MiB`
+  const progress = new Progress((done, perSecond) => `wrote ${mebibytes(done)}, ${mebibytes(perSecond)} a second`)
+  const stopped = aborted(stop)
+  const writeLast = async () => {
+    // The reader of a pipe may hang.
+    await Promise.race([out.write(last), stopped])
+    stop.throwIfAborted()
+    bytes += last.length
+    progress.update(bytes)
+  }
+  async function* written(): AsyncGenerator<Uint8Array> {
+    for await (const part of parts) {
+      await writeLast()
+      last = part
+      yield part
+    }
+  }
+  try {
+    await verify(written())
+    await writeLast()
+  } finally {
+    progress.end()
+  }
+  return bytes
+}
+
+function checkVerification(
+  { isStateVerified, missingEntries }: BackupVerification,
+  { acceptLoss, data }: BackupOptions,
+): void {
+  if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
+  if (missingEntries === 0) return
+  if (acceptLoss) return printNote(lacks(missingEntries))
+  const advice = `${data === undefined ? 'try again, ask another node, or ' : ''}back up the rest with --accept-loss`
+  throw new MeshError('Precondition', `${lacks(missingEntries)}: ${advice}`)
+}
+
+function lacks(entries: number): string {
+  return `the backup lacks the messages of ${entries} log entries, which are damaged on the disk of its node`
+}
+
+async function restoreMember(given: string, { id, cluster, data, json }: RestoreOptions): Promise<void> {
+  const isStdin = given === '-' || given === '/dev/stdin'
+  if (isStdin && process.stdin.isTTY) {
+    throw new MeshError('Validation', 'a backup is not read from a terminal: name a file, or redirect the input')
+  }
+  // The node's code is loaded only when it is needed.
+  const { restoreNode } = await import('../../index.ts')
+  const file = isStdin ? process.stdin : expandHome(given)
+  const report = await restoreNode({ file, id, cluster, dataDir: expandHome(data) })
+  const { madeAt, queues, messages, missingEntries } = report
+  if (missingEntries !== undefined) printNote(lacks(missingEntries))
+  if (json) return printJson(report)
+  await printLine(`${data}: ${messages} messages in ${queues} queues, as of ${madeAt.toISOString()}`)
+  await printLine(`Start the member with: meshmq start --id ${id} --data ${data} --listen … --cluster …`)
+}

@@ -1,0 +1,208 @@
+/**
+ * `meshmq check`: one line and an exit code for scripts and monitoring systems, as the plugins of Nagios have them:
+ *
+ *     0 all is well   1 warning   2 critical   3 unknown: the check itself did not work
+ *
+ * The line ends with figures behind a `|`, which such systems draw.
+ */
+import { type Command, InvalidArgumentError } from 'commander'
+import type { Client, QueueRow } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { NodeStatus } from '../../admin/index.ts'
+import { type ClusterView, viewCluster } from '../connect/cluster-view.ts'
+import {
+  addSessionOptions,
+  callerOf,
+  Interruption,
+  type SessionOptions,
+  serversOf,
+  withClient,
+} from '../connect/connect.ts'
+import { codeOf, explain } from '../io/format-error.ts'
+import { example, printLine } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+
+const states = ['OK', 'WARNING', 'CRITICAL', 'UNKNOWN'] as const
+type State = 0 | 1 | 2 | 3
+export const UNKNOWN = 3
+
+interface Finding {
+  readonly state: State
+  readonly text: string
+  /** Name → value, with the thresholds of a warning and of the critical state. */
+  readonly figures?: Readonly<Record<string, readonly (number | string)[]>>
+}
+
+interface Thresholds extends SessionOptions {
+  readonly warning: number
+  readonly critical: number
+}
+
+/** Dead letters wait for people, so they may be old and many. */
+const DEAD_LETTERS = 'meshmq.dead-letters'
+const PAGE = 500
+
+export function addCheckCommands(program: Command): void {
+  const check = program.command('check').description('check the cluster for scripts: one line, and an exit code')
+  const health = check.command('health').description('all members serve, and none of them has a warning')
+  health.addHelpText('after', example('meshmq check health'))
+  addSessionOptions(health).action((options: SessionOptions) => report(() => checkHealth(options)))
+  const quorum = check
+    .command('quorum')
+    .description('enough members run, so that one more may fail')
+    .option(
+      '--spare <n>',
+      'how many may fail from now on; fewer are a warning (default: 1 if possible)',
+      parseInteger(0),
+    )
+    .addHelpText('after', example('meshmq check quorum', 'Without a majority the state is critical.'))
+  addSessionOptions(quorum).action((options: SessionOptions & { spare?: number }) => report(() => checkQuorum(options)))
+  const queue = check
+    .command('queue')
+    .description('not too many messages wait in a queue, and somebody takes them')
+    .argument('<name>', 'name of the queue')
+    .option('--consumers <n>', 'fewer consumers are critical', parseInteger(0), 0)
+  addThresholds(queue, 'waiting messages', 10_000, 100_000)
+  queue.addHelpText('after', example('meshmq check queue billing --warning 500 --critical 5000 --consumers 1'))
+  addSessionOptions(queue).action((name: string, options: Thresholds & { consumers: number }) =>
+    report(() => checkQueue(name, options)),
+  )
+  const lag = check
+    .command('lag')
+    .description('no message has waited for too long')
+    .argument('[queue]', 'name of the queue; without it: all queues except the one with the dead letters')
+  addThresholds(lag, 'seconds', 1_800, 3_600)
+  lag.addHelpText('after', example('meshmq check lag billing --warning 60 --critical 600'))
+  addSessionOptions(lag).action((name: string | undefined, options: Thresholds) =>
+    report(() => checkLag(name, options)),
+  )
+  check.addHelpText(
+    'after',
+    `
+Examples:
+  $ meshmq check health || page-somebody
+  $ meshmq check lag --warning 60
+
+Exit codes: 0 ok, 1 warning, 2 critical, 3 unknown, as Nagios has them.`,
+  )
+}
+
+function addThresholds(command: Command, what: string, warning: number, critical: number): void {
+  command.option('-w, --warning <n>', `a warning from this many ${what} on`, parseThreshold, warning)
+  command.option('-c, --critical <n>', `critical from this many ${what} on`, parseThreshold, critical)
+}
+
+function parseThreshold(text: string): number {
+  const value = Number(text)
+  if (text.trim() !== '' && value >= 0) return value
+  throw new InvalidArgumentError('It must be a number, and not below 0.')
+}
+
+/** Prints what the check has found. A check that fails is unknown, so that nobody takes it for good news or for bad. */
+async function report(check: () => Promise<Finding>): Promise<void> {
+  const finding = await check().catch((error: unknown): Finding => {
+    if (error instanceof Interruption) throw error
+    return { state: UNKNOWN, text: `${codeOf(error)}: ${explain(error).replace(/\s*\n\s*/g, ' ')}` }
+  })
+  const figures = Object.entries(finding.figures ?? {}).map(([name, values]) => `${name}=${values.join(';')}`)
+  process.exitCode = finding.state
+  await printLine(`${states[finding.state]}: ${finding.text}${figures.length > 0 ? ` | ${figures.join(' ')}` : ''}`)
+}
+
+/** If no node answers, this is what the check has found. */
+async function viewOf(options: SessionOptions): Promise<ClusterView | Finding> {
+  try {
+    return await viewCluster(serversOf(options), await callerOf(options))
+  } catch (error) {
+    if (!(error instanceof MeshError) || error.code !== 'Connection') throw error
+    return { state: 2, text: error.message }
+  }
+}
+
+async function checkHealth(options: SessionOptions): Promise<Finding> {
+  const view = await viewOf(options)
+  if ('state' in view) return view
+  const { seen, members } = view
+  if (seen.leader === undefined) {
+    const causes = members.flatMap(({ id, status }) => (status === undefined ? [] : alarmsOf(id, status)))
+    return { state: 2, text: ['the cluster has no leader', ...causes].join(', ') }
+  }
+  const problems = members.flatMap(({ id, role, status }) => {
+    if (role === 'none') return []
+    if (status === undefined) return [`${id} does not answer`]
+    return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarmsOf(id, status)]
+  })
+  const isFull = members.some(({ status }) => status?.role === 'leader' && status.diskFull)
+  const figures = { members: [members.length], silent: [members.filter(({ status }) => !status).length] }
+  if (problems.length === 0) return { state: 0, text: `${seen.leader} leads, and every member serves`, figures }
+  return { state: isFull ? 2 : 1, text: problems.join(', '), figures }
+}
+
+/** Nodes of 0.1.0 report no alarms. A `|` would start the performance data. */
+function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
+  return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
+}
+
+function problemsOf({ diskFull, doubt, installing, leader, missingBodies }: NodeStatus): string[] {
+  return [
+    ...(diskFull ? ['has a full disk'] : []),
+    ...(doubt === 0 ? [] : ['is in doubt']),
+    ...(installing === undefined ? [] : ['gets a checkpoint']),
+    ...(leader === undefined ? ['knows no leader'] : []),
+    ...(missingBodies === 0 ? [] : [`lacks messages of ${missingBodies} log entries`]),
+  ]
+}
+
+async function checkQuorum(options: SessionOptions & { readonly spare?: number }): Promise<Finding> {
+  const view = await viewOf(options)
+  if ('state' in view) return view
+  const voters = view.members.filter(({ role }) => role === 'voter')
+  const running = voters.filter(({ status }) => status !== undefined && status.doubt === 0).length
+  const majority = Math.floor(voters.length / 2) + 1
+  const spare = running - majority
+  const wanted = options.spare ?? Math.min(1, voters.length - majority)
+  const figures = { voters: [running, '', majority] }
+  const text = `${running} of ${voters.length} voters run`
+  if (view.seen.leader === undefined || spare < 0)
+    return { state: 2, text: `${text}, and no leader can be relied on`, figures }
+  return { state: spare < wanted ? 1 : 0, text: `${text}, ${spare} more may fail`, figures }
+}
+
+async function checkQueue(name: string, options: Thresholds & { readonly consumers: number }): Promise<Finding> {
+  const { ready, consumers, paused } = await withClient(options, (client) => client.queue(name).stats())
+  const isLeft = consumers < options.consumers
+  const state = isLeft ? 2 : Math.max(stateOf(ready, options), Number(paused))
+  const text = `${ready} messages wait in '${name}', which has ${consumers} consumers${paused ? ' and is paused' : ''}`
+  const { warning, critical } = options
+  return { state: state as State, text, figures: { ready: [ready, warning, critical], consumers: [consumers] } }
+}
+
+async function checkLag(name: string | undefined, options: Thresholds): Promise<Finding> {
+  const row = await withClient(options, (client) => (name === undefined ? oldest(client) : queueNamed(client, name)))
+  const seconds = Math.floor((row?.oldestAgeMs ?? 0) / 1_000)
+  const { warning, critical } = options
+  const figures = { age: [`${seconds}s`, warning, critical] }
+  const place = name ?? row?.queue
+  if (row?.oldestAgeMs === undefined)
+    return { state: 0, text: `no message waits${name ? ` in '${name}'` : ''}`, figures }
+  return { state: stateOf(seconds, options), text: `a message has waited in '${place}' for ${seconds} s`, figures }
+}
+
+function stateOf(value: number, { warning, critical }: Thresholds): State {
+  return value >= critical ? 2 : value >= warning ? 1 : 0
+}
+
+async function oldest(client: Client): Promise<QueueRow | undefined> {
+  const { queues } = await client.admin.queuePage({ sort: 'age', descending: true, limit: 2 })
+  return queues.find(({ queue }) => queue !== DEAD_LETTERS)
+}
+
+/** Looks through the queues whose names contain this one. */
+async function queueNamed(client: Client, name: string): Promise<QueueRow> {
+  for (let offset = 0; ; offset += PAGE) {
+    const { total, queues } = await client.admin.queuePage({ search: name, offset, limit: PAGE })
+    const row = queues.find(({ queue }) => queue === name)
+    if (row !== undefined) return row
+    if (offset + PAGE >= total) throw new MeshError('NotFound', `there is no queue '${name}'`)
+  }
+}

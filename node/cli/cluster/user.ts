@@ -1,0 +1,235 @@
+/** `meshmq user`: shows who may log in, and makes, changes and removes users. */
+import { randomBytes } from 'node:crypto'
+import { type Command, InvalidArgumentError } from 'commander'
+import type { Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
+import {
+  type PatternRight,
+  type PlainRight,
+  patternRights,
+  plainRights,
+  rightProblem,
+} from '../../../wire/model/rights.ts'
+import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { confirm } from '../io/confirm.ts'
+import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
+import { readNewPassword } from '../io/password-prompt.ts'
+import { allow, deny } from './user-rights.ts'
+
+const TOKEN_BYTES = 32
+
+type RightOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
+
+/** Commander takes no null from a parser. */
+type QuotaOptions = { readonly [Q in Quota as `max${Capitalize<Q>}`]?: number | 'none' }
+
+const quotaFlags = {
+  queues: ['--max-queues', 'maxQueues'],
+  dedupIds: ['--max-dedup-ids', 'maxDedupIds'],
+  connections: ['--max-connections', 'maxConnections'],
+} as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
+
+interface SecretOptions {
+  readonly newPasswordFile?: string
+  readonly newToken?: string
+}
+
+const texts: Readonly<Record<PatternRight, string>> = {
+  publish: 'publish, and send requests, on topics that match; repeatable',
+  subscribe: 'bind queues to topics that match; repeatable',
+  respond: 'respond to requests on topics that match; repeatable',
+  queues: 'declare, fill, consume and read queues whose names match; repeatable',
+}
+
+export function addUserCommands(program: Command): void {
+  const user = program.command('user').description('show who may log in, and make, change and remove users')
+  const list = user.command('ls').alias('list').description('list all users').option('--json', 'print a JSON array')
+  list.addHelpText('after', example('meshmq user ls'))
+  addSessionOptions(list).action(listUsers)
+  const add = user.command('add').description('make a user').argument('<name>', 'name of the user')
+  add.addHelpText(
+    'after',
+    example("meshmq user add billing --new-token main --queues 'billing.#' --subscribe 'orders.#'"),
+  )
+  addSessionOptions(addQuotaOptions(addRightOptions(addSecretOptions(add)))).action(addUser)
+  const passwd = user
+    .command('passwd')
+    .description("change a user's password or tokens, or your own password")
+    .argument('<name>', 'name')
+  passwd
+    .option('--drop-token <name>', 'take a token away; its connections end')
+    .option('--no-password', 'take the password away')
+    .addHelpText('after', example('meshmq user passwd ann'))
+  addSessionOptions(addSecretOptions(passwd)).action(changeSecrets)
+  for (const [name, text] of Object.entries({ allow: 'give a user more rights', deny: 'take rights of a user away' })) {
+    const change = user.command(name).description(text).argument('<name>', 'name of the user')
+    change.addHelpText('after', example(`meshmq user ${name} billing --publish 'invoices.*'`))
+    addSessionOptions(addRightOptions(change)).action((who: string, options: RightOptions & SessionOptions) =>
+      changeRights(who, options, name === 'allow'),
+    )
+  }
+  const quota = user.command('quota').description('limit the queues, dedup ids and connections of a user')
+  quota.argument('<name>', 'name of the user')
+  quota.addHelpText('after', example('meshmq user quota billing --max-queues 100 --max-connections none'))
+  addSessionOptions(addQuotaOptions(quota)).action(changeQuotas)
+  const remove = user.command('rm').aliases(['remove', 'delete']).description('remove a user, whose connections end')
+  remove.argument('<name>', 'name of the user').option('-y, --yes', 'do not ask')
+  remove.addHelpText('after', example('meshmq user rm billing'))
+  addSessionOptions(remove).action(removeUser)
+}
+
+function addSecretOptions(command: Command): Command {
+  return command
+    .option('--new-password-file <file>', 'file with the new password (MESHMQ_NEW_PASSWORD; else the command asks)')
+    .option('--new-token <name>', 'make a token of this name, and print it')
+}
+
+function addRightOptions(command: Command): Command {
+  const collect = (pattern: string, former: readonly string[] = []) => [...former, pattern]
+  for (const right of Object.keys(patternRights) as PatternRight[]) {
+    command.option(`--${right} <pattern>`, texts[right], collect)
+  }
+  for (const [right, text] of Object.entries(plainRights)) command.option(`--${right}`, text)
+  return command
+}
+
+function addQuotaOptions(command: Command): Command {
+  for (const quota of QUOTAS) {
+    command.option(`${quotaFlags[quota][0]} <n>`, `the most ${quotaNouns[quota]} of the user, or none`, parseQuota)
+  }
+  return command
+}
+
+function parseQuota(text: string): number | 'none' {
+  if (text === 'none') return text
+  if (/^\d{1,15}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError("It must be a whole number from 0 on, or 'none'.")
+}
+
+function quotasOf(options: QuotaOptions): QuotaChanges {
+  const all = QUOTAS.map((quota) => [quota, options[quotaFlags[quota][1]]] as const)
+  const given = all.filter(([, most]) => most !== undefined)
+  return Object.fromEntries(given.map(([quota, most]) => [quota, most === 'none' ? null : most]))
+}
+
+async function changeQuotas(name: string, options: QuotaOptions & SessionOptions): Promise<void> {
+  const quotas = quotasOf(options)
+  if (Object.keys(quotas).length === 0) {
+    throw new MeshError('Validation', `name a quota: ${QUOTAS.map((quota) => quotaFlags[quota][0]).join(', ')}`)
+  }
+  await withClient(options, async (client) => {
+    await userNamed(client, name)
+    await client.admin.setUser(name, { quotas })
+  })
+}
+
+async function listUsers(options: SessionOptions & { readonly json?: boolean }): Promise<void> {
+  const users = await withClient(options, (client) => client.admin.users())
+  if (options.json) return printJson(users)
+  if (users.length === 0) return printLine('no users')
+  const hasQuotas = users.some(({ quotas }) => quotas !== undefined)
+  const rows = users.map((each) => {
+    const { user, hasPassword, tokens } = each
+    const row = [user, hasPassword ? 'yes' : 'no', tokens.join(' ') || '-', describeRights(each) || '-']
+    return hasQuotas ? [...row, describeQuotas(each) || '-'] : row
+  })
+  await printTable(['USER', 'PASSWORD', 'TOKENS', 'RIGHTS', ...(hasQuotas ? ['QUOTAS'] : [])], rows)
+}
+
+function describeRights({ rights, denied = {} }: UserInfo): string {
+  const describe = (all: UserRights) => {
+    const given = Object.entries(all).filter(([, value]) => value !== undefined && value !== false)
+    return given.map(([right, value]) => (Array.isArray(value) ? `${right}=${value.join(',')}` : right))
+  }
+  return [...describe(rights), ...describe(denied).map((text) => `denied:${text}`)].join(' ')
+}
+
+function describeQuotas({ quotas = {}, usage }: UserInfo): string {
+  const set = QUOTAS.filter((quota) => quotas[quota] !== undefined)
+  return set.map((quota) => `${quota}=${usage?.[quota]}/${quotas[quota]}`).join(' ')
+}
+
+async function addUser(
+  name: string,
+  options: SecretOptions & RightOptions & QuotaOptions & SessionOptions,
+): Promise<void> {
+  const changes = { ...(await secretsOf(options)), rights: rightsOf(options), quotas: quotasOf(options) }
+  await withClient(options, async (client) => {
+    const isKnown = (await client.admin.users()).some(({ user }) => user === name)
+    if (isKnown) throw new MeshError('Precondition', `there is a user '${name}' already`)
+    await client.admin.setUser(name, changes)
+  })
+  await printToken(changes)
+}
+
+async function changeSecrets(
+  name: string,
+  options: SecretOptions & SessionOptions & { readonly dropToken?: string; readonly password: boolean },
+): Promise<void> {
+  const { dropToken, password } = options
+  const isOnlyLess = dropToken !== undefined || !password
+  const secrets: UserChanges =
+    isOnlyLess && !options.newToken && !options.newPasswordFile ? {} : await secretsOf(options)
+  const changes: UserChanges = {
+    ...secrets,
+    ...(!password && { password: null }),
+    tokens: { ...secrets.tokens, ...(dropToken !== undefined && { [dropToken]: null }) },
+  }
+  await withClient(options, async (client) => {
+    await userNamed(client, name).catch((error: unknown) => {
+      // Only admins may list users. Others may change their own password, which the cluster checks.
+      if (!(error instanceof MeshError) || error.code !== 'Forbidden') throw error
+    })
+    await client.admin.setUser(name, changes)
+  })
+  await printToken(changes)
+}
+
+async function changeRights(name: string, options: RightOptions & SessionOptions, isMore: boolean): Promise<void> {
+  const asked = rightsOf(options)
+  if (Object.keys(asked).length === 0) {
+    const all = [...Object.keys(patternRights), ...Object.keys(plainRights)].map((right) => `--${right}`)
+    throw new MeshError('Validation', `name a right: ${all.join(', ')}`)
+  }
+  for (const [right, value] of Object.entries(asked)) {
+    const problem = rightProblem(right, value)
+    if (problem !== undefined) throw new MeshError('Validation', problem)
+  }
+  await withClient(options, async (client) => {
+    const { changes, notes } = (isMore ? allow : deny)(await userNamed(client, name), asked)
+    await client.admin.setUser(name, changes)
+    for (const note of notes) printNote(note)
+  })
+}
+
+async function removeUser(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
+  if (!options.yes) await confirm(`Remove the user '${name}' and end all connections of it?`)
+  await withClient(options, (client) => client.admin.removeUser(name))
+}
+
+async function userNamed(client: Client, name: string): Promise<UserInfo> {
+  const known = (await client.admin.users()).find(({ user }) => user === name)
+  if (known === undefined) throw new MeshError('NotFound', `there is no user '${name}'`)
+  return known
+}
+
+/** With a new token alone, the command does not ask for a password. */
+async function secretsOf({
+  newPasswordFile,
+  newToken,
+}: SecretOptions): Promise<Pick<UserChanges, 'password' | 'tokens'>> {
+  const tokens = newToken === undefined ? {} : { [newToken]: randomBytes(TOKEN_BYTES).toString('base64url') }
+  if (newToken !== undefined && newPasswordFile === undefined) return { tokens }
+  return { password: await readNewPassword(newPasswordFile), tokens }
+}
+
+function rightsOf(options: RightOptions): UserRights {
+  const names = [...Object.keys(patternRights), ...Object.keys(plainRights)]
+  return Object.fromEntries(Object.entries(options).filter(([name]) => names.includes(name)))
+}
+
+/** Nobody can read a token later, since the cluster stores only its digest. */
+async function printToken({ tokens = {} }: UserChanges): Promise<void> {
+  for (const token of Object.values(tokens)) if (token !== null) await printLine(token)
+}

@@ -1,0 +1,112 @@
+/**
+ * Asks a node's HTTP side. A node that does not answer is an expected case here, not an error. `refusalOf` reads why a
+ * node refused.
+ *
+ * This uses Node's own HTTP client. `fetch` gives up after five minutes, while a change of the members may take an
+ * hour. It also refuses ports on which browsers suspect other protocols (6000, 10080).
+ */
+import { type IncomingMessage, request as requestHttp } from 'node:http'
+import { request as requestHttps } from 'node:https'
+import type { SecureContextOptions } from 'node:tls'
+import { tlsProblem } from '../../../client/connection/connect-diagnosis.ts'
+import type { ClientTlsOptions } from '../../../client/index.ts'
+import { type ErrorCode, errorKinds, isErrorCode, MeshError, type Outcome } from '../../../wire/errors.ts'
+
+export interface AdminAnswer {
+  readonly ok: boolean
+  readonly value: unknown
+}
+
+const ANSWER_TIMEOUT_MS = 1_000
+/** The same while the node has to check a password, which takes long. */
+const PASSWORD_TIMEOUT_MS = 10_000
+/** How often an idle connection is probed, so that firewalls on the way do not forget it during a long change. */
+const KEEP_ALIVE_MS = 30_000
+
+/** The answer to a change. If the node does not lead, `location` says where the leader is. */
+export interface ChangeAnswer extends AdminAnswer {
+  readonly location: string | undefined
+}
+
+/** What a caller shows, and whom it trusts. */
+export interface AdminCaller {
+  readonly token?: string | undefined
+  readonly user?: string | undefined
+  readonly password?: string | undefined
+  readonly tls?: ClientTlsOptions | undefined
+}
+
+/** `url` is the node's WebSocket URL. Undefined when no JSON comes from there in time. */
+export function fetchAdmin(url: string, path: string, caller: AdminCaller = {}): Promise<AdminAnswer | undefined> {
+  const timeoutMs = caller.password === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS
+  return ask(url, path, { method: 'GET', timeoutMs, caller })
+}
+
+/** The caller follows redirections. */
+export function postAdmin(
+  url: string,
+  path: string,
+  body: object,
+  timeoutMs: number,
+  caller: AdminCaller = {},
+): Promise<ChangeAnswer | undefined> {
+  return ask(url, path, { method: 'POST', timeoutMs, caller, body: JSON.stringify(body) })
+}
+
+interface Question {
+  readonly method: string
+  /** Limit for the whole answer. */
+  readonly timeoutMs: number
+  readonly caller: AdminCaller
+  /** In JSON. */
+  readonly body?: string
+}
+
+async function ask(url: string, path: string, question: Question): Promise<ChangeAnswer | undefined> {
+  try {
+    const response = await send(new URL(path, url.replace(/^ws/, 'http')), question)
+    const chunks: Buffer[] = []
+    for await (const chunk of response as AsyncIterable<Buffer>) chunks.push(chunk)
+    const { statusCode = 0, headers } = response
+    const value: unknown = JSON.parse(Buffer.concat(chunks).toString())
+    return { ok: statusCode >= 200 && statusCode < 300, value, location: headers.location }
+  } catch (error) {
+    // A node lives there, and an operator has to know why it cannot be asked.
+    const problem = tlsProblem(error as Error)
+    if (problem === undefined) return undefined
+    return { ok: false, value: { error: { code: 'Connection', message: problem } }, location: undefined }
+  }
+}
+
+function send(target: URL, { method, timeoutMs, caller, body }: Question): Promise<IncomingMessage> {
+  const { token, user, password, tls } = caller
+  const basic = Buffer.from(`${user}:${password}`).toString('base64')
+  const headers = {
+    ...(token !== undefined && { authorization: `Bearer ${token}` }),
+    ...(user !== undefined && { authorization: `Basic ${basic}` }),
+    ...(body !== undefined && { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }),
+  }
+  const request = target.protocol === 'https:' ? requestHttps : requestHttp
+  return new Promise((resolve, reject) => {
+    const signal = AbortSignal.timeout(timeoutMs)
+    // An intermediate CA in `ca` is trusted without its root, as in the SDK.
+    const trust = { allowPartialTrustChain: tls?.ca !== undefined, ...(tls as SecureContextOptions | undefined) }
+    const asked = request(target, { ...trust, method, headers, signal, agent: false }, resolve)
+    asked.on('socket', (socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS))
+    asked.on('error', reject).end(body)
+  })
+}
+
+/** The error in an answer that is not ok. */
+export function refusalOf({ value }: AdminAnswer): MeshError {
+  const { code, message, outcome } =
+    (value as { error?: { code?: unknown; message?: unknown; outcome?: unknown } }).error ?? {}
+  const known: ErrorCode = isErrorCode(code) ? code : 'Remote'
+  return new MeshError(known, typeof message === 'string' ? message : 'the node refused without giving a reason', {
+    outcome: isOutcome(outcome) ? outcome : errorKinds[known].outcome,
+  })
+}
+
+function isOutcome(value: unknown): value is Outcome {
+  return value === 'not-applied' || value === 'applied' || value === 'unknown'
+}

@@ -1,0 +1,252 @@
+/**
+ * Shared by all commands that talk to a running cluster: where the cluster is, how to connect, and how a command ends.
+ */
+import { constants } from 'node:os'
+import type { Command } from 'commander'
+import { checkClientTls } from '../../../client/base/tls-options.ts'
+import { shownServer } from '../../../client/connection/server-url.ts'
+import type { Client, ClientTlsOptions, Logger } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { hintWhile, printNote } from '../io/output.ts'
+import { collectServers, readToken, splitServers } from '../io/parse.ts'
+import { askHidden } from '../io/password-prompt.ts'
+import { readTextFile } from '../io/text-file.ts'
+import { stopRequest } from '../process/signals.ts'
+import type { AdminCaller } from './admin-client.ts'
+import { contextNamed, readContexts, type SavedContext } from './context-file.ts'
+
+export interface SessionOptions extends Omit<SavedContext, 'servers'> {
+  /** Name of a saved context. */
+  readonly context?: string
+  readonly server?: readonly string[]
+}
+
+/** Where `meshmq dev` listens unless told otherwise. */
+const defaultServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.0.0.1:7103']
+
+/** Kept short, because a person is waiting. */
+const CONNECT_TIMEOUT_MS = 3_000
+/** The same while the node has to check a password, which takes long. */
+const PASSWORD_TIMEOUT_MS = 15_000
+
+export function addSessionOptions(command: Command): Command {
+  return command
+    .option(
+      '-s, --server <url>',
+      'ws:// or wss:// URL of a node, repeatable (MESHMQ_SERVERS; default: ws://127.0.0.1:7101 to :7103)',
+      collectServers,
+    )
+    .option('--context <name>', "saved cluster to talk to ('meshmq context', MESHMQ_CONTEXT)")
+    .option('--token <token>', 'token that the cluster asks its clients for (MESHMQ_TOKEN)')
+    .option('--token-file <file>', 'file with the token')
+    .option('--user <name>', 'user to log in as, in place of a token (MESHMQ_USER)')
+    .option('--password-file <file>', 'file with the password of the user (else MESHMQ_PASSWORD)')
+    .option('--tls-ca <file>', 'authority that has signed the certificates of the nodes, for wss:// (MESHMQ_TLS_CA)')
+    .option('--tls-cert <file>', 'certificate of this client, for a proxy that asks for one')
+    .option('--tls-key <file>', 'private key of that certificate')
+    .option('--tls-servername <host>', 'host that the certificates of the nodes must name, if a tunnel leads to them')
+}
+
+/** A signal ended a command before its work was done. */
+export class Interruption extends Error {
+  readonly signal: NodeJS.Signals
+
+  constructor(signal: NodeJS.Signals) {
+    super(`ended by ${signal}`)
+    this.signal = signal
+  }
+
+  /**
+   * Ends the process by the same signal, because a shell ends a loop around the command only when Ctrl-C ended the
+   * command itself. Process 1 of a container survives its own signal, so it ends with the exit code that a shell would
+   * report.
+   */
+  endProcess(): never {
+    process.removeAllListeners(this.signal)
+    process.kill(process.pid, this.signal)
+    process.exit(128 + constants.signals[this.signal])
+  }
+}
+
+/**
+ * Runs `use` with a connected client. The client is closed whatever happens, so that no message stays with a session
+ * that nobody uses. Ctrl-C, SIGTERM and SIGHUP end `use` with an Interruption.
+ */
+export function withClient<T>(options: SessionOptions, use: (client: Client) => Promise<T>): Promise<T> {
+  return withStoppableClient(options, (client, stop) => Promise.race([use(client), interrupted(stop)]))
+}
+
+/** Like `withClient`, for a command that ends by itself when `stop` is aborted. */
+export async function withStoppableClient<T>(
+  options: SessionOptions,
+  use: (client: Client, stop: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const stop = stopSignal()
+  const client = await openClient(options, stop)
+  try {
+    return await use(client, stop)
+  } finally {
+    await client.close()
+  }
+}
+
+async function openClient(options: SessionOptions, stop: AbortSignal): Promise<Client> {
+  const servers = serversOf(options)
+  const { token, user, password, tls } = await callerOf(options)
+  // The client is loaded only when it is needed. Help and wrong arguments are answered without it.
+  const { connect } = await import('../../../client/index.ts')
+  let isConnected = false
+  // Until there is a connection, the error below says everything.
+  const warn: Logger['warn'] = (message, fields) => {
+    if (isConnected) printWarning(message, fields)
+  }
+  try {
+    const connecting = connect({
+      servers,
+      name: 'meshmq-cli',
+      connectTimeoutMs: password === undefined ? CONNECT_TIMEOUT_MS : PASSWORD_TIMEOUT_MS,
+      signal: stop,
+      logger: { debug() {}, info() {}, warn, error: warn },
+      ...(token === undefined ? {} : { token }),
+      ...(user === undefined ? {} : { user, password: password! }),
+      ...(tls === undefined ? {} : { tls }),
+    })
+    const client = await hintWhile(`waiting for a cluster at ${shown(servers)}`, connecting)
+    isConnected = true
+    return client
+  } catch (error) {
+    throw stop.aborted ? stop.reason : withAdvice(error, options)
+  }
+}
+
+/**
+ * Adds advice to the error when no node answered. A newcomer has no cluster yet; anybody else may have named the wrong
+ * place.
+ */
+export function withAdvice(error: unknown, options: SessionOptions): unknown {
+  if (!(error instanceof MeshError) || error.code !== 'Connection') return error
+  const { outcome } = error
+  const [, ...problems] = error.message.split('; ')
+  if (serversOf(options) === defaultServers && problems.every((problem) => /ECONNREFUSED|no answer$/.test(problem))) {
+    const advice = "start one with 'npx meshmq dev', or name yours with --server or MESHMQ_SERVERS"
+    return new MeshError(error.code, `no cluster answers at ${shown(defaultServers)}: ${advice}`, { outcome })
+  }
+  const context = contextFor(options)
+  const source = context?.servers
+    ? `the context '${context.name}'`
+    : options.server === undefined
+      ? 'MESHMQ_SERVERS'
+      : '--server'
+  const advice = `check that the cluster runs and that ${source} names its nodes`
+  return new MeshError(error.code, `${error.message}; ${advice}`, { outcome })
+}
+
+function shown(servers: readonly string[]): string {
+  return servers.map(shownServer).join(', ')
+}
+
+/** Prints a warning of the client while a command runs, in one line. */
+function printWarning(message: string, fields: Readonly<Record<string, unknown>> = {}): void {
+  const details = Object.entries(fields).flatMap(([name, value]) => {
+    if (value === undefined) return []
+    return [`${name}: ${value instanceof Error || typeof value !== 'object' ? String(value) : JSON.stringify(value)}`]
+  })
+  printNote(details.length === 0 ? message : `${message} (${details.join(', ')})`)
+}
+
+/** Throws MeshError Validation when MESHMQ_SERVERS holds anything but addresses. */
+export function serversOf(options: SessionOptions): readonly string[] {
+  return namedServers(options) ?? contextFor(options)?.servers ?? defaultServers
+}
+
+/** The servers that a flag or a variable names. */
+function namedServers({ server }: SessionOptions): readonly string[] | undefined {
+  return server ?? splitServers('MESHMQ_SERVERS', process.env.MESHMQ_SERVERS)
+}
+
+/**
+ * The saved context that applies. Undefined if other servers are named, since they must not get the token of the context,
+ * unless a flag names the context, too. Throws MeshError.
+ */
+function contextFor(options: SessionOptions): (SavedContext & { readonly name: string }) | undefined {
+  if (options.context === undefined && namedServers(options) !== undefined) return undefined
+  const given = options.context ?? (process.env.MESHMQ_CONTEXT || undefined)
+  const saved = readContexts()
+  const name = given ?? saved.current
+  return name === undefined ? undefined : { name, ...contextNamed(saved, name) }
+}
+
+/** What the command shows to nodes, and which nodes it trusts. Throws MeshError Validation. */
+export async function callerOf(options: SessionOptions): Promise<AdminCaller> {
+  const context = contextFor(options)
+  const { MESHMQ_TOKEN: token, MESHMQ_USER: user, MESHMQ_TLS_CA: tlsCa } = process.env
+  const login =
+    (await loginOf(options, '--token')) ??
+    (await loginOf({ ...(token && { token }), ...(user && { user }) }, 'MESHMQ_TOKEN')) ??
+    (await loginOf(context ?? {}, 'the token of the context'))
+  return { ...login, tls: tlsOf({ ...context, ...(tlsCa && { tlsCa }), ...options }) }
+}
+
+/**
+ * Resolves with undefined if the place names no login. An empty token means none, even if another place has one. Asks
+ * for a password that no file and no variable has.
+ */
+async function loginOf(
+  { token, tokenFile, user, passwordFile }: SessionOptions,
+  source: string,
+): Promise<Omit<AdminCaller, 'tls'> | undefined> {
+  if (token !== undefined) return { token: readToken(source, token) }
+  if (tokenFile !== undefined) return { token: readToken(tokenFile, readOptionFile('--token-file', tokenFile)) }
+  if (user === undefined) return undefined
+  const given =
+    passwordFile === undefined ? process.env.MESHMQ_PASSWORD : readOptionFile('--password-file', passwordFile)
+  if (given === undefined && !process.stdin.isTTY) {
+    throw new MeshError('Validation', `the user '${user}' needs a password: --password-file or MESHMQ_PASSWORD`)
+  }
+  const password = given?.replace(/\r?\n$/, '') ?? (await askHidden(`Password of ${user}: `))
+  return { user, password }
+}
+
+/** Reads a file that a flag, a variable or a saved context has named. */
+function readOptionFile(option: string, file: string): string {
+  try {
+    return readTextFile(file)
+  } catch (cause) {
+    throw new MeshError('Validation', `${option}: ${(cause as Error).message}`, { cause })
+  }
+}
+
+/** An empty --tls-ca means the authorities that Node trusts, even if MESHMQ_TLS_CA is set. */
+function tlsOf(options: SessionOptions): ClientTlsOptions | undefined {
+  const { tlsCa, tlsCert, tlsKey, tlsServername } = options
+  const tls = {
+    ...(tlsCa && { ca: readOptionFile('--tls-ca', tlsCa) }),
+    ...(tlsCert && { cert: readOptionFile('--tls-cert', tlsCert) }),
+    ...(tlsKey && { key: readOptionFile('--tls-key', tlsKey) }),
+    ...(tlsServername && { servername: tlsServername }),
+  }
+  if (Object.keys(tls).length === 0) return undefined
+  checkClientTls(tls)
+  return tls
+}
+
+/** Aborted with an Interruption by the first Ctrl-C, SIGTERM or SIGHUP. A later one ends the process at once. */
+export function stopSignal(): AbortSignal {
+  const controller = new AbortController()
+  void stopRequest().made.then((signal) => controller.abort(new Interruption(signal)))
+  return controller.signal
+}
+
+/** Resolves when the signal is aborted. */
+export function aborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve()
+    else signal.addEventListener('abort', () => resolve(), { once: true })
+  })
+}
+
+/** Rejects with the reason when the signal is aborted. */
+async function interrupted(signal: AbortSignal): Promise<never> {
+  await aborted(signal)
+  throw signal.reason
+}

@@ -1,0 +1,162 @@
+/**
+ * Reads the body of a message for the command line: from an argument, from standard input or from a file.
+ *
+ *     an argument                          is text
+ *     input that is valid UTF-8            is text; --bytes makes it bytes
+ *     any other input                      is bytes, as they are: an image, an archive, text in another code page or in UTF-16
+ *     anything with --json-body            is the value that the JSON stands for
+ */
+import { isUtf8 } from 'node:buffer'
+import { createReadStream } from 'node:fs'
+import type { Readable } from 'node:stream'
+import type { Command } from 'commander'
+import { MeshError } from '../../../wire/errors.ts'
+import { limits } from '../../../wire/limits.ts'
+import { printHint, printNote } from './output.ts'
+import { encodingOf, expandHome } from './text-file.ts'
+
+export interface BodyOptions {
+  readonly file?: string
+  readonly bytes?: boolean
+  readonly jsonBody?: boolean
+}
+
+export interface Content {
+  readonly body: unknown
+  /** About as many bytes as the body takes on its way. */
+  readonly size: number
+}
+
+/** An input, and its name in error messages. */
+export interface Input {
+  readonly name: string
+  readonly stream: Readable
+}
+
+export function addBodyOptions(command: Command): Command {
+  return command
+    .option('-j, --json-body', 'the body is a JSON value, not text')
+    .option('-f, --file <path>', 'read the body from this file')
+    .option('--bytes', 'send standard input or the file as bytes, even if it is valid text')
+}
+
+/** The end of the help of commands that take a body. */
+export const aboutBodies = `
+What consumers get as the body:
+  an argument                     text (a string)
+  - or --file, valid UTF-8        text, unchanged; with --bytes: bytes
+  - or --file, anything else      bytes, unchanged (a Buffer or Uint8Array)
+  any of them with --json-body    the JSON value: an object, a list, a number`
+
+/**
+ * Undefined when there is no body: neither an argument nor a file. Rejects with MeshError Validation or
+ * PayloadTooLarge.
+ */
+export async function readContent(argument: string | undefined, options: BodyOptions): Promise<Content | undefined> {
+  if (options.bytes && options.jsonBody) {
+    throw new MeshError('Validation', 'the body is either --bytes or --json-body, not both')
+  }
+  if (argument !== undefined && options.file !== undefined) {
+    throw new MeshError('Validation', `the body is either '${argument}' or --file, not both`)
+  }
+  if (argument === '-' || options.file !== undefined) {
+    const input = openInput(options.file)
+    return decodeContent(await readAll(input), input.name, options)
+  }
+  if (argument === undefined) return undefined
+  if (options.bytes) throw new MeshError('Validation', '--bytes is for standard input (-) and --file')
+  if (options.jsonBody) return { body: parseJson(argument, 'the body'), size: argument.length }
+  if (looksLikeJson(argument)) printHint('the body is sent as text; with -j (--json-body) consumers get it as JSON')
+  return { body: argument, size: argument.length }
+}
+
+/** Opens the file, or standard input when there is no file. */
+export function openInput(file: string | undefined): Input {
+  if (file !== undefined) return { name: file, stream: createReadStream(expandHome(file)) }
+  if (process.stdin.isTTY) printHint('type here what to send; Ctrl-D on an empty line ends it')
+  return { name: 'standard input', stream: process.stdin }
+}
+
+export function decodeContent(bytes: Buffer, source: string, { jsonBody, bytes: asBytes }: BodyOptions): Content {
+  const size = bytes.length
+  if (jsonBody) return { body: parseJson(decodeJsonText(bytes, source), source), size }
+  return { body: asBytes || !isUtf8(bytes) ? bytes : bytes.toString('utf8'), size }
+}
+
+async function readAll({ name, stream }: Input): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of stream) {
+    bytes += chunk.length
+    if (bytes > limits.messageBytesMax) throw tooLarge(name)
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks)
+}
+
+export function tooLarge(source: string): MeshError {
+  return new MeshError('PayloadTooLarge', `${source} holds more than ${limits.messageBytesMax} bytes`)
+}
+
+/**
+ * Reads JSON in UTF-8 or UTF-16, with or without a byte-order mark. Any other code page would have to be guessed, so it
+ * is refused.
+ */
+function decodeJsonText(bytes: Buffer, source: string): string {
+  const encoding = encodingOf(bytes)
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+  } catch {
+    const where = encoding === 'utf-8' ? `, line ${lineOfForeignBytes(bytes)}` : ''
+    const why = `the text is not valid ${encoding.slice(0, 6).toUpperCase()}`
+    const advice = 'save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8'
+    throw new MeshError('Validation', `${source}${where}: ${why}, so its code page is unknown; ${advice}`)
+  }
+}
+
+/**
+ * Number of the first line that is not UTF-8, from 1. A line feed is never part of another character in UTF-8, so lines
+ * can be checked one by one.
+ */
+function lineOfForeignBytes(bytes: Buffer): number {
+  let line = 1
+  for (let start = 0; ; line++) {
+    const end = bytes.indexOf(0x0a, start)
+    if (end === -1 || !isUtf8(bytes.subarray(start, end))) return line
+    start = end + 1
+  }
+}
+
+function parseJson(text: string, source: string): unknown {
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch (cause) {
+    throw new MeshError('Validation', `${source} is not valid JSON: ${(cause as Error).message}`, { cause })
+  }
+  const rounded = roundedNumber(text)
+  if (rounded !== undefined) {
+    printNote(`${source}: the number ${rounded} arrives rounded, as ${Number(rounded)}; in quotes it keeps all digits`)
+  }
+  return value
+}
+
+/** The first whole number that JSON.parse changes, because a number in JavaScript has about 16 digits. */
+function roundedNumber(json: string): string | undefined {
+  // Strings are matched too, so that the digits in them are skipped.
+  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g)) {
+    if (/^-?\d{16,300}$/.test(token) && BigInt(Number(token)) !== BigInt(token)) return token
+  }
+  return undefined
+}
+
+/** Whether the text is a JSON object or list. Other JSON, such as `42` or `true`, is too often meant as text. */
+function looksLikeJson(text: string): boolean {
+  if (!/^\s*[[{]/.test(text)) return false
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}

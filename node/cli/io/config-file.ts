@@ -1,0 +1,92 @@
+/**
+ * Reads the file of `--config`: JSON with the options of startNode, as people write it by hand. It may have comments,
+ * commas after the last entry, numbers in quotation marks, and lists written as on the command line. For any other
+ * fault the error names the line.
+ *
+ * node/config/config.ts checks whether the values make sense.
+ */
+import { MeshError } from '../../../wire/errors.ts'
+import { collectList, collectMembers, collectTokens } from './parse.ts'
+import { readTextFile } from './text-file.ts'
+
+/** Returns the object in the file. Throws MeshError Validation, which names the line. */
+export function readJsonFile(file: string): Readonly<Record<string, unknown>> {
+  const value = parseJson(file, readTextFile(file))
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    throw new MeshError('Validation', `${file} must hold a JSON object`)
+  }
+  return value as Readonly<Record<string, unknown>>
+}
+
+export function readConfigFile(file: string): Record<string, unknown> {
+  const value = readJsonFile(file)
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, readValue(file, name, each)]))
+}
+
+/** Options that the command line takes as a single text. */
+const lists: Readonly<Record<string, (text: string) => unknown>> = {
+  cluster: (text) => collectMembers(text),
+  tokens: (text) => collectTokens(text),
+  origins: (text) => collectList(text),
+}
+
+function readValue(file: string, name: string, value: unknown): unknown {
+  if (typeof value !== 'string') return value
+  if (/(Ms|Bytes|Max|Min)$/.test(name) && /^\s*\d+\s*$/.test(value)) return Number(value)
+  if (!Object.hasOwn(lists, name)) return value
+  try {
+    return lists[name]!(value)
+  } catch (cause) {
+    throw new MeshError('Validation', `${file}: ${name}: ${(cause as Error).message}`)
+  }
+}
+
+function parseJson(file: string, text: string): unknown {
+  const json = withoutExtras(text)
+  try {
+    return JSON.parse(json)
+  } catch (cause) {
+    const { line, why } = locate(json, cause as Error)
+    throw new MeshError('Validation', `${file} is not valid JSON: line ${line}: ${why}`)
+  }
+}
+
+/**
+ * Replaces comments, and commas after the last entry, by spaces, so that every other character keeps its place. Text in
+ * quotation marks stays as it is.
+ */
+function withoutExtras(text: string): string {
+  const string = /"(?:\\.|[^"\\\n])*"/.source
+  const blank = (pattern: string, from: string) =>
+    from.replace(new RegExp(`(${string})|${pattern}`, 'g'), (all, kept?: string) => kept ?? all.replace(/[^\n]/g, ' '))
+  return blank(/,(?=\s*[}\]])/.source, blank(/\/\/[^\n]*|\/\*[\s\S]*?\*\//.source, text))
+}
+
+/**
+ * Finds the line of a fault, and says what is wrong. Not every error of JSON.parse has a position. So ever shorter
+ * beginnings of the file are parsed: a beginning that lacks the fault fails only at its end, and one that contains the
+ * fault fails before that.
+ */
+function locate(json: string, whole: Error): { line: number; why: string } {
+  const lines = json.split(/\r\n|[\r\n]/)
+  let [clean, faulty] = [0, lines.length]
+  while (faulty - clean > 1) {
+    const middle = (clean + faulty) >> 1
+    if (isFaulty(lines.slice(0, middle).join('\n').trimEnd())) faulty = middle
+    else clean = middle
+  }
+  const why = whole.message.replace(/ in JSON at position .*|(?<=^Unexpected token '.+'), .*/su, '')
+  return { line: faulty, why }
+}
+
+function isFaulty(beginning: string): boolean {
+  try {
+    JSON.parse(beginning)
+    return false
+  } catch (error) {
+    const { message } = error as Error
+    const position = / at position (\d+)/.exec(message)?.[1]
+    const isAtEnd = message.includes('end of JSON input') || Number(position) >= beginning.length
+    return !isAtEnd || message.startsWith('Unterminated')
+  }
+}

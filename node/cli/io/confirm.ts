@@ -1,0 +1,20 @@
+/** Asks the user before a command deletes or moves messages. */
+import { once } from 'node:events'
+import { createInterface } from 'node:readline/promises'
+import { MeshError } from '../../../wire/errors.ts'
+
+/** Resolves if the user agrees. Rejects if not, and if there is nobody to ask. */
+export async function confirm(question: string): Promise<void> {
+  if (!process.stdin.isTTY)
+    throw new MeshError('Validation', 'there is nobody to ask: --yes goes on without a question')
+  const terminal = createInterface({ input: process.stdin, output: process.stderr })
+  try {
+    // Ctrl-C and Ctrl-D close the terminal. Depending on the version of Node, the question then rejects or never ends.
+    const closed = once(terminal, 'close').then(() => '')
+    const answer = await Promise.race([terminal.question(`${question} [y/N] `), closed]).catch(() => '')
+    if (!/^y(es)?$/i.test(answer.trim()))
+      throw new MeshError('Aborted', 'nothing was changed', { outcome: 'not-applied' })
+  } finally {
+    terminal.close()
+  }
+}

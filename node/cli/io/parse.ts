@@ -1,0 +1,106 @@
+/** Turns arguments into values, for commander. If an argument is wrong, the error says why in a sentence. */
+import { InvalidArgumentError, Option } from 'commander'
+import { shownServer } from '../../../client/connection/server-url.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { logLevels } from '../../logging/logger.ts'
+
+/** A whole number from `least` to `most`. */
+export function parseInteger(least: number, most: number = Number.MAX_SAFE_INTEGER) {
+  return (text: string): number => {
+    const value = Number(text)
+    if (/^\d+$/.test(text) && value >= least && value <= most) return value
+    const upTo = most === Number.MAX_SAFE_INTEGER ? ` of at least ${least}` : ` from ${least} to ${most}`
+    throw new InvalidArgumentError(`It must be a whole number${upTo}.`)
+  }
+}
+
+/** Reads a date with or without a time, such as 2027-01-31 or 2027-01-31T09:00Z. Without a zone it is a local time. */
+export function parseTime(text: string): Date {
+  const parts = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:?\d\d)?)?$/.exec(text)
+  const [, day = '', time = '00:00', zone = ''] = parts ?? []
+  const date = new Date(`${day}T${time}${zone}`)
+  // A day that its month does not have would become one of the next month.
+  const isDay = new Date(`${day}T00:00Z`).getUTCDate() === Number(day.slice(8))
+  if (parts !== null && isDay && !Number.isNaN(date.getTime())) return date
+  throw new InvalidArgumentError('It must be a date, or a date and a time, such as 2027-01-31T09:00.')
+}
+
+/** The option `--log-level`, which accepts the levels that a logger knows. */
+export function logLevelOption(text: string): Option {
+  return new Option('--log-level <level>', text).choices(logLevels)
+}
+
+/** Reads an option that may be given several times, each time with several values between commas. */
+export function collectList(text: string, previous: readonly string[] = []): string[] {
+  const values = text.split(',').map((value) => value.trim())
+  if (values.includes('')) throw new InvalidArgumentError('An entry is empty.')
+  return [...previous, ...values]
+}
+
+/**
+ * Reads tokens with commas between them. A text with a comma may also be a single token, so the whole text is accepted
+ * too. That is safe: a client that sends the whole text knows all of its parts.
+ */
+export function collectTokens(text: string, previous: readonly string[] = []): string[] {
+  const whole = text.trim()
+  const parts = collectList(text, previous)
+  return whole.includes(',') && !/\s/.test(whole) ? [...parts, whole] : parts
+}
+
+/** Reads URLs of nodes, in the form that `collectList` takes. */
+export function collectServers(text: string, previous: readonly string[] = []): string[] {
+  const servers = collectList(text, previous)
+  const problem = problemOfServers(servers)
+  if (problem !== undefined) throw new InvalidArgumentError(problem)
+  return servers
+}
+
+/**
+ * Reads URLs of nodes from an environment variable. Commas, spaces and line feeds separate them, also several in a row,
+ * since such a variable is often put together by a script. Undefined when the variable names none. Throws MeshError
+ * Validation.
+ */
+export function splitServers(variable: string, text = ''): string[] | undefined {
+  const servers = text.split(/[\s,]+/).filter((server) => server !== '')
+  const problem = problemOfServers(servers)
+  if (problem !== undefined) throw new MeshError('Validation', `${variable} is wrong: ${problem}`)
+  return servers.length === 0 ? undefined : servers
+}
+
+function problemOfServers(servers: readonly string[]): string | undefined {
+  const wrong = servers.find((server) => !/^wss?:\/\//i.test(server) || !URL.canParse(server))
+  return wrong === undefined ? undefined : `'${shownServer(wrong)}' is not a ws:// or wss:// address.`
+}
+
+/**
+ * A token without the white space around it. A file or a variable often adds some, and nodes remove it too. Undefined
+ * when nothing is left. Throws MeshError Validation.
+ */
+export function readToken(source: string, text = ''): string | undefined {
+  const token = text.trim()
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are looked for
+  if (/[\x00-\x1f\x7f]/.test(token)) {
+    throw new MeshError('Validation', `${source} holds a line feed or another control character: it must be one token`)
+  }
+  return token === '' ? undefined : token
+}
+
+/** Reads `key=value`, repeatable. */
+export function collectHeader(text: string, previous: Readonly<Record<string, string>> = {}): Record<string, string> {
+  const at = text.indexOf('=')
+  if (at < 1) throw new InvalidArgumentError('It must be key=value.')
+  return { ...previous, [text.slice(0, at)]: text.slice(at + 1) }
+}
+
+/** Reads `n1=ws://host:port,n2=…`, repeatable. */
+export function collectMembers(text: string, previous: Readonly<Record<string, string>> = {}): Record<string, string> {
+  const members = { ...previous }
+  for (const member of collectList(text)) {
+    const at = member.indexOf('=')
+    if (at < 1) throw new InvalidArgumentError('It must be a list such as n1=ws://127.0.0.1:7101,n2=ws://…')
+    const id = member.slice(0, at)
+    if (Object.hasOwn(members, id)) throw new InvalidArgumentError(`It names '${id}' twice.`)
+    members[id] = member.slice(at + 1)
+  }
+  return members
+}

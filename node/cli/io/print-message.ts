@@ -1,0 +1,91 @@
+/**
+ * Messages as `meshmq sub` and `meshmq queue receive` print them:
+ *
+ *     for people      topic and body on a line
+ *     --json          one JSON object a line
+ *     --raw           the body alone, byte by byte
+ */
+import { type Command, Option } from 'commander'
+import type { StoredMessage } from '../../../client/index.ts'
+import { formatBody, printBytes, printJson, printLine } from './output.ts'
+
+export interface PrintOptions {
+  readonly json?: boolean
+  readonly raw?: boolean
+}
+
+/** Prints a message, whether somebody holds it or not. */
+export type PrintMessage = (message: StoredMessage) => Promise<void>
+
+export function addPrintOptions(command: Command): Command {
+  return command
+    .option(
+      '--json',
+      'one JSON object a line: id, topic, attempt, timestamp, headers, priority, body, and key, contentType and deadLetters if there are any',
+    )
+    .addOption(new Option('--raw', 'the body alone, as it was published, without a line feed').conflicts('json'))
+}
+
+/** A part of the help of commands that print messages. */
+export const aboutPrinting = `
+Each message is a line with its topic and its body. On a terminal:
+  orders.created hello                text
+  orders.created {"id":1}             a JSON value, such as an object
+  orders.created "{\\"id\\":1}"         text that reads like JSON
+  orders.created <4 bytes> Y2Fm6Q==   bytes, in base64
+In a pipe text is printed as it is, and any other value as JSON. There, and with --json,
+bytes are {"type":"Buffer","data":[99,97,…]}; --raw writes the bytes.`
+
+export function printerOf({ json, raw }: PrintOptions): PrintMessage {
+  if (json) return printAsJson
+  return raw ? printRaw : printAsText
+}
+
+function printAsText(message: StoredMessage): Promise<void> {
+  return printLine(`${message.topic} ${describeBody(bodyOf(message))}`)
+}
+
+function printAsJson(message: StoredMessage): Promise<void> {
+  const { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority } = message
+  const body = bodyOf(message)
+  const history = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
+  const fields = { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority, body }
+  return printJson({ ...fields, ...history })
+}
+
+/** Prints bytes as they are, also those with a content type, text in UTF-8, and any other value as JSON. */
+export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | 'raw'>): Promise<void> {
+  if (message.contentType !== undefined) return printBytes(message.raw)
+  const body = bodyOf(message)
+  return printBytes(body instanceof Uint8Array ? body : formatBody(body))
+}
+
+/** Returns the bytes of a body that cannot be decoded, such as bad JSON. Operators look for such messages. */
+function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
+  try {
+    return message.body
+  } catch {
+    return message.raw
+  }
+}
+
+/**
+ * On a terminal the text shows what kind of value the body is. Scripts get what they have always got: text as it is,
+ * and everything else as JSON.
+ */
+export function describeBody(body: unknown, isForPeople = process.stdout.isTTY === true): string {
+  if (!isForPeople) return formatBody(body)
+  if (typeof body === 'string') return readsAsJson(body) ? JSON.stringify(body) : body
+  if (!(body instanceof Uint8Array)) return formatBody(body)
+  return `<${body.length} ${body.length === 1 ? 'byte' : 'bytes'}> ${Buffer.from(body).toString('base64')}`
+}
+
+function readsAsJson(text: string): boolean {
+  if (!/^\s*(?:["[{\d-]|true|false|null)/.test(text)) return false
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,63 @@
+/** Reads the lines of an input, one by one while it grows: `tail -f app.log | meshmq pub logs --lines`. */
+import { limits } from '../../../wire/limits.ts'
+import { type Input, tooLarge } from './body.ts'
+
+const LINE_FEED = 0x0a
+const CARRIAGE_RETURN = 0x0d
+
+/**
+ * Yields lines without their ends. A line ends with a line feed or, from Windows, a carriage return and a line feed;
+ * the last line needs no end. A byte-order mark is not part of the first line, and lines in UTF-16 are turned into
+ * UTF-8. Throws MeshError PayloadTooLarge for a line that no message can hold.
+ */
+export async function* readLines({ name, stream }: Input): AsyncGenerator<Buffer> {
+  let open: Buffer[] = []
+  let openBytes = 0
+  let count = 0
+  const take = (): Buffer => {
+    const line = Buffer.concat(open)
+    open = []
+    openBytes = 0
+    count += 1
+    return line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line
+  }
+  for await (const chunk of withoutMark(stream)) {
+    let start = 0
+    for (let end = chunk.indexOf(LINE_FEED); end !== -1; end = chunk.indexOf(LINE_FEED, start)) {
+      open.push(chunk.subarray(start, end))
+      yield take()
+      start = end + 1
+    }
+    if (start === chunk.length) continue
+    open.push(chunk.subarray(start))
+    openBytes += chunk.length - start
+    if (openBytes > limits.messageBytesMax) throw tooLarge(`${name}, line ${count + 1},`)
+  }
+  if (openBytes > 0) yield take()
+}
+
+/** Removes a byte-order mark, and turns UTF-16 into UTF-8. Without a mark the bytes stay as they are. */
+async function* withoutMark(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let head: Buffer | undefined = Buffer.alloc(0)
+  let decoder: TextDecoder | undefined
+  for await (const chunk of stream) {
+    let bytes = chunk
+    if (head !== undefined) {
+      bytes = Buffer.concat([head, chunk])
+      // It waits for more bytes only while they may complete a mark.
+      head = bytes.length < 3 && [0xef, 0xfe, 0xff].includes(bytes[0]!) ? bytes : undefined
+      if (head !== undefined) continue
+      const encoding = markedEncoding(bytes)
+      if (encoding === 'utf-8') bytes = bytes.subarray(3)
+      else if (encoding !== undefined) decoder = new TextDecoder(encoding)
+    }
+    yield decoder === undefined ? bytes : Buffer.from(decoder.decode(bytes, { stream: true }))
+  }
+  if (head !== undefined) yield head
+}
+
+function markedEncoding(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | undefined {
+  if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) return 'utf-8'
+  if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le'
+  return bytes[0] === 0xfe && bytes[1] === 0xff ? 'utf-16be' : undefined
+}

@@ -1,0 +1,149 @@
+/**
+ * `meshmq cert`: makes certificates for nodes, and the authority that signs them, in one folder. The authority is made
+ * once. Later calls use it again, so certificates can be renewed and added.
+ */
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import path from 'node:path'
+import { type Command, InvalidArgumentError } from 'commander'
+import { MeshError } from '../../../wire/errors.ts'
+import { printJson, printLine } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+import { expandHome } from '../io/text-file.ts'
+import type { Issued } from './make-certificates.ts'
+
+interface CertCommandOptions {
+  readonly out: string
+  readonly days: number
+  readonly json?: boolean
+}
+
+/** A node, and where its callers reach it. */
+interface Named {
+  readonly name: string
+  readonly hosts: readonly string[]
+}
+
+export interface CertificateFiles {
+  readonly name: string
+  readonly hosts: readonly string[]
+  readonly cert: string
+  readonly key: string
+  readonly ends: Date
+}
+
+const DAY_MS = 24 * 3_600_000
+const AUTHORITY_DAYS = 3650
+/** A certificate begins this long ago, because the clocks of some machines are behind. Milliseconds. */
+const CLOCK_SPARE_MS = DAY_MS
+/** One part of the name of a host. */
+const label = '[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?'
+/** Clients accept a star only in front of two parts or more. */
+const hostPattern = new RegExp(`^(\\*\\.${label}\\.)?${label}(\\.${label})*$`)
+
+export function addCertCommand(program: Command): void {
+  program
+    .command('cert')
+    .description('make TLS certificates for nodes, and an authority that signs them')
+    .argument('<nodes...>', 'NAME=HOST,… of each node: the names and addresses in its URLs', collectNodes)
+    .option('--out <dir>', 'folder for the files', 'certs')
+    .option('--days <n>', 'how long the certificates are valid', parseInteger(1, AUTHORITY_DAYS), 365)
+    .option('--json', 'print a JSON object')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ meshmq cert n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3,queue.example.com
+  $ meshmq cert n2=10.0.0.2                         # renews one, with the same authority
+
+Each node needs its own two files and ca.pem, and clients need ca.pem. Whoever has ca-key.pem can join the cluster.`,
+    )
+    .action(runCert)
+}
+
+function collectNodes(text: string, previous: readonly Named[] = []): Named[] {
+  const [, name, list] = /^([A-Za-z0-9][A-Za-z0-9_-]*)=(.+)$/.exec(text) ?? []
+  if (name === undefined || list === undefined) {
+    throw new InvalidArgumentError('It must be a node with its hosts, such as n1=10.0.0.1,n1.example.com.')
+  }
+  if (name === 'ca') throw new InvalidArgumentError("The name 'ca' is taken: its file holds the authority.")
+  if (previous.some((other) => other.name === name)) throw new InvalidArgumentError(`It names '${name}' twice.`)
+  const hosts = list.split(',').map((host) => host.trim().replace(/^\[(.*)\]$/, '$1'))
+  const wrong = hosts.find((host) => isIP(host) === 0 && !hostPattern.test(host))
+  if (wrong !== undefined) throw new InvalidArgumentError(`'${wrong}' is neither the name of a host nor an address.`)
+  return [...previous, { name, hosts }]
+}
+
+async function runCert(nodes: readonly Named[], { out, days, json }: CertCommandOptions): Promise<void> {
+  const folder = expandHome(out)
+  const made = await writeCertificates(folder, nodes, days)
+  const ca = path.join(folder, 'ca.pem')
+  if (json) return printJson({ ca, certificates: made })
+  for (const { name, hosts, cert, ends } of made) {
+    await printLine(`${name}  ${cert}  until ${ends.toISOString().slice(0, 10)}  for ${hosts.join(', ')}`)
+  }
+  const [{ cert, key }] = made as [CertificateFiles]
+  await printLine(`\nStart a node with:  --tls-cert ${cert} --tls-key ${key} --tls-ca ${ca}`)
+  await printLine(`Clients:            --server wss://${hostOf(nodes[0]!)}:7101 --tls-ca ${ca}`)
+}
+
+function hostOf({ hosts: [host = ''] }: Named): string {
+  return isIP(host) === 6 ? `[${host}]` : host
+}
+
+/** Writes a certificate and a key for each node, and first the authority if the folder has none. */
+export async function writeCertificates(
+  folder: string,
+  nodes: readonly Named[],
+  days: number,
+): Promise<CertificateFiles[]> {
+  // The packages are large, and only this command needs them.
+  const { makeAuthority, makeCertificate } = await import('./make-certificates.ts')
+  mkdirSync(folder, { recursive: true })
+  const nowMs = Date.now()
+  const lasting = (most: number) => ({
+    notBefore: new Date(nowMs - CLOCK_SPARE_MS),
+    notAfter: new Date(nowMs + most * DAY_MS),
+  })
+  let authority = readAuthority(folder)
+  if (authority === undefined) {
+    authority = await makeAuthority('meshmq test authority', lasting(AUTHORITY_DAYS))
+    writePair(folder, 'ca', authority)
+  }
+  const made: CertificateFiles[] = []
+  for (const { name, hosts } of nodes) {
+    const validity = lasting(days)
+    const files = writePair(folder, name, await makeCertificate(authority, hosts, validity))
+    made.push({ name, hosts, ...files, ends: validity.notAfter })
+  }
+  return made
+}
+
+/** Throws MeshError `Precondition` if the folder holds an authority that cannot sign. */
+function readAuthority(folder: string): Issued | undefined {
+  const { cert, key } = filesOf(folder, 'ca')
+  if (existsSync(cert) && existsSync(key)) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }
+  if (!existsSync(cert) && !existsSync(key)) return undefined
+  const missing = existsSync(cert) ? key : cert
+  throw new MeshError('Precondition', `${missing} is missing: bring it back, or use another folder with --out`)
+}
+
+function filesOf(folder: string, name: string) {
+  return { cert: path.join(folder, `${name}.pem`), key: path.join(folder, `${name}-key.pem`) }
+}
+
+function writePair(folder: string, name: string, { cert, key }: Issued) {
+  const files = filesOf(folder, name)
+  replaceFile(files.key, key, 0o600)
+  replaceFile(files.cert, cert, 0o644)
+  return files
+}
+
+/** A node that reads the file meanwhile finds the old one or the new one as a whole. */
+function replaceFile(file: string, text: string, mode: number): void {
+  const fresh = `${file}.new`
+  // An old file would keep its own mode.
+  rmSync(fresh, { force: true })
+  writeFileSync(fresh, text, { mode })
+  renameSync(fresh, file)
+}

@@ -1,0 +1,36 @@
+/** `meshmq queue peek`: prints the first messages of a queue without taking them. */
+import type { Command } from 'commander'
+import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { example, printNote } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+import { aboutPrinting, addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
+
+/** The most messages that a node shows at once. */
+export const PEEKED_MAX = 100
+
+interface PeekCommandOptions extends SessionOptions, PrintOptions {
+  readonly max: number
+}
+
+export function addPeekCommand(queue: Command): void {
+  const command = queue
+    .command('peek')
+    .description('print the first waiting messages of a queue, and leave them untouched')
+    .argument('<name>', 'name of the queue')
+    .option('--max <n>', 'how many messages at most', parseInteger(1, PEEKED_MAX), 1)
+    .addHelpText('after', example('meshmq queue peek billing --max 10', aboutPrinting.trim()))
+  addSessionOptions(addPrintOptions(command)).action(peek)
+}
+
+function peek(name: string, options: PeekCommandOptions): Promise<void> {
+  return withClient(options, async (client) => {
+    const queue = client.queue(name)
+    const messages = await queue.peek({ max: options.max })
+    const print = printerOf(options)
+    for (const message of messages) await print(message)
+    if (messages.length > 0 || options.json) return
+    const { unsettled, delayed } = await queue.stats()
+    const others = unsettled + delayed === 0 ? '' : ` (${unsettled} with consumers, ${delayed} delayed)`
+    printNote(`no message waits in the queue '${name}'${others}`)
+  })
+}

@@ -1,0 +1,269 @@
+/** `meshmq pub` and `meshmq queue send`: publish messages, and say so once a majority has them on disk. */
+import { addAbortSignal } from 'node:stream'
+import { type Command, Option } from 'commander'
+import type { Client, PubAck, PublishOptions } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { limits } from '../../../wire/limits.ts'
+import { topicMatches } from '../../../wire/model/topic-match.ts'
+import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
+import {
+  aboutBodies,
+  addBodyOptions,
+  type BodyOptions,
+  type Content,
+  decodeContent,
+  openInput,
+  readContent,
+} from '../io/body.ts'
+import { UnderWay } from '../io/concurrency-limit.ts'
+import { printHint, printJson, printLine, printNote } from '../io/output.ts'
+import { collectHeader, parseInteger, parseTime } from '../io/parse.ts'
+import { readLines } from '../io/read-lines.ts'
+
+interface PublishCommandOptions extends SessionOptions, BodyOptions {
+  readonly count: number
+  readonly lines?: boolean
+  readonly header?: Readonly<Record<string, string>>
+  readonly delay?: number
+  readonly at?: Date
+  readonly ttl?: number
+  readonly key?: string
+  readonly priority?: number
+  readonly requireQueue?: boolean
+  readonly dedupId?: string
+  readonly json?: boolean
+}
+
+interface Published {
+  /** Without messages that the cluster had stored before. */
+  readonly published: number
+  /** Undefined when nothing was published. */
+  readonly lastId: string | undefined
+}
+
+/** Where the messages go: to a topic, or into one queue. */
+interface Destination {
+  publish(client: Client, body: unknown, options: PublishOptions): Promise<PubAck>
+  /** Returns a hint for the user if nobody gets the messages. */
+  hint(client: Client, which: string): Promise<string | undefined>
+}
+
+/**
+ * Limit for messages without an outcome, in bytes: enough to fill frames, and few enough to stop soon on an error. The client itself
+ * refuses above 64 MiB.
+ */
+const UNDER_WAY_BYTES = 16 * 1024 * 1024
+/** Bytes that each message counts beside its body. So about a thousand small ones are under way at a time. */
+const MESSAGE_BYTES = 16 * 1024
+
+const aboutMessages = `${aboutBodies}
+
+With --lines each line is a message of its own, and is sent at once. The line end
+(LF or CR LF) is not sent. With --json-body blank lines are skipped.`
+
+export function addPublishCommand(program: Command): void {
+  const command = program
+    .command('pub')
+    .alias('publish')
+    .description('publish a message (or the same one several times)')
+    .argument('<topic>', 'such as orders.created')
+  addMessageOptions(command, toTopic)
+    .option('--require-queue', 'fail if no queue is bound to the topic')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ meshmq pub orders.created 'hello'
+  $ meshmq pub orders.created '{"id":1}' -j --header tenant=acme
+  $ meshmq pub load.test x --count 100000
+  $ meshmq pub invoices --file invoice.xml
+  $ cat invoice.xml | meshmq pub invoices -
+  $ tail -f app.log | meshmq pub logs --lines
+${aboutMessages}`,
+    )
+}
+
+export function addSendCommand(queue: Command): void {
+  const command = queue
+    .command('send')
+    .description('put a message into one queue, whatever it is bound to')
+    .argument('<name>', 'name of the queue')
+  addMessageOptions(command, toQueue).addHelpText(
+    'after',
+    `
+Examples:
+  $ meshmq queue send emails '{"to":"jo@example.com"}' -j
+  $ meshmq queue send images --file a.png
+${aboutMessages}`,
+  )
+}
+
+function toTopic(topic: string): Destination {
+  return {
+    publish: (client, body, options) => client.publish(topic, body, options),
+    hint: async (client, which) =>
+      (await hasQueue(client, topic))
+        ? undefined
+        : `no queue is bound to '${topic}', so nobody gets ${which}; bind one first: meshmq queue bind NAME '${topic}'`,
+  }
+}
+
+function toQueue(name: string): Destination {
+  return {
+    publish: (client, body, options) => client.queue(name).send(body, options),
+    hint: async () => undefined,
+  }
+}
+
+/** Adds the body, its options and the action to a command whose first argument is the destination. */
+function addMessageOptions(command: Command, destinationOf: (name: string) => Destination): Command {
+  command
+    .argument('[body]', 'text; - reads standard input (default: an empty text)')
+    .option('-n, --count <n>', 'how many times', parseInteger(1), 1)
+    .option('-H, --header <key=value>', 'a header, repeatable', collectHeader)
+    .option('--key <text>', 'messages with the same key are handled one after the other, in order')
+    .option('--priority <n>', 'higher ones are handled first (default: 4)', parseInteger(0, limits.priorityMax))
+    .option('--delay <ms>', 'the message comes to its queues only after this time', parseInteger(0, limits.ageMsMax))
+    .addOption(
+      new Option('--at <time>', 'the message comes to its queues at this time, such as 2027-01-31T09:00')
+        .argParser(parseTime)
+        .conflicts('delay'),
+    )
+    .option('--ttl <ms>', 'a message that waits for longer becomes a dead letter', parseInteger(1, limits.ageMsMax))
+    .addOption(
+      new Option('--dedup-id <id>', 'store the message only if none with this id came in the last 5 minutes').conflicts(
+        ['count', 'lines'],
+      ),
+    )
+  addBodyOptions(command)
+    .addOption(
+      new Option('-l, --lines', 'one message for each line of standard input or of the file').conflicts('count'),
+    )
+    .option('--json', 'print the result as JSON: published, lastId')
+  return addSessionOptions(command).action((name: string, body: string | undefined, options: PublishCommandOptions) =>
+    (options.lines ? publishLines : publishBody)(destinationOf(name), body, options),
+  )
+}
+
+async function publishBody(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
+  const content = (await readContent(argument, options)) ?? emptyContent(options)
+  await withClient(options, async (client) => {
+    // This question runs beside the publish, so that it costs no time of its own.
+    const [result, hint] = await Promise.all([publishMany(client, to, content, options), hintFor(client, to, options)])
+    await tellResult(result, hint, options)
+  })
+}
+
+function emptyContent({ jsonBody }: PublishCommandOptions): Content {
+  if (jsonBody) throw new MeshError('Validation', '--json-body needs a body: JSON knows no empty value')
+  if (!process.stdin.isTTY) printHint("the body is empty; '-' as the body reads standard input")
+  return { body: '', size: 0 }
+}
+
+async function publishMany(
+  client: Client,
+  to: Destination,
+  { body, size }: Content,
+  options: PublishCommandOptions,
+): Promise<Published> {
+  const { count } = options
+  const underWay = new UnderWay(UNDER_WAY_BYTES)
+  let lastId: string | undefined
+  let published = 0
+  const publish = async (number: number) => {
+    const { id, duplicate } = await to.publish(client, body, publishOptions(options))
+    if (!duplicate) published++
+    if (number === count) lastId = id
+  }
+  for (let number = 1; number <= count; number++) await underWay.add(publish(number), size + MESSAGE_BYTES)
+  await underWay.settled()
+  return { published, lastId }
+}
+
+async function publishLines(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
+  if (argument !== undefined && (argument !== '-' || options.file !== undefined)) {
+    throw new MeshError(
+      'Validation',
+      '--lines takes the bodies from standard input or from --file, not from an argument',
+    )
+  }
+  await withStoppableClient(options, async (client, stop) => {
+    const [result, hint] = await Promise.all([publishEach(client, to, options, stop), hintFor(client, to, options)])
+    await tellResult(result, hint, options)
+  })
+}
+
+/** Publishes line by line. If a line cannot be sent, the lines before it are published, and the error says how many. */
+async function publishEach(
+  client: Client,
+  to: Destination,
+  options: PublishCommandOptions,
+  stop: AbortSignal,
+): Promise<Published> {
+  const input = openInput(options.file)
+  // When the signal is aborted, the loop over the lines ends with an error.
+  addAbortSignal(stop, input.stream)
+  const underWay = new UnderWay(UNDER_WAY_BYTES)
+  let published = 0
+  let lastId: string | undefined
+  const publish = async (body: unknown) => {
+    try {
+      lastId = (await to.publish(client, body, publishOptions(options))).id
+      published += 1
+    } catch (error) {
+      // The input ends here, because the next line may take long to come.
+      input.stream.destroy(error as Error)
+      throw error
+    }
+  }
+  try {
+    let number = 0
+    for await (const line of readLines(input)) {
+      number += 1
+      if (options.jsonBody && line.toString('latin1').trim() === '') continue
+      const { body, size } = decodeContent(line, `${input.name}, line ${number}`, options)
+      await underWay.add(publish(body), size + MESSAGE_BYTES)
+    }
+    await underWay.settled()
+  } catch (error) {
+    await underWay.settled().catch(() => {})
+    if (stop.aborted) {
+      printNote(`stopped after ${published} published messages`)
+      throw stop.reason
+    }
+    if (published === 0 || !(error instanceof MeshError)) throw error
+    const message = `${error.message}; ${published} messages were published before`
+    throw new MeshError(error.code, message, { outcome: error.outcome, cause: error })
+  }
+  return { published, lastId }
+}
+
+function publishOptions(options: PublishCommandOptions): PublishOptions {
+  const { header = {}, key, priority, delay: delayMs, at: deliverAt, ttl: ttlMs, requireQueue, dedupId } = options
+  const given = Object.entries({ key, priority, delayMs, deliverAt, ttlMs, requireQueue, dedupId }).filter(
+    ([, value]) => value !== undefined,
+  )
+  return { headers: header, ...Object.fromEntries(given) }
+}
+
+async function tellResult(result: Published, hint: string | undefined, { count, lines, json }: PublishCommandOptions) {
+  if (json) return printJson(result)
+  const { published, lastId } = result
+  if (count > 1 || lines) await printLine(`published ${published} messages`)
+  else await printLine(published === 0 ? `published before as ${lastId}` : `published ${lastId}`)
+  if (hint !== undefined && published > 0) printNote(hint)
+}
+
+async function hintFor(client: Client, to: Destination, { count, lines, json }: PublishCommandOptions) {
+  return json ? undefined : to.hint(client, count === 1 && !lines ? 'this message' : 'these messages')
+}
+
+/** Whether any queue, also one of a subscriber, gets the messages of this topic. True when this is not known. */
+async function hasQueue(client: Client, topic: string): Promise<boolean> {
+  try {
+    const queues = await client.admin.queues({ consistent: true })
+    return queues.some(({ bindings }) => bindings.some((pattern) => topicMatches(pattern, topic)))
+  } catch {
+    return true
+  }
+}

@@ -1,0 +1,71 @@
+/** `meshmq reply`: answers requests with a fixed body, or with their own. */
+import type { Command } from 'commander'
+import type { Client } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { aborted, addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
+import { aboutBodies, addBodyOptions, type BodyOptions, readContent } from '../io/body.ts'
+import { outputFailed, printHint, printJson, printLine } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+import { describeBody } from '../io/print-message.ts'
+
+interface ReplyCommandOptions extends SessionOptions, BodyOptions {
+  readonly echo?: boolean
+  readonly count?: number
+  readonly json?: boolean
+}
+
+export function addReplyCommand(program: Command): void {
+  const command = program
+    .command('reply')
+    .description('answer requests; several responders share them')
+    .argument('<pattern>', 'the topics to answer; * stands for one word, # for any number')
+    .argument('[body]', 'the answer; - reads standard input')
+    .option('--echo', 'answer with the body of the request')
+    .option('-n, --count <n>', 'end after this many answers', parseInteger(1))
+  addBodyOptions(command).option('--json', 'print each request as JSON: topic, headers, body')
+  addSessionOptions(command).addHelpText(
+    'after',
+    `
+Examples:
+  $ meshmq reply price.quote '{"price":3}' -j
+  $ meshmq reply 'test.#' --echo
+${aboutBodies}
+
+The command prints each request. Ctrl-C ends it.`,
+  )
+  command.action(async (pattern: string, argument: string | undefined, options: ReplyCommandOptions) => {
+    if ((argument === undefined && options.file === undefined) === (options.echo !== true)) {
+      throw new MeshError('Validation', 'reply takes either a body or --echo')
+    }
+    const answer = await readContent(argument, options)
+    await withStoppableClient(options, (client, stop) => answerRequests(client, pattern, answer?.body, options, stop))
+  })
+}
+
+async function answerRequests(
+  client: Client,
+  pattern: string,
+  answer: unknown,
+  options: ReplyCommandOptions,
+  stop: AbortSignal,
+): Promise<void> {
+  const { count = Number.POSITIVE_INFINITY } = options
+  let answered = 0
+  let finish = () => {}
+  const enough = new Promise<void>((resolve) => {
+    finish = resolve
+  })
+  await client.respond(pattern, async (request) => {
+    const { topic, headers, body } = request
+    // A request that cannot be printed is answered all the same, and is the last one: see below.
+    const printed = options.json ? printJson({ topic, headers, body }) : printLine(`${topic} ${describeBody(body)}`)
+    await printed.catch(() => {})
+    answered += 1
+    if (answered >= count) finish()
+    return options.echo === true ? body : answer
+  })
+  printHint(`answering requests to '${pattern}'; Ctrl-C ends it`)
+  await Promise.race([enough, aborted(stop), aborted(outputFailed)])
+  // Answers under way are sent before the connection closes.
+  await client.drain()
+}

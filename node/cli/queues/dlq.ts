@@ -1,0 +1,177 @@
+/** `meshmq dlq`: shows dead letters, which are messages that failed for good, and sends them back to work. */
+import { type Command, Option } from 'commander'
+import { DEFAULT_DEAD_LETTER_QUEUE } from '../../../client/admin/dead-letter-counts.ts'
+import type {
+  Client,
+  DeadLetterCount,
+  DeathReason,
+  LocatedDeadLetterCount,
+  StoredMessage,
+} from '../../../client/index.ts'
+import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
+import { confirm } from '../io/confirm.ts'
+import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+import { addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
+import { PEEKED_MAX } from '../messages/peek.ts'
+import { addMovingOptions, follow } from './move.ts'
+
+interface DlqOptions extends SessionOptions {
+  readonly queue?: string
+  readonly json?: boolean
+}
+
+interface Filter {
+  readonly origin?: string
+  readonly reason?: DeathReason
+}
+
+const aboutRedrive = `Without --origin and --queue it moves only those in ${DEFAULT_DEAD_LETTER_QUEUE}.
+Ctrl-C ends the redrive.`
+
+export function addDlqCommands(program: Command): void {
+  const dlq = program.command('dlq').description('show dead letters, and send them back to work')
+  const list = dlq
+    .command('ls')
+    .alias('list')
+    .description('count dead letters by the queue that they came from')
+    .option('--json', 'print a JSON array')
+    .addHelpText('after', example('meshmq dlq ls'))
+  addQueueOption(list).action(listDeadLetters)
+  const show = dlq
+    .command('show')
+    .description('print dead letters with their errors, and leave them where they are')
+    .option('--max <n>', 'how many messages at most', parseInteger(1, PEEKED_MAX), 10)
+    .addHelpText('after', example('meshmq dlq show --origin billing --max 3'))
+  addFilter(addQueueOption(addPrintOptions(show))).action(showDeadLetters)
+  const redrive = dlq
+    .command('redrive')
+    .description('move dead letters back to the queues that they came from')
+    .option('--to <queue>', 'move them to this queue instead')
+    .addHelpText('after', example('meshmq dlq redrive --origin billing --rate 100', aboutRedrive))
+  addFilter(addQueueOption(addMovingOptions(redrive))).action(redriveDeadLetters)
+  dlq.addHelpText(
+    'after',
+    `
+Examples:
+  $ meshmq dlq ls
+  $ meshmq dlq show --origin billing
+  $ meshmq dlq redrive --origin billing`,
+  )
+}
+
+function addQueueOption(command: Command): Command {
+  return addSessionOptions(command.option('-q, --queue <name>', 'only the dead letters that wait in this queue'))
+}
+
+function addFilter(command: Command): Command {
+  return command
+    .option('--origin <queue>', 'only those that came from this queue')
+    .addOption(new Option('--reason <reason>', 'only those that left it for this reason').choices(deathReasons))
+}
+
+/** Counts the dead letters in one queue, or in all. */
+async function countIn(
+  client: Client,
+  queue: string | undefined,
+  signal?: AbortSignal,
+): Promise<LocatedDeadLetterCount[]> {
+  const options = signal && { signal }
+  if (queue === undefined) return await client.deadLetterCounts(options)
+  const counts = await client.queue(queue).deadLetterCounts(options)
+  return counts.map((count) => ({ ...count, deadLetterQueue: queue }))
+}
+
+function queuesOf(counts: readonly LocatedDeadLetterCount[]): string[] {
+  return [...new Set(counts.map(({ deadLetterQueue }) => deadLetterQueue))]
+}
+
+async function listDeadLetters({ queue, json, ...options }: DlqOptions): Promise<void> {
+  const counts = await withClient(options, (client) => countIn(client, queue))
+  if (json) return printJson(counts)
+  if (counts.length === 0) return printLine('no dead letters')
+  const rows = counts.map((count) => [count.queue, count.reason, count.messages, count.deadLetterQueue])
+  await printTable(['ORIGIN', 'REASON', 'MESSAGES', 'QUEUE'], rows)
+}
+
+async function showDeadLetters(options: DlqOptions & Filter & PrintOptions & { readonly max: number }): Promise<void> {
+  const messages: StoredMessage[] = []
+  await withClient(options, async (client) => {
+    for (const [queue, filter] of await sourcesOf(client, options)) {
+      const max = options.max - messages.length
+      if (max > 0) messages.push(...(await client.queue(queue).peek({ max, ...filter })))
+    }
+  })
+  const print = printerOf(options)
+  for (const message of messages) {
+    await print(message)
+    if (!options.json && !options.raw) await printDeaths(message)
+  }
+  if (messages.length === 0 && !options.json) printNote('no such dead letters')
+}
+
+/** Where `show` peeks. Queues other than the default one may hold ordinary messages too, which an origin leaves out. */
+async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<[queue: string, filter: Filter][]> {
+  if (options.queue !== undefined) return [[options.queue, filterOf(options)]]
+  const counts = (await client.deadLetterCounts()).filter((each) => fits(each, options))
+  const others = counts.filter(({ deadLetterQueue }) => deadLetterQueue !== DEFAULT_DEAD_LETTER_QUEUE)
+  const sources = others.map(({ deadLetterQueue, queue, reason }): [string, Filter] => [
+    deadLetterQueue,
+    { origin: queue, reason },
+  ])
+  return others.length === counts.length ? sources : [[DEFAULT_DEAD_LETTER_QUEUE, filterOf(options)], ...sources]
+}
+
+async function printDeaths({ deadLetters }: StoredMessage): Promise<void> {
+  for (const { queue, reason, attempts, timestamp, error } of deadLetters) {
+    const times = attempts === 1 ? 'once' : `${attempts} times`
+    const why = error === undefined ? '' : `: ${error.replace(/\s*\n\s*/g, ' ')}`
+    await printLine(`  ${timestamp.toISOString()} ${reason} in '${queue}', delivered ${times}${why}`)
+  }
+}
+
+async function redriveDeadLetters(
+  options: DlqOptions & Filter & { readonly to?: string; readonly rate?: number; readonly yes?: boolean },
+): Promise<void> {
+  const { to, rate } = options
+  await withStoppableClient(options, async (client, stop) => {
+    const counts = (await countIn(client, options.queue, stop)).filter((each) => fits(each, options))
+    // Scripts rely on a plain `dlq redrive` to leave other queues alone: applications may consume those themselves.
+    const isNamed = options.queue !== undefined || options.origin !== undefined
+    const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEFAULT_DEAD_LETTER_QUEUE)
+    const count = sum(chosen)
+    const where = to === undefined ? 'the queues that they came from' : `'${to}'`
+    if (!options.yes && count > 0) await confirm(`Move ${count} dead letters to ${where}?`)
+    const choice = {
+      ...filterOf(options),
+      ...(to !== undefined && { to }),
+      ...(rate !== undefined && { perSecond: rate }),
+    }
+    const moved = await follow(count, options.json, stop, async ({ onProgress, signal }) => {
+      let total = 0
+      for (const queue of options.queue === undefined ? queuesOf(chosen) : [options.queue]) {
+        total += await client
+          .queue(queue)
+          .redrive({ ...choice, signal, onProgress: (more) => onProgress(total + more) })
+      }
+      return total
+    })
+    if (options.json) return
+    if (moved < count) printNote(`${count - moved} messages stay: their queue is gone, or somebody has taken them`)
+    const others = sum(counts) - count
+    if (others > 0) printNote(`${others} dead letters in other queues stay: choose them with --origin or --queue`)
+  })
+}
+
+function filterOf({ origin, reason }: Filter): Filter {
+  return { ...(origin !== undefined && { origin }), ...(reason !== undefined && { reason }) }
+}
+
+function fits({ queue, reason }: DeadLetterCount, filter: Filter): boolean {
+  return (filter.origin ?? queue) === queue && (filter.reason ?? reason) === reason
+}
+
+function sum(counts: readonly DeadLetterCount[]): number {
+  return counts.reduce((total, { messages }) => total + messages, 0)
+}

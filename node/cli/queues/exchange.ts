@@ -1,0 +1,38 @@
+/** `meshmq exchange`: shows the exchanges that RabbitMQ's clients have made. */
+import type { Command } from 'commander'
+import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { example, printJson, printTable } from '../io/output.ts'
+
+export function addExchangeCommands(program: Command): void {
+  const exchange = program.command('exchange').description("show the exchanges of RabbitMQ's clients")
+  const list = exchange
+    .command('ls')
+    .alias('list')
+    .description('list all exchanges, with the bindings that lead from them')
+    .option('--json', 'print a JSON array')
+    .addHelpText('after', example('meshmq exchange ls --json | jq ".[].exchange"'))
+  addSessionOptions(list).action(listExchanges)
+}
+
+async function listExchanges(options: SessionOptions & { readonly json?: boolean }): Promise<void> {
+  const exchanges = await withClient(options, (client) => client.admin.exchanges())
+  if (options.json) return printJson(exchanges)
+  const rows = exchanges.map(({ exchange, kind, alternate = '', bindings, ...flags }) => {
+    const set = (['autoDelete', 'internal'] as const).filter((flag) => flags[flag])
+    const targets = bindings.map(({ queue = '', toExchange, ...source }) => {
+      return `${formatBinding(source)}->${toExchange === undefined ? queue : `exchange:${toExchange}`}`
+    })
+    return [exchange, kind, set.join(' '), alternate, targets.join(' ')]
+  })
+  await printTable(['EXCHANGE', 'KIND', 'SETTINGS', 'ALTERNATE', 'BINDINGS'], rows)
+}
+
+/** The key of a binding with its exchange, if it has one here, and its arguments. */
+export function formatBinding(binding: {
+  readonly exchange?: string
+  readonly key: string
+  readonly arguments?: string
+}): string {
+  const { exchange, key, arguments: values = '' } = binding
+  return `${exchange === undefined ? '' : `${exchange}:`}${key}${values}`
+}

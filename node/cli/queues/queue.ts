@@ -1,0 +1,172 @@
+/** `meshmq queue`: shows what queues hold, and creates, binds, fills, reads and deletes them. */
+import type { Command } from 'commander'
+import type { Queue } from '../../../client/index.ts'
+import { limits } from '../../../wire/limits.ts'
+import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { confirm } from '../io/confirm.ts'
+import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+import { addPeekCommand } from '../messages/peek.ts'
+import { addSendCommand } from '../messages/publish.ts'
+import { addReceiveCommand } from '../messages/receive.ts'
+import { formatBinding } from './exchange.ts'
+import { addInFlightCommand } from './in-flight.ts'
+import { addMoveCommand } from './move.ts'
+import { addSettingCommands, formatSetting } from './settings.ts'
+
+interface QueueCommandOptions extends SessionOptions {
+  readonly json?: boolean
+  readonly local?: boolean
+}
+
+export function addQueueCommands(program: Command): void {
+  const queue = program.command('queue').description('show, create, bind, fill, read and delete queues')
+  const list = queue.command('ls').alias('list').description('list all queues').option('--json', 'print a JSON array')
+  list.addHelpText('after', example('meshmq queue ls --json | jq ".[].queue"'))
+  addReadOptions(list).action(listQueues)
+  const info = queue
+    .command('info')
+    .description('show one queue')
+    .argument('<name>', 'name of the queue')
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', example('meshmq queue info billing'))
+  addReadOptions(info).action(showQueue)
+  addSettingCommands(queue)
+  addBinding(queue, 'bind', 'store messages that match a pattern in a queue, from now on', (target, pattern) =>
+    target.bind(pattern),
+  )
+  addBinding(queue, 'unbind', 'remove a binding; the queue keeps its messages', (target, pattern) =>
+    target.unbind(pattern),
+  )
+  const purge = queue
+    .command('purge')
+    .description('delete the messages of a queue that no consumer holds')
+    .argument('<name>', 'name of the queue')
+    .option('-y, --yes', 'do not ask')
+    .option('--json', 'print the numbers as JSON: ready, delayed')
+    .addHelpText('after', example('meshmq queue purge billing --yes'))
+  addSessionOptions(purge).action(purgeQueue)
+  addPauseCommands(queue)
+  addMoveCommand(queue)
+  addInFlightCommand(queue)
+  const remove = queue
+    .command('delete')
+    .aliases(['rm', 'remove'])
+    .description('delete a queue with its messages')
+    .argument('<name>', 'name of the queue')
+    .option('-y, --yes', 'do not ask')
+    .addHelpText(
+      'after',
+      example('meshmq queue delete billing', 'On a terminal it asks first if the queue has messages.'),
+    )
+  addSessionOptions(remove).action(deleteQueue)
+  addSendCommand(queue)
+  addPeekCommand(queue)
+  addReceiveCommand(queue)
+  queue.addHelpText(
+    'after',
+    `
+Examples:
+  $ meshmq queue declare billing && meshmq queue bind billing 'orders.#'
+  $ meshmq queue send billing 'hello'
+  $ meshmq queue ls
+  $ meshmq queue info billing --json
+  $ meshmq queue peek billing --max 10
+  $ meshmq queue receive billing --max 10 --ack`,
+  )
+}
+
+function addPauseCommands(queue: Command): void {
+  const pause = queue
+    .command('pause')
+    .description('hand out no more messages; consumers keep what they hold')
+    .argument('<name>', 'name of the queue')
+    .option('--for <ms>', 'resume after this time', parseInteger(1, limits.ageMsMax))
+    .addHelpText('after', example('meshmq queue pause billing --for 600000'))
+  addSessionOptions(pause).action((name: string, options: SessionOptions & { readonly for?: number }) =>
+    withClient(options, (client) =>
+      client.queue(name).pause(options.for === undefined ? undefined : { forMs: options.for }),
+    ),
+  )
+  addChange(queue, 'resume', 'end a pause', (target) => target.resume())
+}
+
+/** Deletes a queue that exists. A missing queue is an error here, unlike in the SDK, because the name is most likely mistyped. */
+async function deleteQueue(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
+  await withClient(options, async (client) => {
+    const { ready, delayed, unsettled } = await client.queue(name).stats({ consistent: true })
+    const count = ready + delayed + unsettled
+    // Scripts go on without `--yes`, unlike with `purge`: earlier releases did not have the option.
+    if (count > 0 && !options.yes && process.stdin.isTTY) {
+      await confirm(`Delete the queue '${name}' with its ${count} messages?`)
+    }
+    await client.queue(name).delete()
+  })
+}
+
+async function purgeQueue(name: string, options: SessionOptions & { readonly yes?: boolean; readonly json?: boolean }) {
+  await withClient(options, async (client) => {
+    const { ready, delayed } = await client.queue(name).stats({ consistent: true })
+    if (!options.yes) await confirm(`Delete ${ready + delayed} messages of the queue '${name}'?`)
+    const purged = await client.queue(name).purge()
+    if (options.json) return printJson(purged)
+    await printLine(`deleted ${purged.ready} waiting and ${purged.delayed} delayed messages`)
+  })
+}
+
+/** Adds a command that prints nothing when it is done. */
+function addChange(parent: Command, name: string, text: string, change: (queue: Queue) => Promise<void>): Command {
+  const command = parent.command(name).description(text).argument('<name>', 'name of the queue')
+  command.addHelpText('after', example(`meshmq queue ${name} billing`))
+  return addSessionOptions(command).action((queue: string, options: SessionOptions) =>
+    withClient(options, (client) => change(client.queue(queue))),
+  )
+}
+
+function addBinding(
+  parent: Command,
+  name: string,
+  text: string,
+  change: (queue: Queue, pattern: string) => Promise<void>,
+): void {
+  const command = parent.command(name).description(text).argument('<name>', 'name of the queue')
+  command.argument('<pattern>', 'a topic; * stands for one word, # for any number')
+  command.addHelpText('after', example(`meshmq queue ${name} billing 'orders.#'`))
+  addSessionOptions(command).action((queue: string, pattern: string, options: SessionOptions) =>
+    withClient(options, (client) => change(client.queue(queue), pattern)),
+  )
+}
+
+function addReadOptions(command: Command): Command {
+  command.option('--local', 'show what the node knows, without asking a majority; this may be out of date')
+  return addSessionOptions(command)
+}
+
+async function listQueues(options: QueueCommandOptions): Promise<void> {
+  const queues = await withClient(options, (client) => client.admin.queues({ consistent: options.local !== true }))
+  if (options.json) return printJson(queues)
+  if (queues.length === 0) return printLine('no queues')
+  const rows = queues.map((stats) => [
+    stats.queue,
+    stats.ready,
+    stats.unsettled,
+    stats.consumers,
+    [...stats.bindings, ...(stats.boundTo ?? []).map(formatBinding)].join(' '),
+    stats.delayed,
+    stats.paused ? 'yes' : '',
+  ])
+  // New columns go last, so that scripts find the others where they were.
+  await printTable(['QUEUE', 'READY', 'UNSETTLED', 'CONSUMERS', 'BINDINGS', 'DELAYED', 'PAUSED'], rows)
+}
+
+async function showQueue(name: string, options: QueueCommandOptions): Promise<void> {
+  const stats = await withClient(options, (client) => client.queue(name).stats({ consistent: options.local !== true }))
+  if (options.json) return printJson(stats)
+  const figures = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo'].includes(key))
+  const rows = figures.map(([key, value]) => {
+    if (key === 'resumesAtMs') return ['resumes', new Date(value as number).toISOString()]
+    return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key)]
+  })
+  const sources = (stats.boundTo ?? []).map(formatBinding)
+  await printTable(['QUEUE', name], sources.length === 0 ? rows : [...rows, ['boundTo', sources.join(' ')]])
+}

@@ -1,0 +1,65 @@
+/**
+ * Reads host and port as people write them, and tells whether an address stays on this machine. That decides which secrets a node must
+ * have before it starts (node/config/config.ts).
+ *
+ * Names are not resolved: a host name other than `localhost` counts as beyond loopback, whatever it may resolve to.
+ */
+import { BlockList, isIP } from 'node:net'
+
+export interface HostPort {
+  /** Without the brackets of an IPv6 address. */
+  readonly host: string
+  /** 0: any free port. */
+  readonly port: number
+}
+
+const hostName = /^(?!-)[A-Za-z0-9._-]{1,253}$/
+
+/** Reads `host:port`, with an IPv6 host in brackets. Undefined when the text is not of this form. */
+export function parseHostPort(text: string): HostPort | undefined {
+  const parts = /^(?:\[(?<v6>[^\]]+)\]|(?<host>[^:[\]]+)):(?<port>\d{1,5})$/.exec(text)?.groups
+  if (parts === undefined) return undefined
+  const port = Number(parts.port)
+  if (port > 65_535) return undefined
+  if (parts.v6 !== undefined) return isIP(parts.v6) === 6 ? { host: parts.v6, port } : undefined
+  return hostName.test(parts.host!) ? { host: parts.host!, port } : undefined
+}
+
+export function formatHostPort({ host, port }: HostPort): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** The host of a URL, without the brackets of an IPv6 address. */
+export function hostOf(url: string): string {
+  return new URL(url).hostname.replace(/^\[|\]$/g, '')
+}
+
+/** The same host and port with the other scheme. Without a port, each scheme means a port of its own. */
+export function withScheme(scheme: 'ws' | 'wss', url: string): string {
+  const { hostname, port, protocol } = new URL(url)
+  if (protocol === `${scheme}:`) return url
+  return `${scheme}://${hostname}:${port || (protocol === 'wss:' ? 443 : 80)}`
+}
+
+const loopback = new BlockList()
+loopback.addSubnet('127.0.0.0', 8, 'ipv4')
+loopback.addAddress('::1', 'ipv6')
+loopback.addSubnet('::ffff:127.0.0.0', 104, 'ipv6')
+
+/** Whether the host is on loopback. The wildcard addresses (`0.0.0.0`, `::`) are not: they listen beyond loopback. */
+export function isLoopbackHost(host: string): boolean {
+  const bare = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host
+  const version = isIP(bare)
+  if (version === 0) return bare.toLowerCase() === 'localhost'
+  return loopback.check(bare, version === 4 ? 'ipv4' : 'ipv6')
+}
+
+/** Whether the text is an origin as browsers send it. */
+export function isOrigin(text: string): boolean {
+  if (text === 'null') return true
+  if (!URL.canParse(text)) return false
+  const { href, origin } = new URL(text)
+  // If a scheme is not a common one (an extension, an app's web view), URL gives no origin, but a browser sends scheme
+  // and host.
+  return origin === 'null' ? /^[^:/]+:\/\/[^/?#@]*$/.test(text) && [text, `${text}/`].includes(href) : origin === text
+}

@@ -1,0 +1,331 @@
+/**
+ * A node without its surroundings. The core makes the parts of the node, connects them, starts them and stops them.
+ * Messages pass from part to part, and not through the core.
+ *
+ * A part gets the parts below it when it is made. For the parts above it, it gets the core itself as a port
+ * (`GroupNode`, `GatewayNode`, `MeshNode`), and finds them there once the node runs.
+ *
+ * server.ts gives the core real sockets, files and time. The simulator gives it simulated ones.
+ */
+import type { GroupId } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { Access } from '../auth/access.ts'
+import { BackupSource } from '../backup/source.ts'
+import { packageVersion } from '../base/version.ts'
+import { firstShareOf } from '../checkpointing/checkpointer.ts'
+import { Checkpointing } from '../checkpointing/checkpointing.ts'
+import { FreeSpace } from '../disk/free-space.ts'
+import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
+import { Traffic } from '../gateway/traffic.ts'
+import { Bodies } from '../group/body-reader.ts'
+import { Group } from '../group/group.ts'
+import type { GroupNode } from '../group/ports.ts'
+import { MachineUpgrade } from '../members/machine-upgrade.ts'
+import { MembershipKeeper } from '../members/member-replacer.ts'
+import { MembershipOperations } from '../members/membership-operations.ts'
+import type { Mesh } from '../peers/mesh.ts'
+import type { MeshNode } from '../peers/ports.ts'
+import { Requests } from '../requests/requests.ts'
+import { Doubting } from './data-loss-guard.ts'
+import type { NodeCoreOptions } from './options.ts'
+import { Admission } from './readiness.ts'
+import { NodeReport } from './status-report.ts'
+
+/** The only group until there are shards. Its incarnation rises if the group is ever made anew. */
+export const GROUP: GroupId = { id: 0, incarnation: 1 }
+
+export class NodeCore implements GroupNode, GatewayNode, MeshNode {
+  readonly access: Access
+  readonly mesh: Mesh
+  readonly space: FreeSpace
+  readonly group: Group
+  readonly doubting: Doubting
+  readonly checkpointing: Checkpointing
+  readonly backups: BackupSource
+  readonly machineUpgrade: MachineUpgrade
+  readonly operations: MembershipOperations
+  readonly keeper: MembershipKeeper
+  readonly gateway: Gateway
+  readonly requests: Requests
+  readonly admission: Admission
+  readonly report: NodeReport
+  readonly #options: NodeCoreOptions
+  /** The group may raise the number until the cluster knows this start. */
+  readonly #boot: { readonly node: string; bootId: number }
+  /** Ids of the other nodes that this one has addresses of. */
+  readonly #others: readonly string[]
+  #failure: Error | undefined
+  #stopped: Promise<void> | undefined
+
+  constructor(options: NodeCoreOptions) {
+    const { config, storage } = options
+    this.#options = options
+    this.#boot = { node: config.id, bootId: storage.bootId }
+    this.#others = Object.keys(config.cluster).filter((id) => id !== config.id)
+    this.access = new Access(config.tokens, {
+      users: () => this.group.machine,
+      secret: config.secret,
+      ownToken: options.ownToken,
+      logger: config.logger,
+      clock: options.clock,
+    })
+    this.mesh = options.mesh
+    this.space = this.#makeSpace()
+    this.group = this.#makeGroup()
+    this.doubting = new Doubting({ storage, logger: config.logger, group: this.group, onFatal: this.#onFatal })
+    this.checkpointing = this.#makeCheckpointing()
+    this.backups = this.#makeBackups()
+    this.machineUpgrade = this.#makeMachineUpgrade()
+    this.operations = this.#makeOperations()
+    this.keeper = this.#makeKeeper()
+    this.gateway = this.#makeGateway()
+    this.requests = this.#makeRequests()
+    this.admission = new Admission({ config, clock: options.clock, group: this.group, gateway: this.gateway })
+    this.report = this.#makeReport()
+  }
+
+  readonly #onFatal = (error: unknown): void => this.fail(error)
+
+  #makeSpace(): FreeSpace {
+    const { clock, config, mesh, storage } = this.#options
+    return new FreeSpace({
+      clock,
+      config,
+      mesh,
+      others: this.#others,
+      electorate: () => this.group.membership,
+      freeBytes: () => storage.freeBytes(),
+      writtenBytes: () => storage.writtenBytes(),
+      checkpointBytes: () => storage.checkpoints.current?.bytes,
+      onFull: () => this.checkpointing.makeRoom(),
+    })
+  }
+
+  #makeGroup(): Group {
+    const { clock, config, mesh, mintClusterId, random, recovered, storage, wallNow } = this.#options
+    const options = {
+      group: GROUP,
+      config,
+      boot: this.#boot,
+      outbid: async (bootId: number) => {
+        this.#boot.bootId = await storage.outbid(bootId)
+      },
+      identity: storage.identity,
+      log: storage.wal.group(GROUP),
+      recovered,
+      doubt: storage.doubt?.number ?? 0,
+      clock,
+      wallNow,
+      random,
+      mintClusterId,
+      mesh,
+      space: this.space,
+      onFatal: this.#onFatal,
+    }
+    return new Group(options, this)
+  }
+
+  #makeCheckpointing(): Checkpointing {
+    const { clock, config, mesh, random, recovered, storage } = this.#options
+    const { checkpoints, wal } = storage
+    const { driver, machine } = this.group
+    const log = wal.group(GROUP)
+    const checkpointing = new Checkpointing({
+      clock,
+      random,
+      logger: config.logger,
+      onFatal: this.#onFatal,
+      group: GROUP,
+      checkpointBytes: config.checkpointBytes,
+      firstShare: firstShareOf(config.id, [config.id, ...this.#others]),
+      trailingLogBytesMax: config.trailingLogBytesMax,
+      checkpoints,
+      log,
+      compact: (plan) => wal.compact(plan),
+      machine,
+      driver,
+      restore: (mark, restored) => this.group.restore(mark, restored),
+      references: recovered?.restored.references(),
+      peers: this.#others,
+      isAlone: () => this.group.isAlone,
+      mesh,
+    })
+    log.onDamaged = (index) => checkpointing.damaged(index)
+    return checkpointing
+  }
+
+  #makeBackups(): BackupSource {
+    const { clock, storage, wallNow } = this.#options
+    const backups = new BackupSource({
+      access: this.access,
+      clock,
+      wallNow,
+      release: packageVersion(),
+      checkpoints: storage.checkpoints,
+      entries: storage.wal.group(GROUP),
+      checkpointer: this.checkpointing.checkpointer,
+      appliedIndex: () => this.group.driver.status().appliedIndex,
+      machine: this.group.machine,
+    })
+    this.checkpointing.keepForBackups(() => backups.pinned())
+    return backups
+  }
+
+  #makeMachineUpgrade(): MachineUpgrade {
+    const { clock, config, mesh, raiseAfterMs } = this.#options
+    return new MachineUpgrade({
+      clock,
+      raiseAfterMs,
+      logger: config.logger,
+      own: config.id,
+      known: MACHINE_VERSION,
+      allowed: Math.min(MACHINE_VERSION, config.machineVersionMax),
+      inForce: () => this.group.machine.version,
+      membership: () => this.group.membership,
+      driver: this.group.driver,
+      identities: (id) => mesh.identities(id),
+    })
+  }
+
+  #makeOperations(): MembershipOperations {
+    const { clock, config, mesh } = this.#options
+    return new MembershipOperations({
+      clock,
+      own: config.id,
+      configured: Object.keys(config.cluster),
+      driver: this.group.driver,
+      applied: () => this.group.membership,
+      peer: (id) => mesh.identities(id)[0],
+      upgrade: this.machineUpgrade,
+    })
+  }
+
+  #makeKeeper(): MembershipKeeper {
+    const { clock, config, mesh } = this.#options
+    return new MembershipKeeper({
+      clock,
+      logger: config.logger,
+      own: config.id,
+      configured: Object.keys(config.cluster),
+      driver: this.group.driver,
+      applied: this.group,
+      mesh,
+      onFatal: this.#onFatal,
+    })
+  }
+
+  #makeGateway(): Gateway {
+    const { clock, config, durations, wallNow } = this.#options
+    const bodies = new Bodies(this.checkpointing.entries, this.#onFatal)
+    const traffic = new Traffic(durations)
+    const { access, group } = this
+    return new Gateway({ access, config, clock, wallNow, boot: this.#boot, group, bodies, traffic }, this)
+  }
+
+  #makeRequests(): Requests {
+    const { clock, config, mesh, mintNonce } = this.#options
+    return new Requests({
+      node: config.id,
+      clock,
+      graceMs: config.detachGraceMs,
+      mintNonce,
+      group: this.group,
+      gateway: this.gateway,
+      mesh,
+    })
+  }
+
+  #makeReport(): NodeReport {
+    const { amqpConnections, certificate, clockAheadMs, config, memoryBytes, standsStill, storage } = this.#options
+    return new NodeReport({
+      config,
+      boot: this.#boot,
+      incarnation: storage.identity.incarnation,
+      group: this.group,
+      gateway: this.gateway,
+      mesh: this.mesh,
+      space: this.space,
+      checkpointing: this.checkpointing,
+      machineUpgrade: this.machineUpgrade,
+      wal: storage.wal,
+      hasServed: () => this.admission.hasServed,
+      standsStill: () => standsStill?.() ?? false,
+      memoryBytes,
+      failure: () => this.#failure,
+      clockAheadMs: () => clockAheadMs?.(),
+      amqpConnections: () => amqpConnections?.(),
+      certificate,
+    })
+  }
+
+  /** Joins the mesh and the group. Clients are let in once this node has caught up. */
+  start(): void {
+    this.gateway.shut('NoQuorum', 'the node has not joined its cluster yet')
+    this.space.start()
+    this.group.start()
+    this.checkpointing.start()
+    this.keeper.start()
+    this.machineUpgrade.start()
+    this.mesh.start(this)
+    this.admission.onRole(this.group.role)
+  }
+
+  /** The node cannot go on: a disk has failed, the log is damaged, or an invariant is broken. */
+  fail(error: unknown): void {
+    if (this.#failure !== undefined) return
+    const failure = error instanceof Error ? error : new Error(String(error))
+    this.#options.config.logger.error('the node stops itself', { error: failure })
+    // A node that stops anyway may still meet errors, for example when it reads a closed log.
+    if (this.#stopped !== undefined) return
+    this.#failure = failure
+    this.admission.close(failure)
+    this.#options.onFailed(failure)
+  }
+
+  /**
+   * Sends clients elsewhere, then leaves the mesh. Resolves when both are done and the storage may be closed.
+   * Idempotent.
+   */
+  stop(): Promise<void> {
+    this.#stopped ??= this.#stop()
+    return this.#stopped
+  }
+
+  async #stop(): Promise<void> {
+    const hasFailed = this.#failure !== undefined
+    this.admission.close(new MeshError('Closed', 'the node is stopped'))
+    this.keeper.stop()
+    this.machineUpgrade.stop()
+    if (!hasFailed && this.group.ready) await this.#takeLeave()
+    this.admission.end()
+    this.space.stop()
+    this.gateway.shut('Connection', 'the node stops')
+    // The other members must not wait for the clients of a leader that has failed.
+    if (hasFailed) this.#leaveMesh()
+    await this.gateway.stop()
+    if (!hasFailed) await this.checkpointing.finish()
+    this.#leaveMesh()
+  }
+
+  /**
+   * Leaves in an order in which no client's call fails. Leadership goes first, since publishes go on under the new
+   * leader while clients move. Then the clients go, whose sessions need a leader to be attached elsewhere. Last come
+   * the requests and replies that other nodes may still send here.
+   */
+  async #takeLeave(): Promise<void> {
+    const { clock, config } = this.#options
+    const untilMs = clock.now() + config.drainMs
+    await this.group.handOver()
+    await this.gateway.drain(Math.max(0, untilMs - clock.now()))
+    await this.requests.leave(this.#others.filter((id) => this.mesh.connected(id)))
+  }
+
+  #leaveMesh(): void {
+    this.backups.stop()
+    this.checkpointing.stop()
+    this.group.stop()
+    this.requests.stop()
+    this.mesh.stop()
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * Decides when this node serves clients: while it is a member, knows a leader and has caught up with it. Callers of
+ * `ready` wait here until then.
+ */
+import type { Clock, RoleChange } from '../../raft/index.ts'
+import type { NodeConfig } from '../config/config.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+import type { Group } from '../group/group.ts'
+import type { GroupObserver, MemberRole } from '../group/ports.ts'
+
+export interface AdmissionOptions {
+  readonly config: NodeConfig
+  readonly clock: Clock
+  readonly group: Group
+  readonly gateway: Gateway
+}
+
+export class Admission implements GroupObserver {
+  readonly #options: AdmissionOptions
+  readonly #waiters: (() => void)[] = []
+  /** Why the node will never serve again. */
+  #over: Error | undefined
+  #cancelLeaderless: (() => void) | undefined
+  #hasServed = false
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options
+  }
+
+  /** Whether the node has caught up with a leader since it started. */
+  get hasServed(): boolean {
+    return this.#hasServed
+  }
+
+  /** Resolves when the node serves clients. Rejects when the node fails or stops first. */
+  async ready(): Promise<void> {
+    for (;;) {
+      if (this.#over !== undefined) throw this.#over
+      if (this.#options.group.ready) return
+      await new Promise<void>((resolve) => this.#waiters.push(resolve))
+    }
+  }
+
+  /**
+   * The node is about to stop, so clients that leave are not let in again. Callers that wait for `ready` get the error
+   * `why`.
+   */
+  close(why: Error): void {
+    this.#over ??= why
+  }
+
+  /** The node has stopped. */
+  end(): void {
+    this.#cancelLeaderless?.()
+    this.#wake()
+  }
+
+  onRole({ leader, role, term, established }: RoleChange): void {
+    this.#options.config.logger.info('role', { role, term, leader, established })
+    if (leader === undefined) this.#cancelLeaderless ??= this.#armLeaderless()
+    else {
+      this.#cancelLeaderless?.()
+      this.#cancelLeaderless = undefined
+    }
+    this.#open()
+  }
+
+  onRegistered(): void {
+    this.#open()
+  }
+
+  onMembership(member: MemberRole): void {
+    // The node was removed. Or it is not added yet, as far as its log is applied; then no client was let in before.
+    if (member === 'none') this.#options.gateway.shut('Connection', 'this node is no member of the cluster')
+    else this.#open()
+  }
+
+  /** The time counts from the loss of the leader, whatever candidates come and go meanwhile. */
+  #armLeaderless(): () => void {
+    const { clock, config, gateway } = this.#options
+    if (this.#over === undefined) {
+      return clock.setTimer(config.leaderlessCloseMs, () => gateway.shut('NoQuorum', 'this node has no leader'))
+    }
+    // When the whole cluster stops, there is no log any more through which clients could move to other nodes.
+    return clock.setTimer(2 * config.electionTimeoutMs, () => gateway.endDrain())
+  }
+
+  #open(): void {
+    if (!this.#options.group.ready || this.#over !== undefined) return
+    this.#hasServed = true
+    this.#options.gateway.open()
+    this.#wake()
+  }
+
+  #wake(): void {
+    for (const waiter of this.#waiters.splice(0)) waiter()
+  }
+}

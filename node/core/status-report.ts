@@ -1,0 +1,263 @@
+/** What a node tells about itself, over HTTP and to its clients. Every answer is a reading of one moment. */
+import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
+import type {
+  AdminSource,
+  MemberProgress,
+  MemberStatus,
+  MetricsSnapshot,
+  NodeStatus,
+  StateMetrics,
+  TrafficMetrics,
+  Verdict,
+} from '../admin/index.ts'
+import { packageVersion } from '../base/version.ts'
+import type { Checkpointing } from '../checkpointing/checkpointing.ts'
+import type { NodeConfig } from '../config/config.ts'
+import type { FreeSpace } from '../disk/free-space.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+import type { StatusReport } from '../gateway/queries/queries.ts'
+import type { Group } from '../group/group.ts'
+import type { Boot, Machine, QueueGlance } from '../machine/index.ts'
+import { lostMajority } from '../members/lost-voters.ts'
+import type { MachineUpgrade } from '../members/machine-upgrade.ts'
+import { unaddressed } from '../members/member-replacer.ts'
+import type { Mesh } from '../peers/mesh.ts'
+import { clockWarning } from '../peers/peer-clocks.ts'
+import type { Wal } from '../storage/wal.ts'
+
+/** What the certificate of a node has to tell. */
+export interface CertificateReport {
+  readonly ends: Date
+  warnings(): readonly string[]
+}
+
+export interface ReportOptions {
+  readonly config: NodeConfig
+  readonly boot: Boot
+  readonly incarnation: string
+  readonly group: Group
+  readonly gateway: Gateway
+  readonly mesh: Mesh
+  readonly space: FreeSpace
+  readonly checkpointing: Checkpointing
+  readonly machineUpgrade: MachineUpgrade
+  readonly wal: Wal
+  readonly hasServed: () => boolean
+  /** A write of the log does not come back. */
+  readonly standsStill: () => boolean
+  /** How far the wall clock is ahead of the other members', milliseconds; undefined while that is not known. */
+  readonly clockAheadMs: () => number | undefined
+  readonly amqpConnections: () => number | undefined
+  readonly certificate: CertificateReport | undefined
+  /** The memory of the process. Undefined: nobody measures it. */
+  readonly memoryBytes: (() => number) | undefined
+  /** Why the node has stopped itself, if it has. */
+  readonly failure: () => Error | undefined
+}
+
+export class NodeReport implements AdminSource, StatusReport {
+  readonly #options: ReportOptions
+  readonly #version = packageVersion()
+
+  constructor(options: ReportOptions) {
+    this.#options = options
+  }
+
+  healthy(): Verdict {
+    const failure = this.#options.failure()
+    return failure === undefined ? { ok: true } : { ok: false, reason: failure.message }
+  }
+
+  knowsUsers(): Verdict {
+    return this.#options.hasServed() ? { ok: true } : this.ready()
+  }
+
+  ready(): Verdict {
+    const health = this.healthy()
+    const reason = health.ok ? this.#whyNotReady() : health.reason
+    const warnings = this.#warnings()
+    return {
+      ok: reason === undefined,
+      ...(reason !== undefined && { reason }),
+      ...(warnings.length > 0 && { warnings }),
+    }
+  }
+
+  #whyNotReady(): string | undefined {
+    const { checkpointing, group, standsStill } = this.#options
+    if (standsStill()) return 'a write of the log does not come back: the disk stands still, or all threads are taken'
+    if (checkpointing.status.installing !== undefined) return "the leader's checkpoint is being installed"
+    if (group.ready) return undefined
+    if (group.membership !== undefined && group.member === 'none') {
+      return 'this node is no member of the cluster: it was removed, or not added yet'
+    }
+    if (group.role.leader === undefined) return 'no leader is known'
+    return 'not caught up with the leader yet'
+  }
+
+  /**
+   * Troubles that do not keep this node from serving. Clients that were sent elsewhere would find the same there, or no
+   * node.
+   */
+  #warnings(): string[] {
+    const { checkpointing, group, space } = this.#options
+    const warnings = [...(this.#options.certificate?.warnings() ?? [])]
+    const { missingBodiesLong } = checkpointing.status
+    if (group.driver.status().doubt !== 0) {
+      warnings.push(
+        'in doubt: this node may have forgotten what it promised, and does not count until the cluster has made sure',
+      )
+    }
+    if (group.role.leader === undefined) {
+      const lost = lostMajority(group.driver.status().membership, (id) => this.#options.mesh.identities(id))
+      if (lost !== undefined) warnings.push(lost)
+    }
+    const strangers = this.#unaddressed()
+    if (strangers.length > 0) {
+      warnings.push(`no address of ${strangers.join(', ')}: name every member in the --cluster of every node`)
+    }
+    const clock = clockWarning(this.#options.clockAheadMs())
+    if (clock !== undefined) warnings.push(clock)
+    if (space.disk.isFull) warnings.push('the disk is nearly full: while this node leads, publishes are refused')
+    if (space.peers.isShort) {
+      warnings.push(
+        'the disks of so many members are nearly full that publishes are refused: those with room are no majority',
+      )
+    }
+    if (missingBodiesLong > 0) {
+      warnings.push(
+        `the bodies of messages in ${missingBodiesLong} log entries are missing, and no peer has given them yet`,
+      )
+    }
+    return warnings
+  }
+
+  status({ stateHash = false }: { readonly stateHash?: boolean } = {}): NodeStatus {
+    const { boot, checkpointing, config, gateway, group, incarnation, machineUpgrade, memoryBytes, space } =
+      this.#options
+    const { disk } = space
+    const raft = group.driver.status()
+    const clusterId = group.membership?.clusterId
+    const { installing, missingBodies } = checkpointing.status
+    return {
+      node: boot.node,
+      version: this.#version,
+      clusterName: config.clusterName,
+      ...(clusterId === undefined ? {} : { clusterId }),
+      incarnation,
+      bootId: boot.bootId,
+      role: raft.role,
+      term: raft.term,
+      ...(raft.leader === undefined ? {} : { leader: raft.leader }),
+      commitIndex: raft.commitIndex,
+      appliedIndex: raft.appliedIndex,
+      lastIndex: raft.lastIndex,
+      firstIndex: raft.firstIndex,
+      checkpointIndex: raft.checkpointIndex,
+      member: group.member,
+      doubt: raft.doubt,
+      ...(raft.transferee === undefined ? {} : { transferee: raft.transferee }),
+      ...(installing === undefined ? {} : { installing }),
+      missingBodies,
+      diskFull: disk.isFull,
+      ...(disk.freeBytes === undefined ? {} : { diskFreeBytes: disk.freeBytes }),
+      ...(stateHash ? { stateHash: group.machine.stateHash() } : {}),
+      alarms: this.#alarms(),
+      ...(memoryBytes !== undefined && { memoryBytes: memoryBytes() }),
+      machineTimeMs: group.machine.timeMs,
+      machine: machineUpgrade.status(),
+      members: [...Object.keys(config.cluster), ...this.#unaddressed()].map((id) => this.#member(id, raft)),
+      sessions: gateway.sessions,
+      queues: group.machine.queueCount,
+    }
+  }
+
+  #alarms(): string[] {
+    const { reason, warnings = [] } = this.ready()
+    return reason === undefined ? [...warnings] : [reason, ...warnings]
+  }
+
+  /** Members that this node cannot dial. */
+  #unaddressed(): string[] {
+    const { config, group } = this.#options
+    return unaddressed(group.membership, Object.keys(config.cluster))
+  }
+
+  #member(id: string, { peers }: RaftStatus): MemberStatus {
+    const { boot, config, group, mesh } = this.#options
+    const url = Object.hasOwn(config.cluster, id) ? config.cluster[id] : undefined
+    const has = (members: readonly Member[] = []) => members.some((member) => member.id === id)
+    // A member that comes back with another directory is listed twice for a while. The links tell which of the two
+    // runs.
+    const peer = peers.find((each) => each.id === id && each.incarnation === mesh.identities(id)[0]?.incarnation)
+    const { voters, learners } = group.membership ?? {}
+    return {
+      id,
+      ...(url !== undefined && { url }),
+      connected: id === boot.node || mesh.connected(id),
+      down: id !== boot.node && mesh.down(id),
+      role: peer?.role ?? (has(voters) ? 'voter' : has(learners) ? 'learner' : 'none'),
+      ...(peer && { progress: progressOf(peer) }),
+    }
+  }
+
+  metrics(): MetricsSnapshot {
+    const { checkpointing, gateway, group, space, wal } = this.#options
+    const { disk } = space
+    const { machine } = group
+    const raft = group.driver.status()
+    const { term, commitIndex, appliedIndex, role, elections, isVoter, firstIndex, checkpointIndex, doubt, peers } =
+      raft
+    const { bytes, made, installed, missingBodies, repairedBodies } = checkpointing.status
+    return {
+      raft: [
+        {
+          group: group.id.id,
+          incarnation: group.id.incarnation,
+          term,
+          commitIndex,
+          appliedIndex,
+          isLeader: role === 'leader',
+          electionsTotal: elections,
+          isVoter,
+          firstIndex,
+          checkpointIndex,
+          doubt,
+          peers: peers.map(({ id, lagEntries }) => ({ id, lagEntries })),
+        },
+      ],
+      storage: {
+        segments: wal.stats.segments,
+        checkpointBytes: bytes,
+        checkpointsTotal: made,
+        installsTotal: installed,
+        missingBodies,
+        repairedBodiesTotal: repairedBodies,
+        diskFreeBytes: disk.freeBytes,
+        diskFull: disk.isFull,
+      },
+      state: group.registered ? stateMetrics(machine, gateway) : undefined,
+      traffic: trafficMetrics(gateway),
+      connections: gateway.connections,
+      amqpConnections: this.#options.amqpConnections(),
+      failedLogins: gateway.failedLogins,
+      warnings: this.#warnings().length,
+      clockAheadMs: this.#options.clockAheadMs(),
+      certificateEnds: this.#options.certificate?.ends,
+    }
+  }
+}
+
+function progressOf({ matchIndex, lagEntries, mode, doubt }: PeerStatus): MemberProgress {
+  return { matchIndex, lagEntries, mode, doubt }
+}
+
+function trafficMetrics({ congested, connections, sessions, traffic }: Gateway): TrafficMetrics {
+  const { received, confirmed, refused, deadLettered } = traffic
+  const clients = { serving: sessions - congested, joining: Math.max(0, connections - sessions), slow: congested }
+  return { received, confirmed, refused, deadLettered, clients }
+}
+
+function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueGlance> {
+  return { queues: machine.glances(), agesOf: (queues) => listings.agesOf(queues), totals: machine.totals }
+}

@@ -1,0 +1,90 @@
+/**
+ * Tells whether there is room for more messages, on this node's disk and on the disks of enough others. Each node reports its own disk
+ * to the others.
+ *
+ * proposer.ts decides what is refused.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { diskReserveBytesMin, type NodeConfig } from '../config/config.ts'
+import type { Mesh } from '../peers/mesh.ts'
+import type { SpaceInbox } from '../peers/ports.ts'
+import type { VolatileNote } from '../peers/request-codec.ts'
+import { DiskSpace } from './disk-space.ts'
+import { PeerSpace, type PeerSpaceOptions } from './peer-space.ts'
+
+export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
+  readonly clock: Clock
+  readonly config: NodeConfig
+  readonly freeBytes: () => Promise<number>
+  /** See DiskSpace. */
+  readonly writtenBytes: () => number
+  /** Size of the current checkpoint, if there is one. */
+  readonly checkpointBytes: () => number | undefined
+  /** Called at each look that finds this node's disk nearly full. */
+  readonly onFull: () => void
+  /** Tells the other nodes whether this node's disk is nearly full. */
+  readonly mesh: Pick<Mesh, 'sendNotes'>
+  readonly others: readonly string[]
+}
+
+export class FreeSpace implements SpaceInbox {
+  readonly #options: FreeSpaceOptions
+  readonly disk: DiskSpace
+  readonly peers: PeerSpace
+
+  constructor(options: FreeSpaceOptions) {
+    const { clock, config, checkpointBytes, electorate, freeBytes, onFull, writtenBytes } = options
+    const { logger, diskReserveBytes, segmentBytes } = config
+    const needed = () => diskReserveBytesMin(segmentBytes, checkpointBytes())
+    this.#options = options
+    this.disk = new DiskSpace({
+      clock,
+      logger,
+      reserveBytes: () => (diskReserveBytes === 0 ? 0 : Math.max(diskReserveBytes, needed())),
+      freeBytes,
+      writtenBytes,
+      onFull: () => {
+        onFull()
+        this.#tellAll(true)
+      },
+      onRoom: () => this.#tellAll(false),
+    })
+    this.peers = new PeerSpace({ clock, electorate })
+  }
+
+  get isShort(): boolean {
+    return this.isShortFor(0)
+  }
+
+  /** Whether there is no room for one more publish of this size. Called for each of them, so it must be cheap. */
+  isShortFor(bytes: number): boolean {
+    return this.disk.isFullFor(bytes) || this.peers.isShort
+  }
+
+  /** Other nodes tell whether their disks are full. */
+  onNotes(from: string, notes: readonly VolatileNote[]): void {
+    for (const note of notes) if (note.type === 'disk') this.peers.heard(from, note.isFull)
+  }
+
+  /** There is a new path to the peer. The last note that it got on the former path may be out of date. */
+  onRoute(peer: string): void {
+    this.#tell(peer, this.disk.isFull)
+  }
+
+  #tellAll(isFull: boolean): void {
+    for (const other of this.#options.others) this.#tell(other, isFull)
+  }
+
+  #tell(node: string, isFull: boolean): void {
+    this.#options.mesh.sendNotes(node, [{ type: 'disk', isFull }])
+  }
+
+  start(): void {
+    this.disk.start()
+  }
+
+  stop(): void {
+    this.disk.stop()
+    this.peers.stop()
+  }
+}

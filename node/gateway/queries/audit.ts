@@ -1,0 +1,56 @@
+/** Writes the audit log for queries: those that copy all messages or hashes, and those that lack a right. */
+import type { Query } from '../../../wire/frames/session.ts'
+import type { Access } from '../../auth/access.ts'
+import type { ClientSession } from '../client-session.ts'
+
+/** Bad input may be longer than any name. */
+const SUBJECT_CHARS_MAX = 255
+
+/** The names of these queries in the log. */
+const actions: Partial<Record<Query['what'], string>> = {
+  backup: 'backup',
+  definitions: 'exportDefinitions',
+  dryRun: 'importDefinitions',
+}
+
+export class QueryAudit {
+  readonly #access: Access
+  /** What each connection has a line for. */
+  readonly #logged = new WeakMap<ClientSession, Set<string>>()
+
+  constructor(access: Access) {
+    this.#access = access
+  }
+
+  /** The query is allowed. A copy takes many queries and gets one line, also if it began on another connection. */
+  allowed(session: ClientSession, { what, name, place }: Query): void {
+    if (what !== 'backup' && what !== 'definitions') return
+    const isFirstPart = what === 'backup' ? place === undefined : !name
+    if (this.#isNew(session, what) || isFirstPart) this.#write(session, what, 'cluster', 'done')
+  }
+
+  /** Dashboards repeat their queries every few seconds, so a connection gets one line for each kind. */
+  forbidden(session: ClientSession, { what, name }: Query): void {
+    const isCopy = Object.hasOwn(actions, what)
+    if (!isCopy && what !== 'peek' && what !== 'users') return
+    const subject = what === 'peek' ? (name ?? '') : 'cluster'
+    if (isCopy || this.#isNew(session, what)) this.#write(session, what, subject, 'Forbidden')
+  }
+
+  /** The dry run of an import has found a command that the cluster refuses. */
+  importRefused(session: ClientSession, code: string): void {
+    this.#write(session, 'dryRun', 'cluster', code)
+  }
+
+  #isNew(session: ClientSession, what: string): boolean {
+    const logged = this.#logged.get(session) ?? new Set<string>()
+    const isNew = !logged.has(what)
+    this.#logged.set(session, logged.add(what))
+    return isNew
+  }
+
+  #write({ user, socket }: ClientSession, what: Query['what'], subject: string, result: string): void {
+    const action = actions[what] ?? what
+    this.#access.audit(user, { from: socket.address, action, subject: subject.slice(0, SUBJECT_CHARS_MAX), result })
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Answers the query `dryRun`, by which a client tries an import of definitions before it changes anything. The commands
+ * may be too many for one frame, so the copy that they change lasts from one query to the next.
+ */
+import type { Clock } from '../../../raft/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { DryRunResult, Query } from '../../../wire/frames/session.ts'
+import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
+import type { DryRun, Machine } from '../../machine/index.ts'
+import type { ClientSession } from '../client-session.ts'
+
+/**
+ * The rows that all copies of a node may have together: queues, bindings, users and commands. Above that the oldest copies
+ * go, those of admins last. One copy alone is bounded by the limits of the cluster.
+ */
+const ROWS_MAX = 200_000
+/** What an empty copy counts. */
+const BASE_ROWS = 100
+
+interface OpenRun {
+  /** Undefined while it is being made. */
+  copy: DryRun | undefined
+  /** Number of commands so far. */
+  count: number
+  rows: number
+}
+
+export class DryRuns {
+  readonly #clock: Clock
+  readonly #open = new Map<ClientSession, OpenRun>()
+  /** Sessions whose runs end with their sockets. */
+  readonly #watched = new WeakSet<ClientSession>()
+  readonly #rowsMax: number
+  #rows = 0
+
+  constructor(clock: Clock, rowsMax = ROWS_MAX) {
+    this.#clock = clock
+    this.#rowsMax = rowsMax
+  }
+
+  /** Rejects with Overloaded if other dry runs have displaced this one. A refused command ends it. */
+  async answer(session: ClientSession, machine: Machine, { commands, offset }: Query): Promise<DryRunResult> {
+    const user = session.user.name
+    if (commands === undefined) {
+      this.#end(session)
+      if (offset === undefined) await this.#begin(session, machine)
+      return { user }
+    }
+    const run = this.#open.get(session)
+    if (run?.copy === undefined || run.count !== offset) throw displaced()
+    const slice = new TimeSlice(this.#clock)
+    for (const [position, command] of commands.entries()) {
+      if (slice.isOver) await this.#pause(slice, session, run)
+      this.#grow(session, run, 1)
+      const refusal = run.copy.apply(command)
+      run.count++
+      if (refusal === undefined) continue
+      this.#end(session)
+      return { user, refused: { position, code: refusal.code, message: refusal.message } }
+    }
+    return { user }
+  }
+
+  async #begin(session: ClientSession, machine: Machine): Promise<void> {
+    const copying = machine.dryRun(session.attachment.session)
+    if (copying === undefined || !session.socket.open) throw new MeshError('SessionLost', 'the session has ended')
+    const run: OpenRun = { copy: undefined, count: 0, rows: 0 }
+    this.#open.set(session, run)
+    if (!this.#watched.has(session)) session.socket.onClose(() => this.#end(session))
+    this.#watched.add(session)
+    this.#grow(session, run, BASE_ROWS)
+    const slice = new TimeSlice(this.#clock)
+    while (run.copy === undefined) {
+      if (slice.isOver) await this.#pause(slice, session, run)
+      this.#grow(session, run, 1)
+      run.copy = copying.next().value
+    }
+  }
+
+  /** Counts further rows of the run. Throws if it is among those that must go for them. */
+  #grow(session: ClientSession, run: OpenRun, rows: number): void {
+    run.rows += rows
+    this.#rows += rows
+    while (this.#rows > this.#rowsMax && this.#open.size > 1) {
+      const oldestFirst = [...this.#open.keys()]
+      this.#end(oldestFirst.find((each) => !each.may('admin')) ?? oldestFirst[0]!)
+    }
+    if (this.#open.get(session) !== run) throw displaced()
+  }
+
+  #end(session: ClientSession): void {
+    this.#rows -= this.#open.get(session)?.rows ?? 0
+    this.#open.delete(session)
+  }
+
+  async #pause(slice: TimeSlice, session: ClientSession, run: OpenRun): Promise<void> {
+    await nextTurn(this.#clock)
+    if (this.#open.get(session) !== run) throw displaced()
+    slice.begin()
+  }
+}
+
+function displaced(): MeshError {
+  return new MeshError('Overloaded', 'the node no longer has this check of definitions, so nothing was imported')
+}

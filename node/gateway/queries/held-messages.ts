@@ -1,0 +1,21 @@
+/** Finds the ids and topics of messages that consumers hold. The machine knows only their places in the log. */
+import type { HeldMessage } from '../../../wire/frames/session.ts'
+import { type Bodies, MessageReader } from '../../group/body-reader.ts'
+import type { Holding } from '../../machine/index.ts'
+
+/** The most messages of one answer. */
+export const HELD_MESSAGES_MAX = 1_000
+
+/** A message that was settled meanwhile may be missing. */
+export async function readHeld(bodies: Bodies, holdings: readonly Holding[]): Promise<HeldMessage[]> {
+  const reader = new MessageReader()
+  const messages: HeldMessage[] = []
+  for (const { index, position, ...holding } of holdings) {
+    const entry = await bodies.entryAt(index)
+    const message = entry === undefined ? undefined : reader.read(entry, position, holding.attempt)
+    if (message === undefined) continue
+    const { session, sequence, topic } = message
+    messages.push({ session, sequence, topic, ...holding })
+  }
+  return messages
+}

@@ -1,0 +1,176 @@
+/**
+ * Lists of queues and of connections, one page at a time. There may be a hundred thousand of either. So the node
+ * searches, sorts and cuts, and works in slices.
+ */
+import type { Clock } from '../../../raft/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { ConnectionRow, Query, QueueActivity } from '../../../wire/frames/session.ts'
+import { inSlices } from '../../base/time-slice.ts'
+import type { Bodies } from '../../group/body-reader.ts'
+import type { Group } from '../../group/group.ts'
+import type { Machine, QueueFigures, QueueGlance, SessionSummary } from '../../machine/index.ts'
+import { EntryTimes } from './entry-times.ts'
+import { Activity } from './rate-history.ts'
+import { Selection } from './top-k.ts'
+
+/** The most rows of one answer. */
+const ROWS_MAX = 500
+const ROWS_BY_DEFAULT = 50
+
+export interface ListingsOptions {
+  readonly clock: Clock
+  readonly wallNow: () => number
+  readonly group: Pick<Group, 'machine' | 'registered'>
+  readonly bodies: Bodies
+  /** Sockets of clients on this node. */
+  readonly connections: () => number
+}
+
+type QueueRow = QueueFigures & QueueActivity
+
+/** What the rows are sorted by. Rows with equal keys are sorted by name, or by number if they may share names. */
+type Keys<T> = Readonly<Record<string, (row: T) => number>>
+
+interface Sortable<T> {
+  readonly row: T
+  readonly key: number
+}
+
+const connectionKeys: Keys<SessionSummary> = {
+  client: () => 0,
+  node: () => 0,
+  consumers: ({ consumers }) => consumers,
+  unsettled: ({ unsettled }) => unsettled,
+}
+
+export class Listings {
+  readonly #options: ListingsOptions
+  readonly #activity: Activity
+  readonly #times: EntryTimes
+  readonly #queueKeys: Keys<QueueGlance> = {
+    name: () => 0,
+    ready: ({ ready }) => ready,
+    unsettled: ({ unsettled }) => unsettled,
+    delayed: ({ delayed }) => delayed,
+    consumers: ({ consumers }) => consumers,
+    published: ({ id }) => this.#activity.ratesOf(id)?.published ?? 0,
+    delivered: ({ id }) => this.#activity.ratesOf(id)?.delivered ?? 0,
+    settled: ({ id }) => this.#activity.ratesOf(id)?.settled ?? 0,
+    // A message with a lower log index is older. Queues without messages count as the youngest.
+    age: ({ oldest }) => (oldest === undefined ? Number.NEGATIVE_INFINITY : -oldest.index),
+  }
+
+  constructor(options: ListingsOptions) {
+    this.#options = options
+    this.#activity = new Activity(options)
+    this.#times = new EntryTimes(options.bodies, options.clock)
+  }
+
+  /** The machine has applied something. */
+  stir(): void {
+    this.#activity.stir()
+  }
+
+  stop(): void {
+    this.#activity.stop()
+  }
+
+  /** Figures of the last minutes, oldest first. */
+  history(): unknown {
+    return this.#activity.rows
+  }
+
+  async queuePage(query: Query): Promise<{ total: number; queues: QueueRow[] }> {
+    const { clock, group } = this.#options
+    const { machine } = group
+    const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
+    const fits = searching(query.search)
+    const selection = selectionOf<QueueGlance>(query, (a, b) => a.name < b.name)
+    const only = query.name ? machine.glance(query.name) : undefined
+    const all = query.name ? (only === undefined ? [] : [only]) : machine.glances()
+    await inSlices(clock, all, (queue) => {
+      if (fits(queue.name)) selection.offer({ row: queue, key: keyOf(queue) })
+    })
+    const chosen = selection.take().map(({ row }) => row)
+    return { total: selection.total, queues: await this.#queueRows(machine, chosen) }
+  }
+
+  /**
+   * Returns for each queue how long its oldest message has waited, milliseconds. Undefined if none waits, or if the
+   * message's log entry cannot be read soon.
+   */
+  async agesOf(queues: readonly Pick<QueueGlance, 'oldest'>[]): Promise<(number | undefined)[]> {
+    const oldest = queues.map((queue) => queue.oldest)
+    const unknown = oldest.flatMap((message) => (message === undefined || message.wallMs ? [] : [message.index]))
+    const times = await this.#times.of(unknown)
+    const nowMs = this.#options.wallNow()
+    return oldest.map((message) => {
+      const sinceMs = message === undefined ? undefined : (message.wallMs ?? times.get(message.index))
+      return sinceMs === undefined ? undefined : Math.max(0, nowMs - sinceMs)
+    })
+  }
+
+  async #queueRows(machine: Machine, queues: readonly QueueGlance[]): Promise<QueueRow[]> {
+    const ages = await this.agesOf(queues)
+    return queues.flatMap(({ id, name }, i) => {
+      const stats = machine.queueFigures(name)
+      // The queue may have been deleted meanwhile.
+      if (stats === undefined) return []
+      const rates = this.#activity.ratesOf(id)
+      const oldestAgeMs = ages[i]
+      return {
+        ...stats,
+        ...(rates !== undefined && { rates }),
+        ...(oldestAgeMs !== undefined && { oldestAgeMs }),
+      }
+    })
+  }
+
+  async connections(query: Query): Promise<{ total: number; connections: ConnectionRow[] }> {
+    const { clock, group } = this.#options
+    const sort = query.sort ?? 'client'
+    const keyOf = keyFor(connectionKeys, sort)
+    const fits = searching(query.search)
+    const nameOf = ({ name, attachment }: SessionSummary) => (sort === 'node' ? (attachment?.node ?? '') : name)
+    const selection = selectionOf<SessionSummary>(query, (a, b) => {
+      const [first, second] = [nameOf(a), nameOf(b)]
+      return first === second ? a.session < b.session : first < second
+    })
+    await inSlices(clock, attachedSessions(group.machine), (session) => {
+      if (fits(session.name) || fits(session.attachment!.node)) selection.offer({ row: session, key: keyOf(session) })
+    })
+    const connections = selection.take().map(({ row }) => {
+      const { session, name: client, user, attachment, consumers, listeners, unsettled } = row
+      return { session, client, user, node: attachment!.node, consumers, listeners, unsettled }
+    })
+    return { total: selection.total, connections }
+  }
+}
+
+function* attachedSessions(machine: Machine): Iterable<SessionSummary> {
+  for (const { node, bootId } of machine.bootsOf()) yield* machine.sessionsOf(node, bootId)
+}
+
+function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {
+  if (Object.hasOwn(keys, sort)) return keys[sort]!
+  throw new MeshError('Validation', `sort must be one of ${Object.keys(keys).join(', ')}`)
+}
+
+/** Upper and lower case are the same in a search. */
+function searching(search = ''): (name: string) => boolean {
+  if (search === '') return () => true
+  const wanted = search.toLowerCase()
+  return (name) => name.toLowerCase().includes(wanted)
+}
+
+/** `descending` turns the keys round. Rows that are equal in them keep the order of their names, unless names are the key. */
+function selectionOf<T>(
+  { sort, descending = false, offset = 0, max = ROWS_BY_DEFAULT }: Query,
+  isBefore: (a: T, b: T) => boolean,
+): Selection<Sortable<T>> {
+  const isByName = sort === undefined || sort === 'name' || sort === 'client' || sort === 'node'
+  return new Selection(offset, Math.min(max, ROWS_MAX), (a, b) => {
+    if (a.key !== b.key) return descending ? a.key > b.key : a.key < b.key
+    return isByName && descending ? isBefore(b.row, a.row) : isBefore(a.row, b.row)
+  })
+}

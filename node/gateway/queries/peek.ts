@@ -1,0 +1,50 @@
+/**
+ * Reads the bodies of messages that a client looks at while they wait in their queue, and the errors with which they
+ * failed. All of them are copied, so that no entry stays in memory while the answer waits for its turn.
+ */
+import type { OutgoingDelivery, Death as ToldDeath } from '../../../wire/frames/deliver.ts'
+import { type Bodies, MessageReader } from '../../group/body-reader.ts'
+import type { Death, PeekedMessages } from '../../machine/index.ts'
+import { toldDeath, withDeaths } from '../dead-letter-info.ts'
+
+/** The most messages of one answer. */
+export const PEEK_MESSAGES_MAX = 100
+/** The most bytes of messages in one answer. A larger message is alone in its answer. */
+const PEEK_BYTES_MAX = 1024 * 1024
+
+/** A message that left the queue meanwhile may be missing. */
+export async function readPeeked(bodies: Bodies, peeked: PeekedMessages): Promise<OutgoingDelivery[]> {
+  const reader = new MessageReader()
+  const messages: OutgoingDelivery[] = []
+  let bytes = 0
+  for (const [row, index] of peeked.indexes.entries()) {
+    const entry = await bodies.entryAt(index)
+    if (entry === undefined) continue
+    const found = reader.read(entry, peeked.positions[row]!, peeked.attempts[row]! + 1)
+    if (found === undefined) continue
+    bytes += found.message.length
+    if (messages.length > 0 && bytes > PEEK_BYTES_MAX) break
+    const message = { ...found, message: found.message.slice() }
+    const deaths = peeked.deaths[row]
+    const isPlain = deaths === undefined || deaths.length === 0
+    messages.push(isPlain ? message : withDeaths(message, deaths, await readDeaths(bodies, deaths, message)))
+  }
+  return messages
+}
+
+/** Reads the errors with which a message became a dead letter. */
+export async function readDeaths(
+  bodies: Bodies,
+  deaths: readonly Death[],
+  published?: OutgoingDelivery,
+): Promise<ToldDeath[]> {
+  const reader = new MessageReader()
+  const told: ToldDeath[] = []
+  for (const death of deaths) {
+    const { error: place } = death
+    const entry = place === undefined ? undefined : await bodies.entryAt(place.index)
+    const error = entry === undefined ? undefined : reader.readError(entry, place!.position)
+    told.push(toldDeath(death, error, published))
+  }
+  return told
+}

@@ -1,0 +1,309 @@
+/**
+ * Questions of clients that the node answers from its own replica. Where the client wants an answer that a majority
+ * confirms, the replica first catches up with everything that is committed (ReadIndex).
+ */
+import { type Clock, isInvariantError } from '../../../raft/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { FrameKind } from '../../../wire/frame.ts'
+import {
+  type BackupPart,
+  type BackupPlace,
+  type Definitions,
+  type ExchangeRow,
+  encodeSessionFrame,
+  type Query,
+} from '../../../wire/frames/session.ts'
+import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
+import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from '../../../wire/model/names.ts'
+import { Access, type User } from '../../auth/access.ts'
+import type { Bodies } from '../../group/body-reader.ts'
+import type { Group } from '../../group/group.ts'
+import type { Death, Destinations, ExchangeMessage, Machine, MessageCopy, QueueStats } from '../../machine/index.ts'
+import type { ClientSession, QueryDesk } from '../client-session.ts'
+import { QueryAudit } from './audit.ts'
+import { DryRuns } from './dry-runs.ts'
+import { findMessage } from './find.ts'
+import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
+import type { Listings } from './listings.ts'
+import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
+import { QueryRights } from './rights.ts'
+import { userQuery } from './users.ts'
+
+/** The most bytes of an answer without messages. */
+const ANSWER_BYTES_MAX = 3 * 1024 * 1024
+/** Answers with messages. One message may fill such an answer, as large as it is. */
+const WITH_MESSAGES: readonly Query['what'][] = ['peek', 'backup']
+/** The most consumers of one answer. */
+const CONSUMERS_MAX = 1_000
+/** Fewest bytes that the names of the fields take in the row of each queue. */
+const STATS_BYTES_MIN = 100
+/** The same for each row of `route`. */
+const ROUTE_BYTES_MIN = 20
+
+/** `NodeReport`: what /status tells. */
+export interface StatusReport {
+  status(): unknown
+}
+
+/** `NodeCore`: gives backups. */
+export interface BackupDesk {
+  /** Rejects with Forbidden if the user may not have a backup. */
+  part(user: User, place: BackupPlace | undefined): Promise<BackupPart>
+  /** Throws Forbidden likewise. `after`: the last queue of the former answer. */
+  definitions(user: User, after: string): Definitions
+}
+
+interface QueriesNode {
+  readonly report: StatusReport
+  readonly backups: BackupDesk
+}
+
+export class Queries implements QueryDesk {
+  readonly #group: Pick<Group, 'machine' | 'barrier'>
+  readonly #bodies: Bodies
+  readonly #listings: Listings
+  readonly #node: QueriesNode
+  readonly #clock: Clock
+  readonly #access: Access
+  readonly #audit: QueryAudit
+  readonly #dryRuns: DryRuns
+  /** The end of the last reading of each session. The next one waits for it, since it may hold a message of full size. */
+  readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
+
+  constructor(
+    group: Pick<Group, 'machine' | 'barrier'>,
+    bodies: Bodies,
+    listings: Listings,
+    node: QueriesNode,
+    clock: Clock,
+    access = new Access([]),
+  ) {
+    this.#group = group
+    this.#bodies = bodies
+    this.#listings = listings
+    this.#node = node
+    this.#clock = clock
+    this.#access = access
+    this.#audit = new QueryAudit(access)
+    this.#dryRuns = new DryRuns(clock)
+  }
+
+  answer(session: ClientSession, query: Query): void {
+    try {
+      this.#rightsFor(session, query)
+    } catch (error) {
+      if ((error as MeshError).code === 'Forbidden') this.#audit.forbidden(session, query)
+      return refuse(session, query, error as MeshError)
+    }
+    if (!session.queryTurns.take()) {
+      refuse(session, query, new MeshError('Overloaded', 'too many queries are waiting for answers'))
+      return
+    }
+    this.#audit.allowed(session, query)
+    const ready = (read: () => unknown) => session.queryTurns.ready(() => this.#answerNow(session, query, read))
+    const fail = (failure: unknown) =>
+      ready(() => {
+        throw failure
+      })
+    const answer = () => {
+      const reading =
+        this.#reading(query, session) ?? userQuery(query, this.#group.machine, this.#access, session.socket.address)
+      if (reading !== undefined) this.#inTurn(session, reading).then((value) => ready(() => value), fail)
+      else ready(() => this.#valueOf(session, query))
+    }
+    if (query.consistent !== true) return answer()
+    this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
+  }
+
+  /** Throws if the user may not ask. A query is checked again when its turn comes, since queues and rights change. */
+  #rightsFor(session: ClientSession, query: Query): QueryRights {
+    const rights = new QueryRights(session, this.#group.machine)
+    rights.check(query)
+    return rights
+  }
+
+  /**
+   * Returns the function that answers a question about messages in the log, or about long lists. Undefined: the state has
+   * the answer.
+   */
+  #reading(query: Query, session: ClientSession): (() => Promise<unknown>) | undefined {
+    const { user } = session
+    const { what, name = '', max = 1, origin, reason, message, place } = query
+    switch (what) {
+      case 'peek':
+        return async () => {
+          const rights = this.#rightsFor(session, query)
+          const isVisible = rights.reads(name)
+            ? undefined
+            : ({ queue, owner }: Death) => rights.seesOrigin(queue, owner)
+          const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), { origin, reason, isVisible })
+          if (peeked === undefined) throw noQueue(name)
+          return await readPeeked(this.#bodies, peeked)
+        }
+      case 'inFlight':
+        return async () => {
+          this.#rightsFor(session, query)
+          const holdings = this.#group.machine.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
+          if (holdings === undefined) throw noQueue(name)
+          return await readHeld(this.#bodies, holdings)
+        }
+      case 'queuePage':
+        return () => this.#listings.queuePage(query)
+      case 'connections':
+        return () => this.#listings.connections(query)
+      case 'find':
+        if (message === undefined) return undefined
+        return async () => {
+          const rights = this.#rightsFor(session, query)
+          const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => rights.seesCopy(copy)
+          return await findMessage(this.#group.machine, this.#bodies, message, this.#clock, isVisible)
+        }
+      case 'dryRun':
+        return async () => {
+          const result = await this.#dryRuns.answer(session, this.#group.machine, query)
+          if (result.refused !== undefined) this.#audit.importRefused(session, result.refused.code)
+          return result
+        }
+      case 'definitions':
+        return async () => this.#node.backups.definitions(user, name)
+      case 'backup':
+        return async () => await this.#node.backups.part(user, place)
+      default:
+        return undefined
+    }
+  }
+
+  /** Reads when the session's last reading is over. */
+  #inTurn(session: ClientSession, read: () => Promise<unknown>): Promise<unknown> {
+    const last = this.#readings.get(session) ?? Promise.resolve()
+    const reading = last.then(read, read)
+    this.#readings.set(session, reading)
+    return reading
+  }
+
+  /**
+   * Returns the bytes of the answer. A question that cannot be answered ends its client's socket, and not the process.
+   */
+  #answerNow(session: ClientSession, query: Query, read: () => unknown): number {
+    if (!session.socket.open) return 0
+    try {
+      if (session.congested) throw new MeshError('Overloaded', 'the client reads too slowly')
+      const frame = encodeSessionFrame(FrameKind.answer, { id: query.id, value: read() })
+      if (WITH_MESSAGES.includes(query.what) ? !session.takes(frame) : frame.length > ANSWER_BYTES_MAX) throw tooLong()
+      session.send(frame)
+      return frame.length
+    } catch (error) {
+      if (isInvariantError(error)) throw error
+      if (error instanceof MeshError) refuse(session, query, error)
+      else session.socket.fail(error)
+      return 0
+    }
+  }
+
+  #valueOf(session: ClientSession, query: Query): unknown {
+    const { what, name = '', max = 1, exchange, headers } = query
+    const rights = this.#rightsFor(session, query)
+    const { machine } = this.#group
+    switch (what) {
+      case 'queue': {
+        const stats = machine.queueStats(name)
+        if (stats === undefined) throw noQueue(name)
+        return rights.stats(stats)
+      }
+      case 'isRouted':
+        return machine.isRouted(name)
+      case 'deadLetters':
+        if (machine.queueStats(name) === undefined) throw noQueue(name)
+        return rights.deadLetters(name)
+      case 'queues':
+        return allQueues(machine, (queue) => rights.seesQueue(queue))
+      case 'exchange': {
+        const exchange = machine.exchange(name)
+        if (exchange === undefined) throw noExchange(name)
+        return exchange
+      }
+      case 'exchanges':
+        return allExchanges(machine, rights)
+      case 'overrides':
+        return machine.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings }))
+      case 'route':
+        return routeOf(machine, name, exchange === undefined ? undefined : { exchange, headers })
+      case 'consumers': {
+        const consumers = machine.consumers(name, Math.min(max, CONSUMERS_MAX))
+        if (consumers === undefined) throw noQueue(name)
+        return consumers
+      }
+      case 'history':
+        return this.#listings.history()
+      case 'cluster':
+        return rights.status(this.#node.report.status())
+      default:
+        throw new MeshError('Protocol', `there is no query '${what as string}'`)
+    }
+  }
+}
+
+function noQueue(name: string): MeshError {
+  return new MeshError('NotFound', queueNameProblem(name) ?? `there is no queue '${name}'`)
+}
+
+function noExchange(name: string): MeshError {
+  return new MeshError('NotFound', exchangeNameProblem(name) ?? `there is no exchange '${name}'`)
+}
+
+function refuse(session: ClientSession, { id }: Query, { code, message }: MeshError): void {
+  session.send(encodeSessionFrame(FrameKind.answer, { id, code, message }))
+}
+
+/** Throws as soon as the answer would be too long. */
+function allQueues(machine: Machine, isVisible: (name: string) => boolean): QueueStats[] {
+  const all: QueueStats[] = []
+  let bytes = 0
+  for (const name of machine.queueNames()) {
+    if (!isVisible(name)) continue
+    const stats = machine.queueStats(name)!
+    bytes += STATS_BYTES_MIN + name.length
+    for (const binding of stats.bindings) bytes += binding.length
+    if (bytes > ANSWER_BYTES_MAX) throw tooLong()
+    all.push(stats)
+  }
+  return all
+}
+
+function allExchanges(machine: Machine, rights: QueryRights): ExchangeRow[] {
+  const all: ExchangeRow[] = []
+  let bytes = 0
+  for (const row of machine.exchanges()) {
+    if (!rights.seesExchange(row.exchange)) continue
+    const bindings = row.bindings.filter(({ queue }) => queue === undefined || !rights.isHidden(queue))
+    bytes += STATS_BYTES_MIN + row.exchange.length
+    for (const binding of bindings) bytes += ROUTE_BYTES_MIN + lengthOf(binding)
+    if (bytes > ANSWER_BYTES_MAX) throw tooLong()
+    all.push({ ...row, bindings })
+  }
+  return all
+}
+
+/** The characters of all texts in a row. */
+function lengthOf(row: ExchangeSource | ExchangeTarget): number {
+  return Object.values(row).reduce<number>((sum, text) => sum + text.length, 0)
+}
+
+function routeOf(machine: Machine, topic: string, to: ExchangeMessage | undefined): Destinations {
+  const problem = to === undefined ? topicProblem(topic) : routingKeyProblem(topic)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+  const route = to === undefined ? machine.destinations(topic) : machine.destinationsFrom(to, topic)
+  if (route === undefined) throw noExchange(to!.exchange)
+  let bytes = 0
+  for (const { patterns } of [...route.queues, ...route.responders]) {
+    bytes += ROUTE_BYTES_MIN
+    for (const pattern of patterns) bytes += pattern.length
+  }
+  for (const { boundTo = [] } of route.queues) for (const source of boundTo) bytes += ROUTE_BYTES_MIN + lengthOf(source)
+  if (bytes > ANSWER_BYTES_MAX) throw tooLong()
+  return route
+}
+
+function tooLong(): MeshError {
+  return new MeshError('LimitExceeded', `the answer is longer than ${ANSWER_BYTES_MAX} bytes; ask for single queues`)
+}

@@ -1,0 +1,47 @@
+/**
+ * Questions about users. Two of them have the node make hashes, since browsers cannot, and the replicated machine must
+ * not. So a password travels to one node only, over the socket on which clients log in, and never reaches the log.
+ */
+import { MeshError } from '../../../wire/errors.ts'
+import type { Query, UserInfo } from '../../../wire/frames/session.ts'
+import type { Access } from '../../auth/access.ts'
+import type { Machine } from '../../machine/index.ts'
+
+const SECRET_CHARS_MAX = 1_024
+/** Nothing slows down who guesses tokens, so they must be long. */
+const TOKEN_CHARS_MIN = 16
+
+/** Returns the function that answers the question, or undefined if the question is about something else. */
+export function userQuery(
+  { what, secret = '' }: Query,
+  machine: Machine,
+  access: Access,
+  address: string | undefined,
+): (() => Promise<unknown>) | undefined {
+  switch (what) {
+    case 'users':
+      return async () => ({ users: infosOf(machine), isOpen: access.isOpen })
+    case 'hashPassword':
+      return async () => access.hashPassword(checked('password', secret, 1), address)
+    case 'digestToken':
+      return async () => access.digestToken(checked('token', secret.trim(), TOKEN_CHARS_MIN))
+    default:
+      return undefined
+  }
+}
+
+function infosOf(machine: Machine): UserInfo[] {
+  return machine.users().map(({ name, password, tokens, rights, denied, quotas }) => ({
+    user: name,
+    hasPassword: password !== '',
+    tokens: [...tokens.keys()],
+    rights,
+    ...(Object.keys(denied).length > 0 && { denied }),
+    ...(Object.keys(quotas).length > 0 && { quotas, usage: machine.usage(name) }),
+  }))
+}
+
+function checked(noun: string, secret: string, charsMin: number): string {
+  if (secret.length >= charsMin && secret.length <= SECRET_CHARS_MAX) return secret
+  throw new MeshError('Validation', `a ${noun} must have ${charsMin} to ${SECRET_CHARS_MAX} characters`)
+}

@@ -1,0 +1,193 @@
+/**
+ * Finds the messages of deliveries. Most are in the recent entries that Raft keeps in memory. The others are read back
+ * from the log, a few reads at a time. Each read goes beyond the wanted entry, since a backlog is read in order (idea 2
+ * of docs/ARCHITECTURE.md). Messages are views of entries, so no body is copied.
+ */
+import type { Entry } from '../../raft/index.ts'
+import { logHeader, viewOf } from '../../wire/frame.ts'
+import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import { settleError } from '../../wire/frames/settle.ts'
+import { toldDestination } from '../../wire/model/destination.ts'
+import { entryWallMs, positionFrame, positionMessage, StoredFrame } from '../machine/index.ts'
+import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
+
+/** Most bytes of entries that are kept after they were read back, for the consumers that follow close behind. */
+const KEPT_BYTES_MAX = 16 * READ_BYTES_MAX
+/** Most reads at a time. With more, the log's syncs could queue behind them in the thread pool. */
+const READS_MAX = 2
+
+export interface EntrySource {
+  /** Returns the entry if it is in memory. */
+  entry(index: number): Entry | undefined
+  /** Entries up to this one are committed, so they will not change. */
+  appliedIndex(): number
+  /** Reads entries from `from` on, in order, applied or not. Entries that this node does not hold are left out. */
+  readEntries(from: number, bytesMax: number): Promise<Entry[]>
+  /**
+   * Gets an entry that this node does not hold. Calls back with true when the entry can be read, or with false when no
+   * message needs it any more.
+   */
+  recover(index: number, done: (isHeld: boolean) => void): void
+}
+
+export class Bodies {
+  readonly #source: EntrySource
+  readonly #onFailure: (error: unknown) => void
+  readonly #readAhead = new ReadAhead()
+  readonly #kept = new Map<number, Entry>()
+  #keptBytes = 0
+  /**
+   * The callbacks that wait for each entry, in order of asking. Each consumer that is attached here has one at most.
+   */
+  readonly #waiting = new Map<number, ((isHeld: boolean) => void)[]>()
+  /** Entries that are being read. */
+  readonly #reading = new Set<number>()
+  /** Entries that this node does not hold, and that other nodes are to send. */
+  readonly #recovering = new Set<number>()
+
+  constructor(source: EntrySource, onFailure: (error: unknown) => void) {
+    this.#source = source
+    this.#onFailure = onFailure
+  }
+
+  /** Returns the entry if it is in memory. */
+  get(index: number): Entry | undefined {
+    return this.#source.entry(index) ?? this.#kept.get(index)
+  }
+
+  /**
+   * Gets an entry that `get` does not return. Calls back with true when the entry is in memory, or with false when no
+   * message needs it any more.
+   */
+  fetch(index: number, done: (isHeld: boolean) => void): void {
+    const waiting = this.#waiting.get(index)
+    if (waiting !== undefined) {
+      waiting.push(done)
+      return
+    }
+    this.#waiting.set(index, [done])
+    this.#next()
+  }
+
+  /** Resolves with the entry, or with undefined if no message needs it any more. */
+  async entryAt(index: number): Promise<Entry | undefined> {
+    for (;;) {
+      const entry = this.get(index)
+      if (entry !== undefined) return entry
+      // Entries that others have read meanwhile may take the place of this one, so it is asked for again.
+      if (!(await new Promise<boolean>((resolve) => this.fetch(index, resolve)))) return undefined
+    }
+  }
+
+  /** Reads the next entries from `from` on that this node holds and that are applied. They are not kept in memory. */
+  async read(from: number): Promise<Entry[]> {
+    const last = this.#source.appliedIndex()
+    return (await this.#source.readEntries(from, READ_BYTES_MAX)).filter(({ index }) => index <= last)
+  }
+
+  #next(): void {
+    for (const index of this.#waiting.keys()) {
+      if (this.#reading.size >= READS_MAX) return
+      if (this.#reading.has(index) || this.#recovering.has(index)) continue
+      this.#reading.add(index)
+      // Another leader may replace entries that are not committed, even before the read is over, so those are not kept.
+      // The wanted entry itself is committed, though `appliedIndex` may not say so yet: it may just be being applied.
+      const last = Math.max(index, this.#source.appliedIndex())
+      const bytes = this.#readAhead.bytesFrom(index)
+      this.#source
+        .readEntries(index, bytes)
+        .then((entries) => {
+          const final = entries.filter((entry) => entry.index <= last)
+          if (final.length > 0) this.#readAhead.ended(final.at(-1)!.index + 1, bytes)
+          this.#fetched(index, final)
+        })
+        .catch(this.#onFailure)
+    }
+  }
+
+  #fetched(index: number, entries: readonly Entry[]): void {
+    for (const entry of entries) this.#keep(entry)
+    this.#reading.delete(index)
+    if (entries[0]?.index === index) this.#settle(index, true)
+    else this.#recover(index)
+    // Other entries that callbacks wait for may have come with the same read. They need no read of their own.
+    for (const { index: other } of entries) {
+      if (this.#waiting.has(other) && !this.#reading.has(other) && !this.#recovering.has(other))
+        this.#settle(other, true)
+    }
+    this.#next()
+  }
+
+  #recover(index: number): void {
+    this.#recovering.add(index)
+    this.#source.recover(index, (isHeld) => {
+      this.#recovering.delete(index)
+      if (isHeld) this.#next()
+      else this.#settle(index, false)
+    })
+  }
+
+  #settle(index: number, isHeld: boolean): void {
+    const callbacks = this.#waiting.get(index) ?? []
+    this.#waiting.delete(index)
+    for (const callback of callbacks) callback(isHeld)
+  }
+
+  #keep(entry: Entry): void {
+    if (this.#kept.has(entry.index)) return
+    this.#kept.set(entry.index, entry)
+    this.#keptBytes += entry.data.length
+    // A Map iterates in the order of insertion, so the first entry is the oldest.
+    for (const [index, oldest] of this.#kept) {
+      if (this.#keptBytes <= KEPT_BYTES_MAX || index === entry.index) return
+      this.#kept.delete(index)
+      this.#keptBytes -= oldest.data.length
+    }
+  }
+}
+
+/** Reads messages out of entries. Remembers the last frame, since the next delivery is often in the same one. */
+export class MessageReader {
+  #entry: Entry | undefined
+  #view: DataView = new DataView(new ArrayBuffer(0))
+  #frame: StoredFrame | undefined
+
+  /** Returns the error at `position` of an entry. Undefined if the entry has no such error. */
+  readError(entry: Entry, position: number): string | undefined {
+    const view = viewOf(entry.data)
+    const frame = StoredFrame.find(entry.data, view, positionFrame(position))
+    return frame && settleError(entry.data, view, frame.at, positionMessage(position))
+  }
+
+  /**
+   * Returns the message at `position` of an entry. The machine has enqueued this message, so it is well formed. Returns
+   * undefined if the message was cut out of the entry, which happens only after it was settled or dropped.
+   */
+  read(entry: Entry, position: number, attempt: number): OutgoingDelivery | undefined {
+    if (entry !== this.#entry) {
+      this.#entry = entry
+      this.#view = viewOf(entry.data)
+      this.#frame = undefined
+    }
+    const view = this.#view
+    const number = positionFrame(position)
+    if (this.#frame?.number !== number) this.#frame = StoredFrame.find(entry.data, view, number)
+    const frame = this.#frame
+    const i = positionMessage(position)
+    const row = frame?.rowOf(i)
+    if (row === undefined) return undefined
+    const { at, messages } = frame!
+    const { topic, exchange } = toldDestination(messages.topic(messages.topicNumber(row)))
+    return {
+      session: logHeader.session(view, at),
+      sequence: logHeader.sequence(view, at) + i,
+      wallMs: entryWallMs(view),
+      topic,
+      attempt,
+      message: messages.message(row),
+      exchange,
+      key: messages.keyOf(row),
+      priority: messages.priorityOf(row),
+    }
+  }
+}

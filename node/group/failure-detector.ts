@@ -1,0 +1,81 @@
+/**
+ * The leader's watch over the other nodes. It detaches the sessions of a node that cannot be reached for longer than
+ * the grace, so that their open deliveries go to other consumers. The grace is there because a node that cannot be
+ * reached may still be alive (trap 38). A new leader starts to count anew.
+ *
+ * If the node's address refuses connections, its process is gone, and with it the clients in that process, such as those
+ * of AMQP connections. Their sessions are detached at once. Other clients keep the grace to move to another node.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { every } from '../base/clock.ts'
+import { encodeNodeCommand, type Machine } from '../machine/index.ts'
+import type { Mesh } from '../peers/mesh.ts'
+import type { Proposer } from './proposer.ts'
+
+export interface NodeWatchOptions {
+  readonly clock: Clock
+  readonly group: number
+  readonly machine: Machine
+  readonly graceMs: number
+  readonly others: readonly string[]
+  readonly mesh: Pick<Mesh, 'connected' | 'down'>
+  /** Takes the command that says that a node is lost. */
+  readonly proposer: Pick<Proposer, 'gather'>
+}
+
+const LOOKS_PER_GRACE = 10
+
+export class NodeWatch {
+  readonly #options: NodeWatchOptions
+  /** Since when each missing node cannot be reached, monotonic milliseconds. */
+  readonly #missing = new Map<string, number>()
+  #cancelLooks: (() => void) | undefined
+
+  constructor(options: NodeWatchOptions) {
+    this.#options = options
+  }
+
+  start(): void {
+    this.stop()
+    const { clock, graceMs } = this.#options
+    this.#cancelLooks = every(clock, Math.max(1, graceMs / LOOKS_PER_GRACE), () => this.#look())
+    for (const node of this.#options.others) this.#detachLocalSessions(node)
+  }
+
+  stop(): void {
+    this.#cancelLooks?.()
+    this.#cancelLooks = undefined
+    this.#missing.clear()
+  }
+
+  onPeerDown(node: string): void {
+    if (this.#cancelLooks !== undefined) this.#detachLocalSessions(node)
+  }
+
+  #detachLocalSessions(node: string): void {
+    const { group, machine, mesh, proposer } = this.#options
+    if (!mesh.down(node)) return
+    for (const { session, epoch } of machine.localAttachments(node)) {
+      proposer.gather(encodeNodeCommand(group, { type: 'detach', session, epoch, isNodeDown: true }))
+    }
+  }
+
+  #look(): void {
+    const { clock, graceMs, group, machine, mesh, others, proposer } = this.#options
+    const nowMs = clock.now()
+    for (const node of others) {
+      if (mesh.connected(node)) {
+        this.#missing.delete(node)
+        continue
+      }
+      this.#detachLocalSessions(node)
+      const sinceMs = this.#missing.get(node) ?? nowMs
+      this.#missing.set(node, sinceMs)
+      if (nowMs - sinceMs < graceMs) continue
+      for (const boot of machine.bootsOf()) {
+        if (boot.node !== node || boot.lost) continue
+        proposer.gather(encodeNodeCommand(group, { type: 'nodeLost', node, bootId: boot.bootId }))
+      }
+    }
+  }
+}

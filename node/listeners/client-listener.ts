@@ -1,0 +1,54 @@
+/** The door for clients: WebSockets at /client. */
+import type { IncomingMessage } from 'node:http'
+import { Socket as NetSocket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { WebSocketServer } from 'ws'
+import { limits } from '../../wire/limits.ts'
+import type { NodeConfig } from '../config/config.ts'
+import { fault, type Gateway } from '../gateway/gateway.ts'
+import { refuseUpgrade, WebFrameSocket } from '../net/frame-socket.ts'
+import type { HttpPort } from './http-port.ts'
+import type { Door } from './listener.ts'
+import { OriginGuard } from './origin-guard.ts'
+
+/** A frame that is a little too large gets a coded fault, which says why. A larger one ends the socket at once. */
+const CLIENT_FRAME_BYTES_MAX = limits.frameBytesMax + 64 * 1024
+
+export class ClientDoor implements Door {
+  readonly #config: NodeConfig
+  readonly #gateway: Pick<Gateway, 'adopt' | 'connections'>
+  readonly #origins: OriginGuard
+  readonly #hasRoom: () => boolean
+  readonly #server = new WebSocketServer({
+    noServer: true,
+    perMessageDeflate: false,
+    maxPayload: CLIENT_FRAME_BYTES_MAX,
+  })
+
+  /** `hasRoom`: whether the process can spare one more descriptor for a client. The client's socket is open by then. */
+  constructor(config: NodeConfig, gateway: Pick<Gateway, 'adopt' | 'connections'>, hasRoom: () => boolean) {
+    this.#config = config
+    this.#gateway = gateway
+    this.#origins = new OriginGuard(config)
+    this.#hasRoom = hasRoom
+  }
+
+  start(port: HttpPort): void {
+    port.onUpgrade('/client', (request, socket, head) => this.#upgrade(request, socket, head))
+  }
+
+  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    const { connectionsMax } = this.#config
+    const { host, origin } = request.headers
+    if (origin !== undefined && !this.#origins.accepts(origin, host)) return refuseUpgrade(socket, '403 Forbidden')
+    if (this.#gateway.connections >= connectionsMax) return refuseUpgrade(socket, '503 Service Unavailable')
+    if (!(socket instanceof NetSocket)) return refuseUpgrade(socket, '400 Bad Request')
+    this.#server.handleUpgrade(request, socket, head, (accepted) => {
+      const frames = new WebFrameSocket(accepted, socket, true)
+      frames.limitFirstFrame()
+      if (this.#hasRoom()) return this.#gateway.adopt(frames)
+      // Clients go on to the next server, and give this reason if there is none.
+      fault(frames, 'Overloaded', 'this node has as many clients as its limit of open files allows')
+    })
+  }
+}

@@ -1,0 +1,18 @@
+/** The door for people, probes and operators: plain HTTP (admin/http.ts). */
+import { type AdminOptions, type AdminSource, createAdminHandler, Dashboard } from '../admin/index.ts'
+import type { HttpPort } from './http-port.ts'
+import type { Door } from './listener.ts'
+
+export class HttpDoor implements Door {
+  readonly #source: AdminSource
+  readonly #options: AdminOptions
+
+  constructor(source: AdminSource, options: AdminOptions) {
+    this.#source = source
+    this.#options = options
+  }
+
+  start(port: HttpPort): void {
+    port.onRequest(createAdminHandler(this.#source, { dashboard: new Dashboard(), ...this.#options }))
+  }
+}

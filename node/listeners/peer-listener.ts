@@ -1,0 +1,41 @@
+/** The door for other nodes: WebSockets at /peer. peers/handshake.ts finds out who is at the other end. */
+import type { IncomingMessage } from 'node:http'
+import { Socket as NetSocket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { WebSocketServer } from 'ws'
+import { refuseUpgrade } from '../net/frame-socket.ts'
+import { PEER_MESSAGE_BYTES_MAX } from '../peers/link.ts'
+import type { Mesh } from '../peers/mesh.ts'
+import { PeerFrameSocket, type PeerSurroundings } from '../peers/peer-sockets.ts'
+import type { HttpPort } from './http-port.ts'
+import type { Door } from './listener.ts'
+
+export class PeerDoor implements Door {
+  readonly #mesh: Pick<Mesh, 'accept'>
+  readonly #surroundings: PeerSurroundings
+  readonly #server = new WebSocketServer({
+    noServer: true,
+    perMessageDeflate: false,
+    maxPayload: PEER_MESSAGE_BYTES_MAX,
+  })
+
+  constructor(mesh: Pick<Mesh, 'accept'>, surroundings: PeerSurroundings = {}) {
+    this.#mesh = mesh
+    this.#surroundings = surroundings
+  }
+
+  start(port: HttpPort): void {
+    port.onUpgrade('/peer', (request, socket, head) => this.#upgrade(request, socket, head))
+  }
+
+  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    // Only browsers name an origin, and no web page is a peer. On loopback any page could know the default secret.
+    if (request.headers.origin !== undefined) return refuseUpgrade(socket, '403 Forbidden')
+    if (!(socket instanceof NetSocket)) return refuseUpgrade(socket, '400 Bad Request')
+    this.#server.handleUpgrade(request, socket, head, (accepted) => {
+      const frames = new PeerFrameSocket(accepted, socket, true, this.#surroundings)
+      frames.limitFirstFrame()
+      this.#mesh.accept(frames)
+    })
+  }
+}

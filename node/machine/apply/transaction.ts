@@ -1,0 +1,213 @@
+/**
+ * Applies transactions: publish frames that also acknowledge deliveries. Everything is judged before anything is done,
+ * with what the transaction itself adds. Then all of it happens in this entry, or nothing. A refused transaction has one
+ * outcome, at its first sequence, and uses up all of its sequences.
+ */
+
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { roundedSize } from '../backlog/message-metadata.ts'
+import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
+import { isLater, put, refusalOf } from '../delivery/admit.ts'
+import { dedupPlace, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
+import { type Ahead, findFull, mayRefuse } from '../delivery/overflow.ts'
+import { publishJudge } from '../routing/authorize.ts'
+import type { RoutingRejection } from '../routing/exchanges.ts'
+import { route } from '../routing/route.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { FirstMessage } from '../state/dedup-ids.ts'
+import { DedupName, nameText } from '../state/dedup-key.ts'
+import type { Attachment } from '../state/effect.ts'
+import { hasRoom, keep, type Rejection } from '../state/outcomes.ts'
+import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
+import { isHeld, settleRun } from './settle.ts'
+
+/** A message of the transaction, after it was judged. */
+interface Judged {
+  readonly queues: readonly Queue[]
+  readonly attributes: MessageAttributes | undefined
+  /** Undefined: it has no id. */
+  readonly name: DedupName | undefined
+  /** Another message with the same id was stored before. */
+  readonly former: FirstMessage | undefined
+}
+
+/** Returns the number of the first message that was not judged: all of them are, or none. */
+export function applyTransaction(
+  step: Step,
+  session: Session,
+  to: Attachment,
+  frame: PublishFrame,
+  acks: readonly DeliveryAck[],
+  from: number,
+): number {
+  const { state } = step
+  const { count } = frame
+  if (from === count || step.routing <= 0) return from
+  const messages = from > 0 ? inParts : (problemWith(session, acks) ?? judge(step, session, frame, acks))
+  if ('code' in messages) return refuseTransaction(step, session, to, from, count, messages)
+  const duplicates = messages.filter((message) => message?.former !== undefined).length
+  if (!hasRoom(state, session, duplicates)) return from
+  for (const { consumer, delivery } of acks) {
+    const item = { consumer, firstDelivery: delivery, count: 1, outcome: SettleOutcome.accepted, ms: 0, error: 0 }
+    settleRun(step, session.consumers.get(consumer)!, item, [])
+  }
+  for (const [i, message] of messages.entries()) {
+    const sequence = ++session.lastSequence
+    if (message === undefined) continue
+    const { queues, attributes, name, former } = message
+    if (former === undefined) {
+      put(step, queues, frame, i, 1, attributes)
+      if (name !== undefined && queues.length > 0) remember(state, session, name, attributes?.dedupMs)
+    } else {
+      state.totals.duplicates++
+      keep(step, session, to, { sequence, result: duplicateOf(former) })
+    }
+  }
+  return count
+}
+
+/** A client that sends a part of its transaction again has changed it. */
+const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
+
+/** Refuses messages `from` to `count` together. Returns `from` if there is no room for the outcome, and else `count`. */
+export function refuseTransaction(
+  step: Step,
+  session: Session,
+  to: Attachment,
+  from: number,
+  count: number,
+  rejection: Rejection,
+): number {
+  if (from === count || !hasRoom(step.state, session)) return from
+  const sequence = session.lastSequence + 1
+  session.lastSequence += count - from
+  keep(step, session, to, { sequence, ...rejection })
+  return count
+}
+
+/** Returns why the deliveries cannot be acknowledged together. */
+function problemWith(session: Session, acks: readonly DeliveryAck[]): Rejection | undefined {
+  const named = new Set<string>()
+  for (const { consumer: id, delivery } of acks) {
+    const name = `${id} ${delivery}`
+    if (named.has(name)) return { code: 'Validation', message: 'the transaction acknowledges a delivery twice' }
+    named.add(name)
+    const consumer = session.consumers.get(id)
+    if (consumer === undefined || consumer.queue.deleted || !isHeld(consumer, delivery)) {
+      const message = 'a message of the transaction had gone back to its queue before the cluster got the transaction'
+      return { code: 'LeaseLost', message }
+    }
+  }
+  return undefined
+}
+
+/**
+ * Judges the messages in their order, each behind those before it. Returns why one of them is refused, or what is to be
+ * done. Undefined stands for no message, in a transaction that publishes nothing.
+ */
+function judge(
+  step: Step,
+  session: Session,
+  frame: PublishFrame,
+  acks: readonly DeliveryAck[],
+): Rejection | (Judged | undefined)[] {
+  const { state } = step
+  const isEmpty = frame.count === 1 && frame.size(0) === 0 && frame.topic(frame.topicNumber(0)) === ''
+  if (isEmpty) return [undefined]
+  const mayNot = publishJudge(state, session)
+  const room = new Room(step, session, acks)
+  const own = new Map<string, FirstMessage>()
+  let characters = 0
+  const routes: (Route | RoutingRejection)[] = []
+  const messages: Judged[] = []
+  let cost = 0
+  let refusal: Rejection | undefined
+  for (let i = 0; i < frame.count && refusal === undefined; i++) {
+    const number = frame.topicNumber(i)
+    const destination = frame.topic(number)
+    const isKnown = routes[number] !== undefined
+    const way: Route | RoutingRejection = routes[number] ?? mayNot?.(destination) ?? route(state, destination)
+    routes[number] = way
+    if ('code' in way) {
+      refusal = inTransaction(way, i)
+      cost += way.cost ?? 0
+      break
+    }
+    cost += way.queues.length + (isKnown ? 0 : way.cost)
+    if (cost > ROUTING_PER_ENTRY_MAX) {
+      refusal = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }
+      break
+    }
+    const { queues } = way
+    const attributes = frame.attributesOf(i)
+    const id = attributes?.dedupId
+    const name = id === undefined ? undefined : new DedupName(dedupPlace(way, destination) + id)
+    const former =
+      name === undefined
+        ? undefined
+        : (state.dedup.find(name, state.timeMs) ?? own.get(nameText(name.bytes, name.length)))
+    messages.push({ queues, attributes, name, former })
+    if (former !== undefined) continue
+    if (name !== undefined && queues.length > 0 && attributes!.dedupMs) {
+      own.set(nameText(name.bytes, name.length), { session: session.id, sequence: session.lastSequence + 1 + i })
+      characters += name.characters
+    }
+    const problem =
+      refusalOf(state, way, destination, attributes) ?? room.take(queues, frame.weight(i), isLater(state, attributes))
+    refusal = problem && inTransaction(problem, i)
+  }
+  step.routing -= cost
+  return refusal ?? (own.size > 0 ? dedupProblem(state, session, own.size, characters) : undefined) ?? messages
+}
+
+function inTransaction({ code, message }: Rejection, i: number): Rejection {
+  return { code, message: `message ${i + 1} of the transaction: ${message}` }
+}
+
+/** The room in queues, less what the messages take that were judged so far. */
+class Room {
+  readonly #step: Step
+  /** Copies that the transaction adds to each queue, less those that it acknowledges. */
+  readonly #copies = new Map<Queue, number>()
+  #allCopies = 0
+  /** Of the added ones, those that join their queue at once. */
+  readonly #ahead = new Map<Queue, Ahead>()
+
+  constructor(step: Step, session: Session, acks: readonly DeliveryAck[]) {
+    this.#step = step
+    for (const { consumer } of acks) this.#add(session.consumers.get(consumer)!.queue, -1)
+  }
+
+  /** Returns why one of the queues has no room for the message. */
+  take(queues: readonly Queue[], bytes: number, joinsLater: boolean): Rejection | undefined {
+    const { state } = this.#step
+    if (!joinsLater && mayRefuse(state, queues)) {
+      const full = findFull(this.#step, queues, bytes, this.#ahead)
+      if (full !== undefined) return full.rejection
+    }
+    for (const queue of queues) {
+      this.#add(queue, 1)
+      if (queue.length + this.#copies.get(queue)! > limits.queueMessagesMax) {
+        return full(`the queue '${queue.name}'`, limits.queueMessagesMax)
+      }
+      if (joinsLater) continue
+      const { messages, bytes: before } = this.#ahead.get(queue) ?? { messages: 0, bytes: 0 }
+      this.#ahead.set(queue, { messages: messages + 1, bytes: before + roundedSize(bytes) })
+    }
+    const isFull = queuedCopies(state) + this.#allCopies > limits.queuedMessagesMax
+    return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
+  }
+
+  #add(queue: Queue, copies: number): void {
+    this.#copies.set(queue, (this.#copies.get(queue) ?? 0) + copies)
+    this.#allCopies += copies
+  }
+}
+
+function full(which: string, most: number): Rejection {
+  return { code: 'QueueFull', message: `${which} would hold more than ${most} messages` }
+}

@@ -1,0 +1,82 @@
+/**
+ * The dead letters among the lines of a queue. They have a line for each queue that they came from and each reason. So
+ * they can be counted and sent back by origin, however many others there are. Those that live for another time have
+ * another line, so the first one of a line expires first.
+ */
+import { type DeathReason, deathReasons } from '../../../wire/frames/deliver.ts'
+import type { History } from './message-metadata.ts'
+import { byOrder, type MessageRun } from './order-key.ts'
+import type { Lines } from './ready-lists.ts'
+
+export interface DeadLetterCount {
+  /** The queue that the messages came from. */
+  readonly queue: string
+  readonly reason: DeathReason
+  readonly messages: number
+}
+
+const MARK = 'dead'
+
+/** The key of the line for this dead letter. */
+export function deadLetterKey({ deaths, ttlMs }: History): string {
+  return prefixOf(deaths[0]!.queue, deaths[0]!.reason) + ttlMs
+}
+
+export class DeadLetterLines {
+  readonly #lines: Lines
+
+  constructor(lines: Lines) {
+    this.#lines = lines
+  }
+
+  /** Returns the oldest message that came from this queue, for this reason if one is given. */
+  firstOf(origin: string, reason: DeathReason | undefined): MessageRun | undefined {
+    const key = this.#oldestLine(origin, reason)
+    return key === undefined ? undefined : this.#lines.firstOf(key)
+  }
+
+  /** Takes that message, and those that follow it directly, at most `most` in all. There must be one. */
+  takeOf(origin: string, reason: DeathReason | undefined, most: number): MessageRun {
+    return this.#lines.takeOf(this.#oldestLine(origin, reason)!, most)
+  }
+
+  /** Returns the next queue that dead letters came from, in the order of names. */
+  originAfter(origin: string): string | undefined {
+    // Reasons consist of letters, which stand before '~'. No name of a queue has a space in it.
+    const [mark, next] = (this.#lines.keyAfter(origin === '' ? MARK : `${MARK} ${origin} ~`) ?? '').split(' ')
+    return mark === MARK ? next : undefined
+  }
+
+  /** In the order of names and reasons. */
+  counts(): DeadLetterCount[] {
+    const counts: DeadLetterCount[] = []
+    for (let queue = this.originAfter(''); queue !== undefined; queue = this.originAfter(queue)) {
+      for (const reason of deathReasons) {
+        const messages = [...this.#keysOf(queue, reason)].reduce((sum, key) => sum + this.#lines.lengthOf(key), 0)
+        if (messages > 0) counts.push({ queue, reason, messages })
+      }
+    }
+    return counts
+  }
+
+  #oldestLine(origin: string, reason: DeathReason | undefined): string | undefined {
+    let oldest: { readonly key: string; readonly first: MessageRun } | undefined
+    for (const each of reason === undefined ? deathReasons : [reason]) {
+      for (const key of this.#keysOf(origin, each)) {
+        const first = this.#lines.firstOf(key)!
+        if (oldest === undefined || byOrder(first, oldest.first) < 0) oldest = { key, first }
+      }
+    }
+    return oldest?.key
+  }
+
+  *#keysOf(origin: string, reason: DeathReason): IterableIterator<string> {
+    const prefix = prefixOf(origin, reason)
+    let key = this.#lines.keyAfter(prefix)
+    for (; key?.startsWith(prefix); key = this.#lines.keyAfter(key)) yield key
+  }
+}
+
+function prefixOf(origin: string, reason: DeathReason): string {
+  return `${MARK} ${origin} ${reason} `
+}

@@ -1,0 +1,193 @@
+/**
+ * A small heap of messages, ordered by due time and then by order key. It is stored in columns. A row holds a run of
+ * messages, so a frame of messages with the same delay costs as much as one message. sorted-messages.ts joins many such
+ * heaps to one long list.
+ *
+ * The layout of a heap depends on its history. So code that compares two heaps must take their messages out, in order.
+ *
+ * A capture shares the columns with the heap. Each of the two makes its own copy before it changes them.
+ */
+
+import { isRare, RareColumns } from './optional-columns.ts'
+import { byOrder, type MessageRun, publishedNumber } from './order-key.ts'
+
+/** The columns begin small, since most heaps have few messages or none. */
+const ROWS_MIN = 16
+/** The number of rows below a row. */
+const ARITY = 4
+
+/** A row has three numbers: due time, log index, and one that is divided into words. They lie together, since they are read together. */
+const ROW_NUMBERS = 3
+const INDEX = 1
+/** The last two words of a row have 32 bits each. One holds the first position, and the other the attempts and the count. */
+const ROW_WORDS = 2 * ROW_NUMBERS
+const POSITION = 4
+const COUNTS = 5
+/** A run is part of one frame, so the number of its messages fits into these bits. */
+const COUNT_BITS = 16
+const COUNT_MASK = 2 ** COUNT_BITS - 1
+
+const NO_NUMBERS = new Float64Array(0)
+const NO_WORDS = new Uint32Array(0)
+
+export class MessageHeap {
+  #numbers = NO_NUMBERS
+  /** The same memory as `#numbers`. */
+  #words = NO_WORDS
+  /** Undefined while each message is an ordinary one. */
+  #rare: RareColumns | undefined
+  /** True while a capture and its heap may both have the columns. */
+  #isShared = false
+  #rowCount = 0
+
+  get rowCount(): number {
+    return this.#rowCount
+  }
+
+  /** Whether the columns are small enough to be kept for messages that come and go one by one. */
+  get isSmall(): boolean {
+    return this.#numbers.length <= ROW_NUMBERS * ROWS_MIN
+  }
+
+  /** The due time of the messages in the row. Row 0 has the first messages. */
+  dueAt(row: number): number {
+    return this.#numbers[ROW_NUMBERS * row]!
+  }
+
+  /** The messages in the row, at most `most`. */
+  runAt(row: number, most = COUNT_MASK): MessageRun {
+    const rare = this.#rare
+    const orderIndex = rare === undefined ? 0 : rare.indexAt(row)
+    const counts = this.#words[ROW_WORDS * row + COUNTS]!
+    return {
+      index: this.#numbers[ROW_NUMBERS * row + INDEX]!,
+      position: this.#words[ROW_WORDS * row + POSITION]!,
+      count: Math.min(counts & COUNT_MASK, most),
+      attempts: counts >>> COUNT_BITS,
+      orderIndex,
+      orderNumber: orderIndex === 0 ? 0 : rare!.numberAt(row),
+      history: rare?.historyAt(row),
+    }
+  }
+
+  /** Whether the messages in the row come before a run with this due time. */
+  comesBefore(row: number, dueMs: number, run: MessageRun): boolean {
+    return (this.dueAt(row) - dueMs || byOrder(this.runAt(row), run)) < 0
+  }
+
+  push(dueMs: number, run: MessageRun): void {
+    let row = this.#rowCount
+    // The run is first written to the row behind its own, and stays there until its place is found.
+    const spare = row + 1
+    this.#own(spare + 1)
+    this.#rowCount++
+    this.#write(spare, dueMs, run, 0)
+    while (row > 0) {
+      const parent = Math.floor((row - 1) / ARITY)
+      if (!this.#isAfter(parent, spare)) break
+      this.#move(parent, row)
+      row = parent
+    }
+    this.#move(spare, row)
+  }
+
+  /** Takes the first message, and those of the same row, at most `most` in all. The heap must not be empty. */
+  take(most = COUNT_MASK): MessageRun {
+    this.#own(this.#rowCount)
+    const first = this.runAt(0, most)
+    // No other message has an order key between those of a run, so the rest of the run stays first.
+    if (most < (this.#words[COUNTS]! & COUNT_MASK)) this.#write(0, this.dueAt(0), this.runAt(0), most)
+    else this.#removeFirstRow()
+    return first
+  }
+
+  /** Takes the first `rows` rows out, and returns them as a new heap. */
+  splitOff(rows: number): MessageHeap {
+    const front = new MessageHeap()
+    front.#own(rows + 1)
+    while (front.#rowCount < rows) front.push(this.dueAt(0), this.take())
+    return front
+  }
+
+  /** Returns a heap with the same messages, which the caller may empty. */
+  capture(): MessageHeap {
+    const copy = new MessageHeap()
+    copy.#numbers = this.#numbers
+    copy.#words = this.#words
+    copy.#rare = this.#rare
+    copy.#rowCount = this.#rowCount
+    copy.#isShared = true
+    this.#isShared = true
+    return copy
+  }
+
+  #removeFirstRow(): void {
+    const last = --this.#rowCount
+    let row = 0
+    for (let below = 1; below < last; below = ARITY * row + 1) {
+      const end = Math.min(below + ARITY, last)
+      let child = below
+      for (let other = below + 1; other < end; other++) if (this.#isAfter(child, other)) child = other
+      if (this.#isAfter(child, last)) break
+      this.#move(child, row)
+      row = child
+    }
+    if (row !== last) this.#move(last, row)
+  }
+
+  /** Whether the messages in `row` come after those in `other`. No two messages of a heap have the same key. */
+  #isAfter(row: number, other: number): boolean {
+    const later = this.dueAt(row) - this.dueAt(other)
+    if (later !== 0) return later > 0
+    const difference = this.#orderIndexAt(row) - this.#orderIndexAt(other)
+    if (difference !== 0) return difference > 0
+    if (this.#rare !== undefined) return this.#numberAt(row) > this.#numberAt(other)
+    // The numbers of published messages rise with their positions.
+    return this.#words[ROW_WORDS * row + POSITION]! > this.#words[ROW_WORDS * other + POSITION]!
+  }
+
+  /** The index in the message's order key. */
+  #orderIndexAt(row: number): number {
+    return this.#rare?.indexAt(row) || this.#numbers[ROW_NUMBERS * row + INDEX]!
+  }
+
+  /** The number in the message's order key. */
+  #numberAt(row: number): number {
+    const rare = this.#rare
+    if (rare !== undefined && rare.indexAt(row) !== 0) return rare.numberAt(row)
+    return publishedNumber(this.#words[ROW_WORDS * row + POSITION]!)
+  }
+
+  /** Writes the run from its message `i` on. */
+  #write(row: number, dueMs: number, run: MessageRun, i: number): void {
+    this.#numbers[ROW_NUMBERS * row] = dueMs
+    this.#numbers[ROW_NUMBERS * row + INDEX] = run.index
+    this.#words[ROW_WORDS * row + POSITION] = run.position + i
+    this.#words[ROW_WORDS * row + COUNTS] = (run.attempts << COUNT_BITS) | (run.count - i)
+    if (isRare(run)) this.#rare ??= new RareColumns(this.#numbers.length / ROW_NUMBERS)
+    this.#rare?.set(row, run, i)
+  }
+
+  #move(from: number, to: number): void {
+    const numbers = this.#numbers
+    const words = this.#words
+    numbers[ROW_NUMBERS * to] = numbers[ROW_NUMBERS * from]!
+    numbers[ROW_NUMBERS * to + INDEX] = numbers[ROW_NUMBERS * from + INDEX]!
+    words[ROW_WORDS * to + POSITION] = words[ROW_WORDS * from + POSITION]!
+    words[ROW_WORDS * to + COUNTS] = words[ROW_WORDS * from + COUNTS]!
+    this.#rare?.move(from, to)
+  }
+
+  /** Gives the heap columns that nobody else has, with at least so many rows. */
+  #own(rowsMin: number): void {
+    if (!this.#isShared && ROW_NUMBERS * rowsMin <= this.#numbers.length) return
+    let rows = ROWS_MIN
+    while (rows < rowsMin) rows *= 2
+    const former = this.#words.subarray(0, ROW_WORDS * this.#rowCount)
+    this.#numbers = new Float64Array(ROW_NUMBERS * rows)
+    this.#words = new Uint32Array(this.#numbers.buffer)
+    this.#words.set(former)
+    this.#rare = this.#rare?.resized(rows, this.#rowCount)
+    this.#isShared = false
+  }
+}

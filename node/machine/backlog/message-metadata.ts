@@ -1,0 +1,309 @@
+/**
+ * What is special about a message in a queue: how often it failed, how many holders died with it, how often it became a
+ * dead letter, how long it may stay, its key and its priority. Most messages have no history, and so cost nothing here. A
+ * history never changes. Messages with the same one may share it.
+ */
+
+import type { Death as ToldDeath } from '../../../wire/frames/deliver.ts'
+import { defaults } from '../../../wire/limits.ts'
+import { DEATHS_KEPT_MAX } from '../base/constants.ts'
+
+/** The place of an error's text in the log: the entry, and the number of the error in the settle frame (entry/entry.ts). */
+export interface ErrorPlace {
+  readonly index: number
+  readonly position: number
+}
+
+/** The times that the message became a dead letter in one queue for one reason. */
+export interface Death extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
+  readonly error?: ErrorPlace
+  /** The destination with which the message had come to the queue the first time. Undefined: as it was published. */
+  readonly from?: string
+  /** The destination to which it was published again the last time. Undefined: it moved to another queue as it was. */
+  readonly to?: string
+  /** The message was a dead letter in this queue already, and had come from that one. */
+  readonly origin?: string
+  /** The queue was exclusive to a session of this user. Empty: of a session without a user. */
+  readonly owner?: string
+}
+
+/** How a message came from another queue. Both numbers count from when it was last published, rejected or moved. */
+export interface Transfer {
+  /** Number of times that it became a dead letter. These are its latest deaths. */
+  readonly hops: number
+  /** The numbers of queues that these dead letters reached, multiplied. */
+  readonly copies: number
+}
+
+/** The transfer of a message that an operator has moved, or a consumer has rejected. */
+export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
+
+export interface History {
+  /** Number of failures since the message joined its queue. */
+  readonly failures: number
+  /** Number of holders that died while they had the message, at most `MARKS_MAX`. */
+  readonly marks: number
+  /** The newest one first. */
+  readonly deaths: readonly Death[]
+  /** True while the message is in the queue in which it is a dead letter. */
+  readonly isDead: boolean
+  /** The message's own TTL in milliseconds, or infinity. Before machine version 5: that of its queue if it is shorter. */
+  readonly ttlMs: number
+  /** The machine time at which it has been there for so long. */
+  readonly expiresMs: number
+  /** The machine time at which it joined its queue. 0 if the queue had no TTL then, and before machine version 5. */
+  readonly joinedMs: number
+  /**
+   * The size of the message, rounded up to 7 significant bits, so that many messages share a history. 0: unknown. Only
+   * messages that may come to a queue with `maxBytes` need it.
+   */
+  readonly bytes: number
+  /** Messages with the same key are handed out one after the other. */
+  readonly key: string | undefined
+  /** The place among the priorities of its queue (state/priorities.ts). */
+  readonly priority: number
+  /** The priority that it was published with, if its queue has no such place. */
+  readonly given: number | undefined
+  /** The destination to which it was published. Undefined unless its queue needs that for dead letters. */
+  readonly sent: string | undefined
+  /** Undefined if it was published into its queue, and before machine version 5. */
+  readonly transfer: Transfer | undefined
+}
+
+/** A message with as many marks is handed out alone. */
+export const MARKS_MAX = 2
+
+const noDeaths: readonly Death[] = []
+const forEver = { ttlMs: Number.POSITIVE_INFINITY, expiresMs: Number.POSITIVE_INFINITY }
+const none: History = {
+  failures: 0,
+  marks: 0,
+  deaths: noDeaths,
+  isDead: false,
+  ...forEver,
+  joinedMs: 0,
+  bytes: 0,
+  key: undefined,
+  priority: defaults.priority,
+  given: undefined,
+  sent: undefined,
+  transfer: undefined,
+}
+/** The histories of messages that never died, by failures and marks. So a million of them cost a few objects. */
+const known: History[] = [none]
+const KNOWN_FAILURES_MAX = 1000
+/** The histories that have a size and nothing else. There are about a thousand sizes. */
+const sized = new Map<number, History>()
+/** Sizes up to this one are exact. Larger ones are rounded up to as many significant bits. */
+const SIZES = 2 ** 7
+
+export function withFailure(history = none): History {
+  return historyOf({ ...history, failures: history.failures + 1 })
+}
+
+export function withMark(history = none): History {
+  return historyOf({ ...history, marks: history.marks + 1 })
+}
+
+/** The history of a message that becomes a dead letter. In its new queue it begins anew. */
+export function withDeath(history = none, death: Death): History {
+  return { ...none, ...lasting(history), deaths: counted(death, history), isDead: true }
+}
+
+/** What a message takes along to another queue. */
+function lasting({ bytes, key, priority, given, sent }: History): Partial<History> {
+  return { bytes, key, priority, given, sent }
+}
+
+/** The last destination of the message. Undefined: the one to which it was published, which may not be known here. */
+export function destinationOf({ deaths, sent }: History = none): string | undefined {
+  return deaths.find(({ to }) => to !== undefined)?.to ?? sent
+}
+
+/** Adds the death in front. An earlier one in the same queue for the same reason becomes part of it. */
+function counted(death: Death, history: History): readonly Death[] {
+  const { deaths } = history
+  const former = deaths.find(({ queue, reason }) => queue === death.queue && reason === death.reason)
+  if (former === undefined) {
+    const from = deaths.find(({ to }) => to !== undefined)?.to
+    const first = { ...death, ...(from !== undefined && { from }), ...(deaths.length === 0 && { isFirst: true }) }
+    // The first death stays, whatever came since.
+    const others = deaths.length < DEATHS_KEPT_MAX ? deaths : deaths.toSpliced(deaths.findLastIndex(isLater), 1)
+    return [first, ...others]
+  }
+  const { count, from, isFirst, wallMs, firstWallMs = wallMs } = former
+  const again = {
+    ...death,
+    count: count + 1,
+    firstWallMs,
+    ...(from !== undefined && { from }),
+    ...(isFirst && { isFirst }),
+  }
+  return [again, ...deaths.filter((each) => each !== former)]
+}
+
+function isLater({ isFirst }: Death): boolean {
+  return isFirst !== true
+}
+
+/** The history of a message that an operator has sent to another queue, where it begins anew. */
+export function revived(history = none): History | undefined {
+  const { deaths } = history
+  if (deaths.length === 0) return newlyJoined(history)
+  return { ...none, ...lasting(history), deaths }
+}
+
+/**
+ * The history of a dead letter that goes back to the queue that it came from. If it was a dead letter there too, it is one
+ * again, and its death before that comes first. So the next redrive takes it further back. Undefined: it was none.
+ */
+export function returnedDead(history: History): History | undefined {
+  const { deaths } = history
+  const former = deaths.find(({ queue }) => queue === deaths[0]!.origin)
+  if (former === undefined) return undefined
+  return { ...none, ...lasting(history), deaths: [former, ...deaths.filter((each) => each !== former)], isDead: true }
+}
+
+export function withTransfer(history = none, transfer: Transfer): History {
+  return { ...history, transfer }
+}
+
+/** The histories of new messages without a key and a size, by their priorities. */
+const byPriority: History[] = []
+/** The same for messages whose place does not tell their priority. */
+const byGiven: History[] = []
+
+const KEYS_KNOWN = 2 ** 13
+/**
+ * The histories of new messages with keys that were used lately, by some of their characters. The array is filled, because
+ * V8 reads an array with gaps slowly.
+ */
+const byKey = new Array<History>(KEYS_KNOWN).fill(none)
+/** Keys mostly differ in their last characters. */
+const CHARACTERS_COMPARED = 4
+
+/** The history of a new message with this key and the usual priority. Keys come again and again. */
+function keyed(key: string): History {
+  let hash = key.length
+  for (let i = Math.max(0, key.length - CHARACTERS_COMPARED); i < key.length; i++) hash = 31 * hash + key.charCodeAt(i)
+  const place = hash & (KEYS_KNOWN - 1)
+  const known = byKey[place]!
+  if (known.key === key) return known
+  const history = { ...none, key }
+  byKey[place] = history
+  return history
+}
+
+/** The history of a new message. Undefined if it has no key and the usual priority. */
+export function ordered(
+  key: string | undefined,
+  priority: number = defaults.priority,
+  given?: number,
+): History | undefined {
+  if (key !== undefined)
+    return priority === defaults.priority && given === undefined ? keyed(key) : { ...none, key, priority, given }
+  if (given !== undefined) {
+    const known = byGiven[given]
+    if (known?.priority !== priority) byGiven[given] = { ...none, priority, given }
+    return byGiven[given]
+  }
+  if (priority === defaults.priority) return undefined
+  byPriority[priority] ??= { ...none, priority }
+  return byPriority[priority]
+}
+
+/** The history of a message that has waited for its time, and joins its queue now. */
+export function newlyJoined(history = none): History | undefined {
+  const { bytes, key, priority, given, sent } = history
+  if (sent !== undefined) return { ...none, ...lasting(history) }
+  return withSize(ordered(key, priority, given), bytes)
+}
+
+/** The history of a message that remembers its destination. */
+export function withDestination(history = none, sent: string): History {
+  return { ...history, sent }
+}
+
+/** The history of a message of this size. Undefined if there is nothing special about the message. */
+export function withSize(history: History | undefined, bytes: number): History | undefined {
+  if (bytes === 0) return history
+  if (history !== undefined && history !== none) return { ...history, bytes }
+  const known = sized.get(bytes) ?? { ...none, bytes }
+  sized.set(bytes, known)
+  return known
+}
+
+export function roundedSize(bytes: number): number {
+  let unit = 1
+  while (bytes > unit * SIZES) unit *= 2
+  return Math.ceil(bytes / unit) * unit
+}
+
+/**
+ * How long a message whose time to live is 0 may stay: less than the smallest other time. So consumers can have it at the
+ * moment at which it joins, and it leaves before all others.
+ */
+export const MOMENT_MS = 0.5
+
+/** The history of a message that joins a queue in which it may stay for `ttlMs`. */
+export function withTtl(history = none, ttlMs: number, nowMs: number): History {
+  return withTimes(history, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs), 0)
+}
+
+/** The history of a message that joins a queue with a TTL now. */
+export function withJoinTime(history = none, nowMs: number): History {
+  return withTimes(history, history.ttlMs, history.expiresMs, nowMs)
+}
+
+/** Returns the history with other times. It copies field by field, since a spread takes several times as long. */
+export function withTimes(history: History, ttlMs: number, expiresMs: number, joinedMs: number): History {
+  const { failures, marks, deaths, isDead, bytes, key, priority, given, sent, transfer } = history
+  return { failures, marks, deaths, isDead, ttlMs, expiresMs, joinedMs, bytes, key, priority, given, sent, transfer }
+}
+
+/** When the message's own TTL ends. */
+export function expiresMs(history: History | undefined): number {
+  return history === undefined ? Number.POSITIVE_INFINITY : history.expiresMs
+}
+
+export function isSuspect(history: History | undefined): boolean {
+  return history !== undefined && history.marks === MARKS_MAX
+}
+
+/** Returns the shared history with these values, if there is one. */
+export function historyOf(history: History): History {
+  const { failures, marks, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = history
+  if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return history
+  if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return history
+  if (history.joinedMs !== 0 || history.transfer !== undefined) return history
+  if (bytes > 0) return failures === 0 && marks === 0 ? withSize(undefined, bytes)! : history
+  const number = failures * (MARKS_MAX + 1) + marks
+  const shared = known[number] ?? { ...none, failures, marks }
+  known[number] = shared
+  return shared
+}
+
+/** Whether the two say the same. This must not depend on whether they are one object, since replicas differ in that. */
+export function isSameHistory(a: History | undefined, b: History | undefined): boolean {
+  if (a === b) return true
+  if (a === undefined || b === undefined) return false
+  return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && a.joinedMs === b.joinedMs && isSameButForTimes(a, b)
+}
+
+/** Whether the two say the same, apart from `ttlMs`, `expiresMs` and `joinedMs`. */
+export function isSameButForTimes(a: History, b: History): boolean {
+  if (a.failures !== b.failures || a.marks !== b.marks || a.isDead !== b.isDead) return false
+  if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority) return false
+  if (a.given !== b.given || a.sent !== b.sent) return false
+  if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
+  if (a.deaths === b.deaths) return true
+  return a.deaths.length === b.deaths.length && a.deaths.every((death, i) => isSameDeath(death, b.deaths[i]!))
+}
+
+export function isSameDeath(a: Death, b: Death): boolean {
+  if (a === b) return true
+  if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
+  if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false
+  if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin || a.owner !== b.owner) return false
+  return a.error?.index === b.error?.index && a.error?.position === b.error?.position
+}

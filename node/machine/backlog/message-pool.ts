@@ -1,0 +1,130 @@
+/**
+ * Storage for many short lists of messages, such as one for each key. The rows of all lists share the same columns, so a
+ * list of one message costs no more than a message in a long list. Rows link to their neighbours. Row 0 stands for none.
+ *
+ * The columns are divided into pages. A capture shares the pages. A page that changes after that is copied before, so a
+ * capture of millions of rows takes no time.
+ */
+
+import { RareColumns } from './optional-columns.ts'
+import type { MessageRun } from './order-key.ts'
+
+const PAGE_BITS = 7
+const PAGE_ROWS = 2 ** PAGE_BITS
+const AT_MASK = PAGE_ROWS - 1
+
+class Page {
+  readonly indexes = new Float64Array(PAGE_ROWS)
+  readonly positions = new Uint32Array(PAGE_ROWS)
+  readonly counts = new Uint32Array(PAGE_ROWS)
+  readonly attempts = new Uint16Array(PAGE_ROWS)
+  readonly next = new Uint32Array(PAGE_ROWS)
+  readonly previous = new Uint32Array(PAGE_ROWS)
+  rare = new RareColumns(PAGE_ROWS)
+  /** True while a capture may read the page. */
+  isShared = false
+
+  copy(): Page {
+    const copy = new Page()
+    copy.indexes.set(this.indexes)
+    copy.positions.set(this.positions)
+    copy.counts.set(this.counts)
+    copy.attempts.set(this.attempts)
+    copy.next.set(this.next)
+    copy.previous.set(this.previous)
+    copy.rare = this.rare.resized(PAGE_ROWS, PAGE_ROWS)
+    return copy
+  }
+}
+
+/** Rows that can be read. */
+export interface PoolView {
+  runAt(row: number): MessageRun
+  next(row: number): number
+}
+
+export class MessagePool implements PoolView {
+  readonly #pages: Page[]
+  /** Rows that were used before and are free. Each links to the next one. */
+  #free = 0
+  /** The first row that was never used. */
+  #end = 1
+
+  constructor(pages: Page[] = []) {
+    this.#pages = pages
+  }
+
+  runAt(row: number): MessageRun {
+    const page = this.#pages[row >>> PAGE_BITS]!
+    const at = row & AT_MASK
+    const { rare } = page
+    const orderIndex = rare.indexAt(at)
+    return {
+      index: page.indexes[at]!,
+      position: page.positions[at]!,
+      count: page.counts[at]!,
+      attempts: page.attempts[at]!,
+      orderIndex,
+      orderNumber: orderIndex === 0 ? 0 : rare.numberAt(at),
+      history: rare.historyAt(at),
+    }
+  }
+
+  next(row: number): number {
+    return this.#pages[row >>> PAGE_BITS]!.next[row & AT_MASK]!
+  }
+
+  previous(row: number): number {
+    return this.#pages[row >>> PAGE_BITS]!.previous[row & AT_MASK]!
+  }
+
+  /** Puts the messages into a free row, which has no neighbours yet. */
+  add(run: MessageRun): number {
+    const row = this.#free === 0 ? this.#end++ : this.#free
+    if (this.#free !== 0) this.#free = this.next(row)
+    this.write(row, run)
+    return row
+  }
+
+  /** Replaces the messages of the row. */
+  write(row: number, run: MessageRun): void {
+    const page = this.#writable(row)
+    const at = row & AT_MASK
+    page.indexes[at] = run.index
+    page.positions[at] = run.position
+    page.counts[at] = run.count
+    page.attempts[at] = run.attempts
+    page.rare.set(at, run, 0)
+  }
+
+  /** Makes the two rows neighbours. One of them may be 0: then the other one has no neighbour on that side. */
+  link(before: number, after: number): void {
+    if (before !== 0) this.#writable(before).next[before & AT_MASK] = after
+    if (after !== 0) this.#writable(after).previous[after & AT_MASK] = before
+  }
+
+  /** Frees a row that no other one links to. */
+  free(row: number): void {
+    this.link(row, 0)
+    const page = this.#writable(row)
+    page.next[row & AT_MASK] = this.#free
+    page.rare.setHistory(row & AT_MASK, undefined)
+    this.#free = row
+  }
+
+  /** Returns the rows as they are now, whatever happens to them later. */
+  capture(): PoolView {
+    for (const page of this.#pages) page.isShared = true
+    return new MessagePool([...this.#pages])
+  }
+
+  #writable(row: number): Page {
+    const number = row >>> PAGE_BITS
+    let page = this.#pages[number]
+    if (page === undefined || page.isShared) {
+      page = page === undefined ? new Page() : page.copy()
+      this.#pages[number] = page
+    }
+    return page
+  }
+}

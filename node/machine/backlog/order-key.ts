@@ -1,0 +1,87 @@
+/**
+ * The order of messages in their queue. Each message has an order key of two parts: the index of the entry by which the
+ * message joined the queue, and a number. The number is unique in that entry, and rises while the entry is applied. A
+ * queue gives out its messages in the order of their keys. A message that comes back finds its old place by its key.
+ *
+ * Most messages are published into their queue. They stand in the order of the log, so their key follows from their
+ * place there and need not be stored. A message that joins in another way, from another queue or later, has a key of
+ * its own, and its body stays where it was published. Where a key is stored or handed on, index 0 means that the key
+ * follows from the place in the log.
+ */
+import { POSITIONS_PER_FRAME, positionFrame, positionMessage } from '../entry/entry.ts'
+import type { History } from './message-metadata.ts'
+
+/** Messages that follow each other both in one entry and in a queue. */
+export interface MessageRun {
+  /** Index of the entry that holds the bodies. */
+  readonly index: number
+  /** Position of the first message in that entry. */
+  readonly position: number
+  readonly count: number
+  /** How often each of these messages was delivered so far. */
+  readonly attempts: number
+  /** Order key of the first message. The numbers of the others follow it. */
+  readonly orderIndex: number
+  readonly orderNumber: number
+  /** The same for all of them. */
+  readonly history: History | undefined
+}
+
+/** Numbers for the messages of one frame. All queues together cannot hold more messages than this. */
+const NUMBERS_PER_FRAME = 2 ** 32
+
+/** The number of a message that was published at this position. */
+export function publishedNumber(position: number): number {
+  return (positionFrame(position) + 1) * NUMBERS_PER_FRAME + positionMessage(position)
+}
+
+/**
+ * The number of a message that joins a queue in another way. It is above those of all messages that the frame
+ * publishes, and below those of the next frame. Frame -1 stands for the work before the first frame of an entry.
+ * `joined` counts such messages over the whole entry.
+ */
+export function joinedNumber(frame: number, joined: number): number {
+  return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + joined
+}
+
+/** Returns `count` messages of the run, from its message `from` on. Field by field, since a spread takes several times as long. */
+export function partOf(run: MessageRun, from: number, count: number): MessageRun {
+  const { index, position, attempts, orderIndex, history } = run
+  const orderNumber = orderIndex === 0 ? 0 : run.orderNumber + from
+  return { index, position: position + from, count, attempts, orderIndex, orderNumber, history }
+}
+
+/** Returns the same messages with another history. It copies field by field, like `partOf`. */
+export function withHistory(run: MessageRun, history: History | undefined): MessageRun {
+  const { index, position, count, attempts, orderIndex, orderNumber } = run
+  return { index, position, count, attempts, orderIndex, orderNumber, history }
+}
+
+/** Returns the run without its first `count` messages. */
+export function afterFirst(run: MessageRun, count: number): MessageRun {
+  return partOf(run, count, run.count - count)
+}
+
+/** Compares two runs by the order keys of their first messages, for sorting. */
+export function byOrder(a: MessageRun, b: MessageRun): number {
+  return joinedAt(a) - joinedAt(b) || numberOf(a) - numberOf(b)
+}
+
+/** Whether the run stands behind every message of the run `before`. */
+export function isBehind(run: MessageRun, before: MessageRun): boolean {
+  const isSameEntry = joinedAt(run) === joinedAt(before)
+  return isSameEntry ? numberOf(run) >= numberOf(before) + before.count : joinedAt(run) > joinedAt(before)
+}
+
+/** Whether the first message of the run joined its queue before the order key was given. */
+export function isBefore(run: MessageRun, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
+  return joinedAt(run) < key.endIndex || (joinedAt(run) === key.endIndex && numberOf(run) < key.endNumber)
+}
+
+function joinedAt({ index, orderIndex }: MessageRun): number {
+  return orderIndex === 0 ? index : orderIndex
+}
+
+function numberOf({ position, orderIndex, orderNumber }: MessageRun): number {
+  return orderIndex === 0 ? publishedNumber(position) : orderNumber
+}

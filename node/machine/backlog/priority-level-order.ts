@@ -1,0 +1,64 @@
+/**
+ * The ranks of a queue by the age of their first messages, and by the time at which messages expire. A queue may have
+ * hundreds of ranks, and a move or a TTL asks for the first one with each message.
+ *
+ * A rank that has changed is put in its place when somebody asks next. So deliveries alone cost no sorting.
+ */
+import { Heap, type Slots, slotsAt } from '../base/heap.ts'
+import { byOrder, type MessageRun } from './order-key.ts'
+import type { Rank } from './priority-level.ts'
+
+/** A rank as it was when it was last put in its place. */
+interface Sorted extends Slots {
+  readonly rank: Rank
+  first: MessageRun | undefined
+  expiresMs: number
+  isStale: boolean
+}
+
+export class RankOrder {
+  /** By priority. */
+  readonly #sorted: Sorted[] = []
+  readonly #stale: Sorted[] = []
+  readonly #byAge = new Heap<Sorted>(slotsAt(0), (a, b) => byOrder(a.first!, b.first!) < 0)
+  readonly #byExpiry = new Heap<Sorted>(
+    slotsAt(1),
+    (a, b) => (a.expiresMs - b.expiresMs || b.rank.priority - a.rank.priority) < 0,
+  )
+
+  constructor(ranks: Iterable<Rank>) {
+    for (const rank of ranks) this.changed(rank)
+  }
+
+  /** The rank whose first message has waited for longest. Undefined if all are empty. */
+  get oldest(): Rank | undefined {
+    this.#sort()
+    return this.#byAge.first?.rank
+  }
+
+  /** The rank in which messages expire next; of equals the highest. Undefined if none expires. */
+  get expiresFirst(): Rank | undefined {
+    this.#sort()
+    return this.#byExpiry.first?.rank
+  }
+
+  /** Messages have joined or left the rank. */
+  changed(rank: Rank): void {
+    this.#sorted[rank.priority] ??= { rank, slots: [-1, -1], first: undefined, expiresMs: 0, isStale: false }
+    const sorted = this.#sorted[rank.priority]!
+    if (!sorted.isStale) this.#stale.push(sorted)
+    sorted.isStale = true
+  }
+
+  #sort(): void {
+    for (let sorted = this.#stale.pop(); sorted !== undefined; sorted = this.#stale.pop()) {
+      sorted.isStale = false
+      sorted.first = sorted.rank.first
+      sorted.expiresMs = sorted.rank.expiresMs
+      if (sorted.first === undefined) this.#byAge.remove(sorted)
+      else this.#byAge.put(sorted)
+      if (sorted.expiresMs === Number.POSITIVE_INFINITY) this.#byExpiry.remove(sorted)
+      else this.#byExpiry.put(sorted)
+    }
+  }
+}

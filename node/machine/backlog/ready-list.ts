@@ -1,0 +1,51 @@
+/**
+ * Messages that stand in one line: first those that were delivered before and came back, in their old order, then those
+ * that nobody has got yet. Messages leave at the front.
+ */
+
+import { type CapturedMessages, ReadyMessages } from './message-fifo.ts'
+import type { MessageRun } from './order-key.ts'
+import { SortedMessages } from './sorted-messages.ts'
+
+/** A copy of a line, made by `capture`. An undefined list has no messages. The lists can be read only once. */
+export interface CapturedLine {
+  readonly returned: SortedMessages | undefined
+  readonly ready: CapturedMessages | undefined
+}
+
+export class Line {
+  readonly #returned = new SortedMessages()
+  readonly #ready = new ReadyMessages()
+
+  get length(): number {
+    return this.#ready.length + this.#returned.length
+  }
+
+  get first(): MessageRun | undefined {
+    return this.#returned.first ?? this.#ready.first
+  }
+
+  /** Adds messages that nobody has got yet behind all others. */
+  append(run: MessageRun): void {
+    this.#ready.append(run)
+  }
+
+  /** Puts messages that were delivered back in their places. */
+  giveBack(run: MessageRun): void {
+    this.#returned.push(0, run)
+  }
+
+  /** Takes the first message, and those that follow it directly, at most `most` in all. The line must not be empty. */
+  take(most: number): MessageRun {
+    return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
+  }
+
+  clear(): void {
+    this.#returned.clear()
+    this.#ready.clear()
+  }
+
+  capture(): CapturedLine {
+    return { returned: this.#returned.capture(), ready: this.#ready.capture() }
+  }
+}

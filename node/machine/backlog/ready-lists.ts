@@ -1,0 +1,140 @@
+/**
+ * Several lines of messages in one queue, each with a key. They are for messages that must be found apart from the
+ * others: dead letters by where they came from, and messages that expire by how long they live. Consumers get the
+ * messages of all lines in the order in which they joined the queue.
+ *
+ * Two heaps have all lines: one in the order of their first messages, and one in the order in which these expire.
+ */
+import { Heap, type Slots, slotsAt } from '../base/heap.ts'
+import { expiresMs } from './message-metadata.ts'
+import { byOrder, type MessageRun } from './order-key.ts'
+import { type CapturedLine, Line } from './ready-list.ts'
+
+/** A line that is not empty. */
+class KeyedLine extends Line implements Slots {
+  readonly key: string
+  readonly slots = [-1, -1]
+  head!: MessageRun
+
+  constructor(key: string) {
+    super()
+    this.key = key
+  }
+}
+
+export class Lines {
+  readonly #byKey = new Map<string, KeyedLine>()
+  /** Sorted. */
+  readonly #keys: string[] = []
+  readonly #byAge = new Heap<KeyedLine>(slotsAt(0), (a, b) => byOrder(a.head, b.head) < 0)
+  readonly #byExpiry = new Heap<KeyedLine>(slotsAt(1), (a, b) => {
+    const difference = expiresMs(a.head.history) - expiresMs(b.head.history)
+    // Infinity minus itself is no number.
+    return difference < 0 || (!(difference > 0) && byOrder(a.head, b.head) < 0)
+  })
+  #length = 0
+
+  get length(): number {
+    return this.#length
+  }
+
+  /** The first message of all lines. */
+  get first(): MessageRun | undefined {
+    return this.#byAge.first?.head
+  }
+
+  /** The first message of the line, if there is one. */
+  firstOf(key: string): MessageRun | undefined {
+    return this.#byKey.get(key)?.head
+  }
+
+  lengthOf(key: string): number {
+    return this.#byKey.get(key)?.length ?? 0
+  }
+
+  /** The message that expires before the first messages of all other lines. */
+  get expiresFirst(): MessageRun | undefined {
+    return this.#byExpiry.first?.head
+  }
+
+  append(key: string, run: MessageRun): void {
+    const line = this.#line(key)
+    line.append(run)
+    this.#changed(line, run.count)
+  }
+
+  giveBack(key: string, run: MessageRun): void {
+    const line = this.#line(key)
+    line.giveBack(run)
+    this.#changed(line, run.count)
+  }
+
+  /** Takes the first message of all lines, and those that follow it directly, at most `most` in all. */
+  take(most: number): MessageRun {
+    return this.#takeFrom(this.#byAge.first!, most)
+  }
+
+  /** Takes the first message of the line, and those that follow it directly. The line must not be empty. */
+  takeOf(key: string, most: number): MessageRun {
+    return this.#takeFrom(this.#byKey.get(key)!, most)
+  }
+
+  /** Takes the message that expires first, and those that follow it directly. */
+  takeExpiring(most: number): MessageRun {
+    return this.#takeFrom(this.#byExpiry.first!, most)
+  }
+
+  /** Returns the next key in their order. */
+  keyAfter(key: string): string | undefined {
+    const place = this.#placeOf(key)
+    return this.#keys[place] === key ? this.#keys[place + 1] : this.#keys[place]
+  }
+
+  /** In the order of the keys. */
+  capture(): CapturedLine[] {
+    return this.#keys.map((key) => this.#byKey.get(key)!.capture())
+  }
+
+  /** Returns the first place in `#keys` whose key is not before this one. */
+  #placeOf(key: string): number {
+    let low = 0
+    let high = this.#keys.length
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if (this.#keys[middle]! < key) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  #line(key: string): KeyedLine {
+    const known = this.#byKey.get(key)
+    if (known !== undefined) return known
+    const line = new KeyedLine(key)
+    this.#byKey.set(key, line)
+    this.#keys.splice(this.#placeOf(key), 0, key)
+    return line
+  }
+
+  #takeFrom(line: KeyedLine, most: number): MessageRun {
+    const run = line.take(most)
+    this.#changed(line, -run.count)
+    return run
+  }
+
+  /** The line has `more` messages now, or fewer. An empty line is forgotten. */
+  #changed(line: KeyedLine, more: number): void {
+    this.#length += more
+    const { first } = line
+    if (first !== undefined) {
+      line.head = first
+      this.#byAge.put(line)
+      this.#byExpiry.put(line)
+      return
+    }
+    this.#byAge.remove(line)
+    this.#byExpiry.remove(line)
+    this.#byKey.delete(line.key)
+    this.#keys.splice(this.#placeOf(line.key), 1)
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Messages that wait for their time or for a consumer, ordered by due time and then by order key. Messages that came back
+ * have a due time of 0, so they are in their old order (trap 41). For delayed messages the due time is the end of their delay.
+ *
+ * The list is a row of small heaps. In one heap of millions, each level would cause a cache miss. A small heap fits
+ * into the processor's cache, so a message costs the same in a long list as in a short one. A checkpoint reads one heap
+ * after the other, and has nothing more to sort.
+ *
+ * Invariants:
+ *
+ * 1. All messages of a heap come before all messages of the next heap.
+ * 2. A heap is empty only if it is the only one.
+ */
+import { MessageHeap } from './message-heap.ts'
+import type { MessageRun } from './order-key.ts'
+
+/** With the spare row of a heap, this is a power of two. The columns then take 24 KiB. */
+const HEAP_ROWS_MAX = 1023
+
+export class SortedMessages {
+  readonly #heapRowsMax: number
+  #heaps: MessageHeap[] = []
+  /**
+   * The first due time of each heap behind the first one, so that a search need not touch the heaps. Messages leave only the
+   * first heap, and go to the last heap that begins before them. So these times never change.
+   */
+  #beginnings: number[] = []
+  #length = 0
+
+  constructor(heapRowsMax = HEAP_ROWS_MAX) {
+    this.#heapRowsMax = heapRowsMax
+  }
+
+  /** Number of messages. */
+  get length(): number {
+    return this.#length
+  }
+
+  /** The time at which the first message is due. The list must not be empty. */
+  get dueMs(): number {
+    return this.#heaps[0]!.dueAt(0)
+  }
+
+  /** The first message. Undefined if the list is empty. */
+  get first(): MessageRun | undefined {
+    return this.#length === 0 ? undefined : this.#heaps[0]!.runAt(0, 1)
+  }
+
+  push(dueMs: number, run: MessageRun): void {
+    this.#length += run.count
+    if (this.#heaps.length === 0) this.#heaps.push(new MessageHeap())
+    const place = this.#placeOf(dueMs, run)
+    const heap = this.#heaps[place]!
+    const target = heap.rowCount < this.#heapRowsMax ? heap : this.#makeRoom(place, dueMs, run)
+    target.push(dueMs, run)
+  }
+
+  /**
+   * Takes the first message, and those of the same run, at most `most` in all. The list must not be empty. A list from a
+   * checkpoint has other runs than the original, so the state must not depend on how many messages come at once.
+   */
+  take(most = 1): MessageRun {
+    const heap = this.#heaps[0]!
+    const run = heap.take(most)
+    this.#length -= run.count
+    if (heap.rowCount === 0 && (this.#length > 0 || !heap.isSmall)) {
+      this.#heaps.shift()
+      this.#beginnings.shift()
+    }
+    return run
+  }
+
+  clear(): void {
+    this.#heaps = []
+    this.#beginnings = []
+    this.#length = 0
+  }
+
+  /** Returns a list with the same messages, which the caller may empty, or undefined if there are none. No message is copied. */
+  capture(): SortedMessages | undefined {
+    if (this.#length === 0) return undefined
+    const copy = new SortedMessages(this.#heapRowsMax)
+    copy.#heaps = this.#heaps.map((heap) => heap.capture())
+    copy.#beginnings = this.#beginnings.slice()
+    copy.#length = this.#length
+    return copy
+  }
+
+  /** The runs with their due times, in no order. The list must not change meanwhile, so this is for captures. */
+  *rows(): Generator<{ readonly run: MessageRun; readonly dueMs: number }> {
+    for (const heap of this.#heaps) {
+      for (let row = 0; row < heap.rowCount; row++) yield { run: heap.runAt(row), dueMs: heap.dueAt(row) }
+    }
+  }
+
+  /** Returns the place of the last heap that begins before the run, or 0 if none does. */
+  #placeOf(dueMs: number, run: MessageRun): number {
+    const beginnings = this.#beginnings
+    let low = 0
+    let high = beginnings.length
+    while (low < high) {
+      const middle = (low + high) >> 1
+      const beginningMs = beginnings[middle]!
+      const isBefore = beginningMs === dueMs ? this.#heaps[middle + 1]!.comesBefore(0, dueMs, run) : beginningMs < dueMs
+      if (isBefore) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  /** The heap at this place is full. Returns a heap that has room for the run. */
+  #makeRoom(place: number, dueMs: number, run: MessageRun): MessageHeap {
+    const full = this.#heaps[place]!
+    // Messages mostly come in their order. The last heap then stays full, and a new one begins.
+    if (place === this.#heaps.length - 1 && endsBefore(full, dueMs, run)) {
+      const last = new MessageHeap()
+      this.#heaps.push(last)
+      this.#beginnings.push(dueMs)
+      return last
+    }
+    const front = full.splitOff(Math.floor(this.#heapRowsMax / 2))
+    this.#heaps.splice(place, 0, front)
+    this.#beginnings.splice(place, 0, full.dueAt(0))
+    return full.comesBefore(0, dueMs, run) ? full : front
+  }
+}
+
+/** Whether all messages of the heap come before the run. */
+function endsBefore(heap: MessageHeap, dueMs: number, run: MessageRun): boolean {
+  for (let row = heap.rowCount - 1; row >= 0; row--) if (!heap.comesBefore(row, dueMs, run)) return false
+  return true
+}

@@ -1,0 +1,235 @@
+/**
+ * The deliveries of one consumer that are not settled yet. They are stored in columns, and ordered by delivery number.
+ * The numbers rise by one, so settling a run of deliveries takes one search and a walk.
+ *
+ * A settled delivery leaves a hole. The hole goes away when all rows before it are gone too, or when the columns are
+ * full and are compacted. So memory follows the number of open deliveries, even if the oldest one stays open for long.
+ *
+ * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
+ * the columns with the list. The first of the two that changes makes its own copy before.
+ */
+import type { History } from './message-metadata.ts'
+import { isRare, RareColumns } from './optional-columns.ts'
+import type { MessageRun } from './order-key.ts'
+
+const ROWS_MIN = 16
+/** Shared by all consumers without deliveries, since most consumers of a large cluster are idle. */
+const NO_FLOATS = new Float64Array(0)
+const NO_WORDS = new Uint32Array(0)
+const NO_HALVES = new Uint16Array(0)
+/** Empty columns of at most this many rows are kept for the next deliveries. */
+const ROWS_KEPT = 1024
+
+export class OpenDeliveries {
+  #deliveries = NO_FLOATS
+  #indexes = NO_FLOATS
+  #positions = NO_WORDS
+  /** 0 marks a hole, since attempts count from 1. */
+  #attempts = NO_HALVES
+  #deadlines = NO_FLOATS
+  #starts = NO_FLOATS
+  /** Undefined while each message is an ordinary one. */
+  #rare: RareColumns | undefined
+  #start = 0
+  #end = 0
+  #size = 0
+  /** True while a capture may read the columns. They are copied before they change. */
+  #isShared = false
+
+  /** Number of open deliveries. */
+  get size(): number {
+    return this.#size
+  }
+
+  /** The first row. The last one is before `endRow`. */
+  get startRow(): number {
+    return this.#start
+  }
+
+  get endRow(): number {
+    return this.#end
+  }
+
+  /**
+   * Appends messages with consecutive delivery numbers, which must be above all earlier ones. A capture does not see
+   * the new rows, since it ends before them. `startMs` is when the consumer got them, or 0 if nobody knows.
+   */
+  add(firstDelivery: number, run: MessageRun, attempt: number, deadlineMs: number, startMs = 0): void {
+    const { index, position, count } = run
+    if (this.#end + count > this.#deliveries.length) this.#makeRoom(count)
+    if (isRare(run)) this.#rare ??= new RareColumns(this.#deliveries.length)
+    const first = this.#end
+    for (let i = 0; i < count; i++) {
+      const row = first + i
+      this.#deliveries[row] = firstDelivery + i
+      this.#indexes[row] = index
+      this.#positions[row] = position + i
+      this.#attempts[row] = attempt
+      this.#deadlines[row] = deadlineMs
+      this.#starts[row] = startMs
+    }
+    if (this.#rare !== undefined) for (let i = 0; i < count; i++) this.#rare.set(first + i, run, i)
+    this.#end = first + count
+    this.#size += count
+  }
+
+  /** Returns the first row whose delivery number is `delivery` or above, or `endRow` if there is none. */
+  lowerBound(delivery: number): number {
+    if (this.#start === this.#end) return this.#end
+    const guess = this.#start + (delivery - this.#deliveries[this.#start]!)
+    if (guess >= this.#start && guess < this.#end && this.#deliveries[guess] === delivery) return guess
+    let low = this.#start
+    let high = this.#end
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if (this.#deliveries[middle]! < delivery) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  isOpen(row: number): boolean {
+    return this.#attempts[row]! > 0
+  }
+
+  attemptAt(row: number): number {
+    return this.#attempts[row]!
+  }
+
+  deliveryAt(row: number): number {
+    return this.#deliveries[row]!
+  }
+
+  /**
+   * Returns the message in an open row, together with those of the next open rows if they follow it directly. Looks at
+   * rows before `endRow` only.
+   */
+  runAt(row: number, endRow: number): MessageRun {
+    const index = this.#indexes[row]!
+    const position = this.#positions[row]!
+    const attempts = this.#attempts[row]!
+    const rare = this.#rare
+    const orderIndex = rare === undefined ? 0 : rare.indexAt(row)
+    const orderNumber = orderIndex === 0 ? 0 : rare!.numberAt(row)
+    const history = rare?.historyAt(row)
+    let count = 1
+    for (let next = row + 1; next < endRow; next++, count++) {
+      if (this.#positions[next] !== position + count || this.#indexes[next] !== index) break
+      if (this.#attempts[next] !== attempts) break
+      if (rare !== undefined && !rare.isAlike(next, orderIndex, history)) break
+      if (orderIndex !== 0 && rare!.numberAt(next) !== orderNumber + count) break
+    }
+    return { index, position, count, attempts, orderIndex, orderNumber, history }
+  }
+
+  historyAt(row: number): History | undefined {
+    return this.#rare?.historyAt(row)
+  }
+
+  /** Machine time, milliseconds. */
+  deadlineAt(row: number): number {
+    return this.#deadlines[row]!
+  }
+
+  /** The machine time at which the consumer got the message, or 0 if machine version 3 handed it out. */
+  startAt(row: number): number {
+    return this.#starts[row]!
+  }
+
+  setDeadline(row: number, deadlineMs: number): void {
+    if (this.#isShared) this.#own()
+    this.#deadlines[row] = deadlineMs
+  }
+
+  /** Makes holes of these rows, which must all be open. */
+  remove(firstRow: number, endRow: number): void {
+    if (this.#isShared) this.#own()
+    this.#attempts.fill(0, firstRow, endRow)
+    this.#size -= endRow - firstRow
+    if (this.#size === 0) return this.clear()
+    while (this.#attempts[this.#start] === 0) this.#start++
+  }
+
+  clear(): void {
+    this.#start = 0
+    this.#end = 0
+    this.#size = 0
+    this.#rare = undefined
+    if (this.#deliveries.length > ROWS_KEPT) this.#columns(new OpenDeliveries())
+  }
+
+  /** Returns a copy of the open deliveries, to be read later, or undefined if there are none. */
+  capture(): OpenDeliveries | undefined {
+    if (this.#size === 0) return undefined
+    const copy = new OpenDeliveries()
+    copy.#columns(this)
+    copy.#start = this.#start
+    copy.#end = this.#end
+    copy.#size = this.#size
+    copy.#isShared = true
+    this.#isShared = true
+    return copy
+  }
+
+  /** Takes over the columns of another list. */
+  #columns(of: OpenDeliveries): void {
+    this.#deliveries = of.#deliveries
+    this.#indexes = of.#indexes
+    this.#positions = of.#positions
+    this.#attempts = of.#attempts
+    this.#deadlines = of.#deadlines
+    this.#starts = of.#starts
+    this.#rare = of.#rare
+    this.#isShared = of.#isShared
+  }
+
+  #own(): void {
+    this.#deliveries = this.#deliveries.slice()
+    this.#indexes = this.#indexes.slice()
+    this.#positions = this.#positions.slice()
+    this.#attempts = this.#attempts.slice()
+    this.#deadlines = this.#deadlines.slice()
+    this.#starts = this.#starts.slice()
+    this.#rare = this.#rare?.resized(this.#deliveries.length, this.#end)
+    this.#isShared = false
+  }
+
+  /**
+   * Removes the holes, and makes room for `count` more rows. The columns grow if more than half of their rows are open.
+   * If a capture reads the columns, they stay as they are, and this list gets new ones.
+   */
+  #makeRoom(count: number): void {
+    let rows = Math.max(ROWS_MIN, 2 * this.#size > this.#end ? 2 * this.#end : this.#end)
+    while (rows < this.#size + count) rows *= 2
+    const moves = rows > this.#deliveries.length || this.#isShared
+    const deliveries = moves ? new Float64Array(rows) : this.#deliveries
+    const indexes = moves ? new Float64Array(rows) : this.#indexes
+    const positions = moves ? new Uint32Array(rows) : this.#positions
+    const attempts = moves ? new Uint16Array(rows) : this.#attempts
+    const deadlines = moves ? new Float64Array(rows) : this.#deadlines
+    const starts = moves ? new Float64Array(rows) : this.#starts
+    const rare = moves ? this.#rare?.resized(rows, this.#end) : this.#rare
+    let to = 0
+    for (let row = this.#start; row < this.#end; row++) {
+      if (this.#attempts[row] === 0) continue
+      deliveries[to] = this.#deliveries[row]!
+      indexes[to] = this.#indexes[row]!
+      positions[to] = this.#positions[row]!
+      attempts[to] = this.#attempts[row]!
+      deadlines[to] = this.#deadlines[row]!
+      starts[to] = this.#starts[row]!
+      rare?.move(row, to)
+      to++
+    }
+    this.#deliveries = deliveries
+    this.#indexes = indexes
+    this.#positions = positions
+    this.#attempts = attempts
+    this.#deadlines = deadlines
+    this.#starts = starts
+    this.#rare = rare
+    this.#isShared = false
+    this.#start = 0
+    this.#end = to
+  }
+}

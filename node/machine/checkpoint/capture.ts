@@ -1,0 +1,329 @@
+/**
+ * One walk over the state, from which a checkpoint is written: it copies what is small (a few numbers for each session, queue, consumer and
+ * binding) and shares what is large (messages and deliveries), so its cost does not depend on the length of any queue.
+ *
+ * What follows from the rest is not captured: sums, caches, heaps of timers, who is a member of what. Every order that decides
+ * anything is (trap 31): of the boots, their openings and attachments, turns, work and unassigned queues; whatever is keyed by
+ * minted ids is in their order by itself.
+ */
+import type { CapturedBacklog } from '../backlog/backlog.ts'
+import type { SortedMessages } from '../backlog/sorted-messages.ts'
+import type { Pace } from '../base/rate-limiter.ts'
+import type { References } from '../entry/live-messages.ts'
+import { nextInTurn, takersOf } from '../state/consumer-ring.ts'
+import {
+  BootState,
+  type Consumer,
+  type Queue,
+  type Session,
+  type State,
+  totalNames,
+  workSubjects,
+} from '../state/state.ts'
+import {
+  storedBoots,
+  storedConsumers,
+  storedOverrides,
+  storedQueues,
+  storedRedrives,
+  storedSessions,
+} from './columns.ts'
+import { DedupRows } from './dedup-ids.ts'
+import { captureExchanges } from './exchanges.ts'
+import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
+import { PlaceWriter } from './message-columns.ts'
+import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
+import { captureUsers } from './users.ts'
+
+/** Objects that are no longer in the state's maps but that unfinished work is about belong to it. */
+export class Capture {
+  readonly #state: State
+  readonly #references: References
+  readonly #boots: BootState[]
+  readonly #sessions: Session[]
+  readonly #queues: Queue[]
+  readonly #consumers: Consumer[]
+  /** The messages of the queues that have some, by the id of the queue. */
+  readonly #backlogs: readonly (readonly [queue: number, captured: CapturedBacklog])[]
+  /** In the order of their sections. */
+  readonly rows: readonly Rows[]
+
+  constructor(state: State, group: number, references: References) {
+    this.#state = state
+    this.#references = references
+    const consumers = new Set<Consumer>()
+    const queues = new Set<Queue>()
+    const sessions = new Set<Session>()
+    const boots = new Set(state.boots.values())
+    const subjects = { consumer: consumers, queue: queues, session: sessions, boot: boots }
+    // A deleted queue that still has consumers is what such work is about, so none is missed.
+    for (const { type, about } of state.work) (subjects[workSubjects[type]] as Set<typeof about>).add(about)
+    for (const queue of state.unassigned) queues.add(queue)
+    for (const { session, queue } of consumers) {
+      queues.add(queue)
+      sessions.add(session)
+    }
+    this.#boots = [...boots]
+    this.#consumers = [...state.consumers.values(), ...byId(consumers, ({ ended }) => ended)]
+    this.#queues = [...state.queues.values(), ...byId(queues, ({ deleted }) => deleted)]
+    this.#backlogs = this.#queues.flatMap(({ id, backlog }) => (backlog.length > 0 ? [[id, backlog.capture()]] : []))
+    this.#sessions = [...state.sessions.values(), ...byId(sessions, ({ id }) => !state.sessions.has(id))]
+    this.rows = inSectionOrder([
+      this.#machine(group),
+      ...this.#bootRows(),
+      ...captureUsers(state, this.#sessions),
+      ...this.#sessionRows(),
+      ...this.#queueRows(),
+      ...captureExchanges(state),
+      ...this.#keyRows(),
+      ...this.#consumerRows(),
+      ...this.#orderRows(),
+      ...this.#messageRows(),
+      storedOverrides.capture(Section.overrides, [...state.overrides], state),
+      ...this.#deliveryRows(),
+      storedRedrives.capture(Section.redrives, [...state.redrives.values()], state),
+      ...this.#dedupRows(),
+      this.#rankRows(),
+    ])
+  }
+
+  #machine(group: number): Rows {
+    const { machineVersion, timeMs, wallMs, clockMs, appliedIndex, totals } = this.#state
+    const clock = this.#state.rules.hasClock ? [clockMs] : []
+    const counted = totalNames(this.#state).map((name) => totals[name])
+    const numbers = [CHECKPOINT_VERSION, machineVersion, group, timeMs, wallMs, ...clock, appliedIndex, ...counted]
+    const machine = new TableRows(Section.machine, numbers.length)
+    machine.row()
+    for (const number of numbers) machine.put(number)
+    return machine
+  }
+
+  #bootRows(): Rows[] {
+    const openings = new TableRows(Section.openings, 3)
+    for (const [number, boot] of this.#boots.entries()) {
+      for (const [nonce, session] of boot.openings) {
+        openings.row()
+        openings.put(number)
+        openings.put(nonce)
+        openings.put(session)
+      }
+    }
+    return [storedBoots.capture(Section.boots, this.#boots, this.#state), openings]
+  }
+
+  #sessionRows(): Rows[] {
+    const attachments = new TableRows(Section.attachments, 3, this.#sessions.length)
+    const outcomes: Rows[] = []
+    const listeners = new TableRows(Section.listeners, 2, 0, 1)
+    for (const session of this.#sessions) {
+      if (session.outcomes.size > 0) outcomes.push(new OutcomeRows(session.id, [...session.outcomes.values()]))
+      for (const { id, pattern } of session.listeners.values()) {
+        listeners.row()
+        listeners.text(pattern)
+        listeners.put(id)
+        listeners.put(session.id)
+      }
+    }
+    for (const [number, boot] of this.#boots.entries()) {
+      for (const { id, attached } of boot.sessions) {
+        attachments.row()
+        attachments.put(number)
+        attachments.put(id)
+        attachments.put(attached!.to.epoch)
+      }
+    }
+    const sessions = storedSessions.capture(Section.sessions, this.#sessions, this.#state)
+    return [sessions, attachments, ...outcomes, listeners]
+  }
+
+  #queueRows(): Rows[] {
+    const bindings = new TableRows(Section.bindings, 1, this.#queues.length, 1)
+    for (const queue of this.#queues) {
+      for (const pattern of queue.bindings.size > 1 ? [...queue.bindings].sort() : queue.bindings) {
+        bindings.row()
+        bindings.text(pattern)
+        bindings.put(queue.id)
+      }
+    }
+    const disuse = new TableRows(Section.disuse, 2)
+    for (const queue of this.#queues) {
+      if (queue.disuse.slot < 0) continue
+      disuse.row()
+      disuse.put(queue.id)
+      disuse.put(queue.disuse.atMs)
+    }
+    return [storedQueues.capture(Section.queues, this.#queues, this.#state), bindings, disuse]
+  }
+
+  /** The keys in use, before the messages that count for them, and what queues and keys have handed out lately. */
+  #keyRows(): Rows[] {
+    const keys = new TableRows(Section.keys, 4, 0, 1)
+    const bursts = new TableRows(Section.bursts, 5)
+    const put = (queue: Queue, key: number, pace: Pace | undefined) => {
+      for (const { fromMs, untilMs, count } of pace?.bursts ?? []) {
+        bursts.row()
+        for (const value of [queue.id, key, fromMs, untilMs, count]) bursts.put(value)
+      }
+    }
+    for (const queue of this.#queues) {
+      if (queue.deleted) continue
+      put(queue, 0, queue.pace)
+      let number = 0
+      for (const { key, turn, pace } of queue.backlog.keys) {
+        keys.row()
+        keys.text(key)
+        keys.put(queue.id)
+        keys.put(turn)
+        keys.put(Number(pace?.isResting === true))
+        keys.put(pace?.lookMs ?? Number.POSITIVE_INFINITY)
+        put(queue, ++number, pace)
+      }
+    }
+    return [keys, bursts]
+  }
+
+  #consumerRows(): Rows[] {
+    const held = new TableRows(Section.held, 3)
+    const open: Rows[] = []
+    const hasStarts = this.#state.rules.storesDeliveryTimes
+    for (const consumer of this.#consumers) {
+      for (const [first, count] of consumer.held ?? []) {
+        held.row()
+        held.put(consumer.id)
+        held.put(first)
+        held.put(count)
+      }
+      const deliveries = consumer.open.capture()
+      if (deliveries !== undefined) open.push(new OpenRows(consumer.id, deliveries, this.#places(), hasStarts))
+    }
+    return [
+      storedConsumers.capture(Section.consumers, this.#consumers, this.#state),
+      ...this.#channelRows(),
+      held,
+      ...open,
+    ]
+  }
+
+  #channelRows(): Rows[] {
+    const channels = new TableRows(Section.channels, 4)
+    const members = new TableRows(Section.channelConsumers, 2)
+    for (const session of this.#sessions) {
+      for (const { number, limit, last } of session.channels?.values() ?? []) {
+        channels.row()
+        for (const value of [session.id, number, limit, last]) channels.put(value)
+      }
+    }
+    for (const { id, channel } of this.#consumers) {
+      if (channel === undefined) continue
+      members.row()
+      members.put(id)
+      members.put(channel.number)
+    }
+    return [channels, members, this.#claimRows()]
+  }
+
+  #claimRows(): Rows {
+    const claims = new TableRows(Section.claims, 3)
+    for (const { id, priority, isExclusive } of this.#consumers) {
+      if (priority === 0 && !isExclusive) continue
+      claims.row()
+      for (const value of [id, priority, Number(isExclusive)]) claims.put(value)
+    }
+    return claims
+  }
+
+  /** What is special about some of the open deliveries. */
+  #deliveryRows(): Rows[] {
+    const touched = new TableRows(Section.touched, 3)
+    const kept = new TableRows(Section.kept, 2)
+    const started = new TableRows(Section.started, 2)
+    for (const consumer of this.#consumers) {
+      for (const [first, count] of consumer.touched ?? []) {
+        touched.row()
+        touched.put(consumer.id)
+        touched.put(first)
+        touched.put(count)
+      }
+      for (const delivery of [...consumer.kept].sort((a, b) => a - b)) {
+        kept.row()
+        kept.put(consumer.id)
+        kept.put(delivery)
+      }
+      for (const delivery of [...consumer.started].sort((a, b) => a - b)) {
+        started.row()
+        started.put(consumer.id)
+        started.put(delivery)
+      }
+    }
+    return [touched, kept, started]
+  }
+
+  #orderRows(): Rows[] {
+    const turns = new TableRows(Section.turns, 2, this.#consumers.length)
+    for (const queue of this.#queues) {
+      if (nextInTurn(queue) === undefined) continue
+      for (const { id } of takersOf(queue)) {
+        turns.row()
+        turns.put(queue.id)
+        turns.put(id)
+      }
+    }
+    const work = new TableRows(Section.work, 2)
+    const types = Object.keys(workSubjects)
+    for (const { type, about } of this.#state.work) {
+      work.row()
+      work.put(types.indexOf(type))
+      work.put(about instanceof BootState ? this.#boots.indexOf(about) : about.id)
+    }
+    const unassigned = new TableRows(Section.unassigned, 1)
+    for (const { id } of this.#state.unassigned) {
+      unassigned.row()
+      unassigned.put(id)
+    }
+    return [turns, work, unassigned]
+  }
+
+  #messageRows(): Rows[] {
+    const rows: Rows[] = []
+    for (const [id, { lines, suspects, delayed, coming, scheduled, keyed }] of this.#backlogs) {
+      const addHeap = (section: Section, messages: SortedMessages | undefined) => {
+        if (messages !== undefined) rows.push(new HeapRows(section, id, messages, this.#places()))
+      }
+      for (const { returned, ready } of lines) {
+        addHeap(Section.returned, returned)
+        if (ready !== undefined) rows.push(new ReadyRows(id, ready, this.#places(true)))
+      }
+      for (const messages of suspects) addHeap(Section.returned, messages)
+      addHeap(Section.delayed, delayed)
+      addHeap(Section.coming, coming)
+      addHeap(Section.scheduled, scheduled)
+      if (keyed !== undefined) rows.push(new KeyedRows(id, keyed, this.#places()))
+    }
+    return rows
+  }
+
+  #dedupRows(): Rows[] {
+    return this.#state.dedup.size === 0 ? [] : [new DedupRows(this.#state)]
+  }
+
+  #rankRows(): Rows {
+    const ranks = new TableRows(Section.ranks, 4)
+    for (const { id, backlog } of this.#queues) {
+      const { last, ranks: all } = backlog.turns
+      for (const { priority, turn } of all) {
+        ranks.row()
+        for (const value of [id, priority, turn, last]) ranks.put(value)
+      }
+    }
+    return ranks
+  }
+
+  #places(isReady = false): PlaceWriter {
+    return new PlaceWriter({ machineVersion: this.#state.machineVersion, isReady }, this.#references)
+  }
+}
+
+/** Objects that no map of the state holds any more, in order of their ids. */
+function byId<T extends { readonly id: number }>(items: Iterable<T>, isGone: (item: T) => boolean): T[] {
+  return [...items].filter(isGone).sort((a, b) => a.id - b.id)
+}

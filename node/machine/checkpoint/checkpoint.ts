@@ -1,0 +1,88 @@
+/**
+ * A checkpoint of the machine: its state at one log index. The state is captured at once (capture.ts). It is
+ * encoded later, in steps, while the machine already applies further entries.
+ */
+
+import { InvariantError } from '../base/invariant-error.ts'
+import { References } from '../entry/live-messages.ts'
+import type { State } from '../state/state.ts'
+import { Capture } from './capture.ts'
+import { ChunkWriter, Section } from './format.ts'
+import type { Rows } from './rows.ts'
+
+/** Rows that are written in one step: a fraction of a millisecond. */
+const STEP_ROWS = 256
+
+export class MachineCheckpoint {
+  /** Index of the last entry that was applied to the state. */
+  readonly index: number
+  readonly #references = new References()
+  readonly #steps: IterableIterator<Uint8Array | undefined>
+  #isWritten = false
+
+  /** Captures the state. */
+  constructor(state: State, group: number) {
+    this.index = state.appliedIndex
+    this.#steps = this.#encode(new Capture(state, group, this.#references).rows)
+  }
+
+  /**
+   * Encodes the checkpoint in short steps, so that the caller decides how long it works in one turn. A step that completes
+   * a chunk returns this chunk, of at most 256 KiB. All calls return the same iterator, so a second caller gets only the
+   * steps that are left.
+   */
+  steps(): IterableIterator<Uint8Array | undefined> {
+    return this.#steps
+  }
+
+  /** Returns the chunks that are left, for callers who need no pauses in between. */
+  *chunks(): IterableIterator<Uint8Array> {
+    // `for … of` would close the shared iterator when a caller stops early.
+    for (let step = this.#steps.next(); !step.done; step = this.#steps.next()) {
+      if (step.value !== undefined) yield step.value
+    }
+  }
+
+  /**
+   * The entries and messages that the state refers to, including messages that are delivered and not settled. Known only
+   * after the last chunk.
+   */
+  references(): References {
+    if (!this.#isWritten) throw new InvariantError('the references were asked for before the last chunk')
+    return this.#references
+  }
+
+  *#encode(captured: readonly Rows[]): IterableIterator<Uint8Array | undefined> {
+    const out = new ChunkWriter()
+    for (const rows of captured) {
+      while (!rows.isDone) {
+        out.begin(rows.section)
+        rows.begin(out)
+        let written = writeStep(out, rows)
+        while (!rows.isDone && !out.isFull) {
+          yield
+          written += writeStep(out, rows)
+        }
+        out.end(written)
+        yield out.isFull ? out.take() : undefined
+      }
+    }
+    const { rows } = out
+    out.begin(Section.end)
+    out.number(out.chunks + 1)
+    out.number(rows)
+    out.end(1)
+    this.#isWritten = true
+    yield out.take()
+  }
+}
+
+/** Writes some rows of a piece, at least one. Returns their number. */
+function writeStep(out: ChunkWriter, rows: Rows): number {
+  let written = 0
+  do {
+    rows.write(out)
+    written++
+  } while (written < STEP_ROWS && !rows.isDone && !out.isFull)
+  return written
+}

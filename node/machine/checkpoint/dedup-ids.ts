@@ -1,0 +1,88 @@
+/**
+ * The dedup ids in a checkpoint, in the order in which they are forgotten.
+ *
+ *     head   time of the timer | time that a sweep has reached, or infinity | rows that it has left there
+ *     row    name | session | sequence | until | owner | name of the user, if the owner is OTHER_USER
+ *
+ * Sweep and owner are stored since machine version 5.
+ */
+
+import { RELEASED } from '../state/dedup-accounts.ts'
+import type { CapturedIds, Sweep } from '../state/dedup-ids.ts'
+import { DedupName } from '../state/dedup-key.ts'
+import type { State } from '../state/state.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
+import { type Rows, TABLE_WORK } from './rows.ts'
+
+/** The id counts for the user that was named last in this piece, or for no user if none was. */
+const SAME_USER = 0
+const OTHER_USER = 1
+const IS_RELEASED = 2
+
+function hasOwners({ rules }: State): boolean {
+  return rules.hasQuotas || rules.releasesDedupIds
+}
+
+export class DedupRows implements Rows {
+  readonly section = Section.dedup
+  readonly #timerMs: number
+  readonly #sweep: Sweep | undefined
+  readonly #ids: CapturedIds
+  readonly #hasOwners: boolean
+  #user = ''
+
+  constructor(state: State) {
+    this.#timerMs = state.forgetting.atMs
+    this.#sweep = state.dedup.sweep
+    this.#ids = state.dedup.capture()
+    this.#hasOwners = hasOwners(state)
+  }
+
+  get isDone(): boolean {
+    return this.#ids.left === 0
+  }
+
+  begin(out: ChunkWriter): void {
+    out.number(this.#timerMs)
+    if (!this.#hasOwners) return
+    out.number(this.#sweep?.timeMs ?? Number.POSITIVE_INFINITY)
+    out.number(this.#sweep?.left ?? 0)
+    this.#user = ''
+  }
+
+  write(out: ChunkWriter): void {
+    const { name, session, sequence, untilMs, user, isReleased } = this.#ids.next()
+    out.encodedText(name)
+    out.number(session)
+    out.number(sequence)
+    out.number(untilMs)
+    out.count(TABLE_WORK)
+    if (!this.#hasOwners) return
+    const owner = isReleased ? IS_RELEASED : user === this.#user ? SAME_USER : OTHER_USER
+    out.number(owner)
+    if (owner !== OTHER_USER) return
+    out.text(user)
+    this.#user = user
+  }
+}
+
+/** Reads one piece. */
+export function restoreDedupIds(state: State, rows: number, from: ChunkReader): void {
+  const { dedup, forgetting, timers, timeMs } = state
+  const timerMs = from.number()
+  if (timerMs !== Number.POSITIVE_INFINITY) timers.set(forgetting, timerMs)
+  if (hasOwners(state)) {
+    const sweep = { timeMs: from.number(), left: from.integer() }
+    dedup.sweep = sweep.timeMs === Number.POSITIVE_INFINITY ? undefined : sweep
+  }
+  let user = ''
+  for (let row = 0; row < rows; row++) {
+    const name = new DedupName(from.text())
+    const first = { session: from.integer(), sequence: from.integer() }
+    const untilMs = from.number()
+    const owner = hasOwners(state) ? from.integer() : SAME_USER
+    if (owner > IS_RELEASED) throw new CheckpointFormatError('a dedup id has an owner of no known kind')
+    if (owner === OTHER_USER) user = from.text()
+    dedup.add(name, first, untilMs, timeMs, owner === IS_RELEASED ? RELEASED : dedup.accounts.open(user, name.queue))
+  }
+}

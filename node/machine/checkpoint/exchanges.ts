@@ -1,0 +1,54 @@
+/**
+ * The exchanges and their bindings in a checkpoint. Exchanges that always exist have no row, so clusters that use no
+ * exchange have none of these sections.
+ */
+import { exchangeKinds, standingExchanges } from '../../../wire/model/exchange.ts'
+import { Exchange } from '../state/exchanges.ts'
+import { Queue, type QueueExchange, type State } from '../state/state.ts'
+import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
+import { type Rows, TableRows } from './rows.ts'
+
+/** Returns the rows in the order of their sections. */
+export function captureExchanges({ exchanges }: State): Rows[] {
+  const all = new TableRows(Section.exchanges, 4, exchanges.size, 2)
+  // Checkpoints hold the places in `exchangeKinds`, so new kinds go to the end.
+  const bindings = new TableRows(Section.exchangeBindings, 1, exchanges.bindings, 4)
+  for (const exchange of exchanges) {
+    if (!Object.hasOwn(standingExchanges, exchange.name)) {
+      all.row()
+      all.text(exchange.name)
+      all.text(exchange.alternate)
+      all.put(exchangeKinds.indexOf(exchange.kind))
+      for (const flag of ['durable', 'autoDelete', 'internal'] as const) all.put(Number(exchange[flag]))
+    }
+    for (const { to, key, arguments: values } of exchange.bindings) {
+      bindings.row()
+      for (const text of [exchange.name, to instanceof Queue ? '' : to.name, key, values]) bindings.text(text)
+      bindings.put(to instanceof Queue ? to.id : 0)
+    }
+  }
+  return [all, bindings]
+}
+
+export function restoreExchange({ exchanges }: State, from: ChunkReader): void {
+  const name = from.text()
+  const alternate = from.text()
+  const kind = exchangeKinds[from.integer()]
+  const [durable, autoDelete, internal] = [from.flag(), from.flag(), from.flag()]
+  if (kind === undefined) throw new CheckpointFormatError(`the exchange '${name}' is of no known kind`)
+  if (exchanges.get(name) !== undefined) throw new CheckpointFormatError(`the exchange '${name}' is there twice`)
+  exchanges.add(new Exchange(name, { kind, durable, autoDelete, internal, alternate }))
+}
+
+export function restoreBinding({ exchanges }: State, queues: ReadonlyMap<number, Queue>, from: ChunkReader): void {
+  const [source, target, key, values] = [from.text(), from.text(), from.text(), from.text()]
+  const queue = from.integer()
+  const exchange = exchanges.get(source)
+  const to: Queue | QueueExchange | undefined = queue === 0 ? exchanges.get(target) : queues.get(queue)
+  if (exchange === undefined || to === undefined) {
+    throw new CheckpointFormatError(`a binding of the exchange '${source}' leads from or to nothing`)
+  }
+  const binding = { from: exchange, to, key, arguments: values }
+  if (exchanges.has(binding)) throw new CheckpointFormatError(`a binding of the exchange '${source}' is there twice`)
+  exchanges.bind(binding)
+}

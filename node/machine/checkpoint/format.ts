@@ -1,0 +1,357 @@
+/**
+ * The bytes of a checkpoint. It consists of chunks, which hold sections. Writing and reading make no object for each
+ * row.
+ *
+ *     chunk    u32 checksum of the rest | u32 number of the chunk | piece*
+ *     piece    u8 section | u32 rows | the section's head, if it has one | rows
+ *
+ * The sections follow each other in the order of `Section`. A long section is split into pieces, and each piece can be
+ * read without the others. A small number takes one byte. A text is its length in bytes, then its UTF-8. Every number
+ * can be written in one way only, so equal states give equal bytes.
+ *
+ * The reader checks each length before it reads or allocates anything.
+ */
+import { viewOf } from '../../../wire/frame.ts'
+
+/** Rises with every change of the format. */
+export const CHECKPOINT_VERSION = 2
+
+/** The bytes are not a checkpoint of this version, or a part of it is missing. */
+export class CheckpointFormatError extends Error {
+  override readonly name = 'CheckpointFormatError'
+}
+
+/**
+ * The sections in the order in which they follow each other. The writer sorts by this table and the reader checks against
+ * it. A section stands behind those that its rows refer to. A number never gets another meaning, so newer sections have
+ * higher numbers wherever they stand.
+ */
+export const Section = {
+  machine: 1,
+  boots: 2,
+  openings: 3,
+  users: 35,
+  userTokens: 36,
+  userRights: 37,
+  /** Sessions that belong to users. */
+  sessionUsers: 38,
+  sessions: 4,
+  attachments: 5,
+  outcomes: 6,
+  listeners: 7,
+  queues: 8,
+  bindings: 9,
+  exchanges: 39,
+  exchangeBindings: 40,
+  /** When queues are deleted unless somebody uses them. */
+  disuse: 52,
+  keys: 32,
+  /** What was handed out lately by queues and keys that are held to a rate. */
+  bursts: 34,
+  consumers: 10,
+  channels: 50,
+  /** Consumers that belong to channels. */
+  channelConsumers: 51,
+  /** Consumers with a priority, or without others beside them. */
+  claims: 53,
+  held: 11,
+  open: 12,
+  turns: 13,
+  work: 14,
+  unassigned: 15,
+  returned: 16,
+  delayed: 17,
+  ready: 18,
+  overrides: 20,
+  touched: 21,
+  kept: 22,
+  /** Open deliveries that a handler has started. */
+  started: 70,
+  redrives: 23,
+  coming: 24,
+  scheduled: 25,
+  dedup: 27,
+  /** Messages with keys, key by key. */
+  keyed: 31,
+  ranks: 33,
+  /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
+  end: 19,
+} as const
+export type Section = (typeof Section)[keyof typeof Section]
+
+const sectionOrder: readonly number[] = Object.values(Section)
+
+/** Sorts by section. Items of the same section keep their order. */
+export function inSectionOrder<T extends { readonly section: Section }>(items: readonly T[]): T[] {
+  const groups = new Map(sectionOrder.map((section): [number, T[]] => [section, []]))
+  for (const item of items) groups.get(item.section)!.push(item)
+  return [...groups.values()].flat()
+}
+
+/** Whether a piece of the section may follow one of the section `before`. */
+export function mayFollow(section: number, before: number): boolean {
+  // Release 0.2.0 wrote `disuse` before the exchanges. Neither refers to the other, so both orders can be read.
+  if (before === Section.disuse && (section === Section.exchanges || section === Section.exchangeBindings)) return true
+  return sectionOrder.indexOf(section) >= sectionOrder.indexOf(before)
+}
+
+const HEADER_BYTES = 8
+const PIECE_BYTES = 5
+/**
+ * A chunk ends when it has this many bytes. Its last row may go beyond that, by less than ROW_BYTES_MAX, since no row
+ * is longer.
+ */
+const CHUNK_BYTES = 128 * 1024
+const ROW_BYTES_MAX = 128 * 1024
+/**
+ * A chunk also ends after this much work, which bounds the time for one chunk. The unit is a row that is only copied.
+ */
+const CHUNK_WORK = 32 * 1024
+
+/** Numbers from 0 to 0xef are one byte. The first byte of any other number has one of these values. */
+const LITERAL_END = 0xf0
+const INFINITE = 0xfd
+const FLOAT = 0xfe
+
+const encoder = new TextEncoder()
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+/** Writes pieces into chunks, one chunk after the other. */
+export class ChunkWriter {
+  #bytes = new Uint8Array(CHUNK_BYTES + ROW_BYTES_MAX)
+  #view = viewOf(this.#bytes)
+  #at = HEADER_BYTES
+  #piece = 0
+  #work = 0
+  #chunks = 0
+  #rows = 0
+
+  /** Number of chunks that were taken. */
+  get chunks(): number {
+    return this.#chunks
+  }
+
+  /** Number of rows in all pieces so far. */
+  get rows(): number {
+    return this.#rows
+  }
+
+  /** Whether the chunk must be taken before more is written. */
+  get isFull(): boolean {
+    return this.#at >= CHUNK_BYTES || this.#work >= CHUNK_WORK
+  }
+
+  begin(section: Section): void {
+    this.#piece = this.#at
+    this.#view.setUint8(this.#at, section)
+    this.#at += PIECE_BYTES
+    this.#work += PIECE_BYTES
+  }
+
+  end(rows: number): void {
+    this.#view.setUint32(this.#piece + 1, rows, true)
+    this.#rows += rows
+  }
+
+  /** Counts the work for a row beside its bytes. */
+  count(work: number): void {
+    this.#work += work
+  }
+
+  /** Returns the chunk, and begins an empty one. */
+  take(): Uint8Array {
+    this.#view.setUint32(4, this.#chunks++, true)
+    this.#view.setUint32(0, checksum(this.#bytes, 4, this.#at), true)
+    const chunk = this.#bytes.slice(0, this.#at)
+    this.#at = HEADER_BYTES
+    this.#work = 0
+    return chunk
+  }
+
+  /** Writes any number except NaN. Integers from 0 to 2^53 are short, and the smallest are the shortest. */
+  number(value: number): void {
+    const at = this.#at
+    if (value >>> 0 === value) {
+      if (value < LITERAL_END) {
+        this.#bytes[at] = value
+        this.#at = at + 1
+      } else this.#integer(value)
+    } else if (Number.isSafeInteger(value) && value > 0) {
+      this.#integer(value)
+    } else if (value === Number.POSITIVE_INFINITY) {
+      this.#bytes[at] = INFINITE
+      this.#at = at + 1
+    } else {
+      this.#bytes[at] = FLOAT
+      this.#view.setFloat64(at + 1, value, true)
+      this.#at = at + 9
+    }
+  }
+
+  /** Writes an integer, which may be negative. Integers near 0 are short. */
+  signed(value: number): void {
+    this.number(value < 0 ? -2 * value - 1 : 2 * value)
+  }
+
+  text(text: string): void {
+    const start = this.#at
+    this.number(text.length)
+    const bytes = this.#bytes
+    let at = this.#at
+    for (let i = 0; i < text.length; i++) {
+      const code = text.charCodeAt(i)
+      if (code >= 0x80) {
+        this.#at = start
+        return this.#wideText(text)
+      }
+      bytes[at++] = code
+    }
+    this.#at = at
+  }
+
+  /** Writes a text that is not only ASCII. Most names are ASCII. */
+  #wideText(text: string): void {
+    this.encodedText(encoder.encode(text))
+  }
+
+  /** Writes a text that is in UTF-8 already. */
+  encodedText(text: Uint8Array): void {
+    this.number(text.length)
+    this.#bytes.set(text, this.#at)
+    this.#at += text.length
+  }
+
+  /** Writes the number of bytes that the integer needs, then these bytes, the lowest first. */
+  #integer(value: number): void {
+    const start = this.#at
+    let at = start + 1
+    for (let rest = value; rest > 0; rest = Math.floor(rest / 256)) this.#bytes[at++] = rest & 0xff
+    this.#bytes[start] = LITERAL_END + (at - start - 1)
+    this.#at = at
+  }
+}
+
+/** Reads the pieces of one chunk. A read beyond its end throws a CheckpointFormatError. */
+export class ChunkReader {
+  readonly #bytes: Uint8Array
+  readonly #view: DataView
+  #at = HEADER_BYTES
+
+  /** Throws unless the bytes are chunk `number`, unchanged. */
+  constructor(chunk: Uint8Array, number: number) {
+    this.#bytes = chunk
+    this.#view = viewOf(chunk)
+    if (chunk.length < HEADER_BYTES) throw new CheckpointFormatError('a chunk is cut short')
+    if (this.#view.getUint32(0, true) !== checksum(chunk, 4, chunk.length)) {
+      throw new CheckpointFormatError('a chunk has changed since it was written')
+    }
+    const found = this.#view.getUint32(4, true)
+    if (found !== number) throw new CheckpointFormatError(`chunk ${found} came in place of chunk ${number}`)
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#bytes.length
+  }
+
+  byte(): number {
+    this.#need(1)
+    return this.#bytes[this.#at++]!
+  }
+
+  /**
+   * Reads the number of rows in a piece. Each row has at least one byte, so a number that is too large is found at
+   * once.
+   */
+  rows(): number {
+    this.#need(4)
+    const rows = this.#view.getUint32(this.#at, true)
+    this.#at += 4
+    this.#need(rows)
+    return rows
+  }
+
+  number(): number {
+    const first = this.byte()
+    if (first < LITERAL_END) return first
+    if (first === INFINITE) return Number.POSITIVE_INFINITY
+    if (first === FLOAT) {
+      this.#need(8)
+      const value = this.#view.getFloat64(this.#at, true)
+      this.#at += 8
+      if (Number.isNaN(value)) throw new CheckpointFormatError('a number is none')
+      return value
+    }
+    return this.#integer(first - LITERAL_END)
+  }
+
+  signed(): number {
+    const value = this.integer()
+    return value % 2 === 0 ? value / 2 : -(value + 1) / 2
+  }
+
+  /** Reads a number that must be an exact integer, and not negative. */
+  integer(): number {
+    const value = this.number()
+    if (!Number.isSafeInteger(value) || value < 0) throw new CheckpointFormatError(`${value} is no integer from 0 on`)
+    return value
+  }
+
+  /** Reads an integer of at most 32 bits. */
+  uint32(): number {
+    const value = this.integer()
+    if (value >>> 0 !== value) throw new CheckpointFormatError(`${value} has more than 32 bits`)
+    return value
+  }
+
+  flag(): boolean {
+    const value = this.byte()
+    if (value > 1) throw new CheckpointFormatError(`${value} is neither yes nor no`)
+    return value === 1
+  }
+
+  text(): string {
+    const length = this.integer()
+    this.#need(length)
+    const start = this.#at
+    this.#at += length
+    try {
+      return decoder.decode(this.#bytes.subarray(start, this.#at))
+    } catch {
+      throw new CheckpointFormatError('a text is not UTF-8')
+    }
+  }
+
+  #integer(size: number): number {
+    this.#need(size)
+    let value = 0
+    for (let i = size - 1; i >= 0; i--) value = value * 256 + this.#bytes[this.#at + i]!
+    this.#at += size
+    return value
+  }
+
+  #need(bytes: number): void {
+    if (bytes > this.#bytes.length - this.#at) throw new CheckpointFormatError('a chunk ends inside a row')
+  }
+}
+
+/**
+ * FNV-1a over four bytes at a time. It finds bytes that were damaged or cut off, but offers no protection against an
+ * attacker.
+ */
+function checksum(bytes: Uint8Array, start: number, end: number): number {
+  const view = viewOf(bytes)
+  let hash = 0x811c9dc5 ^ (end - start)
+  let at = start
+  for (; at + 4 <= end; at += 4) hash = mix(hash, view.getUint32(at, true))
+  for (; at < end; at++) hash = mix(hash, bytes[at]!)
+  return hash >>> 0
+}
+
+/**
+ * In a product, the high bits of the factors do not reach the low bits. The shift brings them there, so that each bit
+ * of a word counts.
+ */
+function mix(hash: number, word: number): number {
+  const product = Math.imul(hash ^ word, 0x01000193)
+  return product ^ (product >>> 15)
+}

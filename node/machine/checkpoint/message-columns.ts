@@ -1,0 +1,258 @@
+/**
+ * How a checkpoint stores the place of a message in the log, its place in the queue if that is a different one, and its
+ * history if it has one. Writer and reader are both here, so that they fit each other.
+ *
+ *     log index, signed, as the difference to the row before | 4 × position + 2 if a history follows + 1 if an order key follows |
+ *     order index, as the difference to the log index | order number | history
+ *
+ * A history is 0 if it is the same as the last one in the piece, and otherwise:
+ *
+ *     1 + 4 × marks + flags | failures | ttlMs | expiresMs | bytes | number of deaths | deaths | priority and key | destination |
+ *     priority that the place does not tell | joinedMs | hops, copies
+ *
+ * The last five are there if the flags say so: 2, 16, 32, 64 and 128. Flag 1 is for a dead letter.
+ * Priority and key are 2 × place among the priorities + 1 if a key follows, key. A death is:
+ *
+ *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs | from | to |
+ *     origin | owner
+ *
+ * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16, 32,
+ * 128 and 256. Flag 64 is for the first death.
+ *
+ * Machine version 3 has neither order keys nor histories, so its rows hold the plain position. In its rows of messages
+ * that were never delivered, the difference of the log index has no sign.
+ */
+import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { defaults } from '../../../wire/limits.ts'
+import { type Death, type History, historyOf, isSameHistory, MARKS_MAX } from '../backlog/message-metadata.ts'
+import type { MessageRun } from '../backlog/order-key.ts'
+import { DEATHS_KEPT_MAX } from '../base/constants.ts'
+import type { EntrySet } from '../base/index-set.ts'
+import { InvariantError } from '../base/invariant-error.ts'
+import { rulesOf } from '../base/rules.ts'
+import type { References } from '../entry/live-messages.ts'
+import { PRIORITY_PLACE_MAX } from '../state/priorities.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './format.ts'
+
+export type Place = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'history'>
+
+/** Flags of a history, beside 1 for a dead letter and 2 for an order. */
+const [SENT, GIVEN, JOINED, TRANSFER] = [16, 32, 64, 128]
+/** Flags of a death. */
+const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER] = [8, 16, 32, 64, 128, 256]
+
+function flag(isSet: boolean, value: number): number {
+  return isSet ? value : 0
+}
+
+function hasFlag(flags: number, value: number): boolean {
+  return (flags & value) !== 0
+}
+
+/** What writer and reader must know about the rows. */
+interface PlaceFormat {
+  readonly machineVersion: number
+  /** The rows are messages that were never delivered, in their order. */
+  readonly isReady: boolean
+}
+
+export class PlaceWriter {
+  readonly #format: PlaceFormat
+  readonly #references: References
+  #index = 0
+  #history: History | undefined
+
+  /** Adds the bodies and errors that the messages need to `references`. */
+  constructor(format: PlaceFormat, references: References) {
+    this.#format = format
+    this.#references = references
+  }
+
+  /** Begins a piece. Its first row does not depend on the row before. */
+  begin(): void {
+    this.#index = 0
+    this.#history = undefined
+  }
+
+  /** Writes the place of the first of `count` messages that lie next to each other. */
+  write(out: ChunkWriter, { index, position, orderIndex, orderNumber, history }: Place, count: number): void {
+    const ahead = index - this.#index
+    this.#index = index
+    if (!rulesOf(this.#format.machineVersion).extendsCheckpoints) {
+      // The first release can't read entries with messages cut out.
+      this.#references.addEntry(index)
+      if (orderIndex !== 0 || history !== undefined) {
+        throw new InvariantError('a message has an order key or a history before machine version 4')
+      }
+      if (this.#format.isReady) out.number(ahead)
+      else out.signed(ahead)
+      out.number(position)
+      return
+    }
+    this.#references.add(index, position, count)
+    out.signed(ahead)
+    out.number(4 * position + (history === undefined ? 0 : 2) + (orderIndex === 0 ? 0 : 1))
+    if (orderIndex !== 0) {
+      out.number(orderIndex - index)
+      out.number(orderNumber)
+    }
+    if (history !== undefined) this.#writeHistory(out, history)
+  }
+
+  #writeHistory(out: ChunkWriter, history: History): void {
+    const { failures, marks, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = history
+    const { joinedMs, transfer } = history
+    for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
+    if (isSameHistory(this.#history, history)) {
+      out.number(0)
+      return
+    }
+    this.#history = history
+    const hasOrder = key !== undefined || priority !== defaults.priority
+    const flags =
+      flag(isDead, 1) + flag(hasOrder, 2) + flag(sent !== undefined, SENT) + flag(given !== undefined, GIVEN)
+    out.number(1 + 4 * marks + flags + flag(joinedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
+    out.number(failures)
+    out.number(ttlMs)
+    out.number(expiresMs)
+    out.number(bytes)
+    out.number(deaths.length)
+    for (const death of deaths) writeDeath(out, death)
+    if (hasOrder) out.number(2 * priority + (key === undefined ? 0 : 1))
+    if (key !== undefined) out.text(key)
+    if (sent !== undefined) out.text(sent)
+    if (given !== undefined) out.number(given)
+    if (joinedMs !== 0) out.number(joinedMs)
+    if (transfer !== undefined) {
+      out.number(transfer.hops)
+      out.number(transfer.copies)
+    }
+  }
+}
+
+function writeDeath(out: ChunkWriter, death: Death): void {
+  const {
+    queue,
+    reason,
+    attempts,
+    wallMs,
+    error,
+    count,
+    firstWallMs = wallMs,
+    isFirst,
+    from,
+    to,
+    origin,
+    owner,
+  } = death
+  out.text(queue)
+  const flags = flag(count > 1, AGAIN) + flag(from !== undefined, FROM) + flag(to !== undefined, TO)
+  out.number(
+    deathReasons.indexOf(reason) +
+      flags +
+      flag(isFirst === true, FIRST) +
+      flag(origin !== undefined, ORIGIN) +
+      flag(owner !== undefined, OWNER),
+  )
+  out.number(attempts)
+  out.number(wallMs)
+  out.number(error?.index ?? 0)
+  if (error !== undefined) out.number(error.position)
+  if (count > 1) {
+    out.number(count)
+    out.number(firstWallMs)
+  }
+  if (from !== undefined) out.text(from)
+  if (to !== undefined) out.text(to)
+  if (origin !== undefined) out.text(origin)
+  if (owner !== undefined) out.text(owner)
+}
+
+export class PlaceReader {
+  readonly #format: PlaceFormat
+  readonly #references: EntrySet
+  #index = 0
+  #history: History | undefined
+
+  constructor(format: PlaceFormat, references: EntrySet) {
+    this.#format = format
+    this.#references = references
+  }
+
+  read(from: ChunkReader): Place {
+    const isFirst = !rulesOf(this.#format.machineVersion).extendsCheckpoints
+    this.#index += isFirst && this.#format.isReady ? from.integer() : from.signed()
+    const index = this.#index
+    if (index < 1 || !Number.isSafeInteger(index)) throw new CheckpointFormatError(`${index} is no log index`)
+    this.#references.add(index)
+    if (isFirst) return { index, position: from.uint32(), orderIndex: 0, orderNumber: 0, history: undefined }
+    const mixed = from.integer()
+    const position = Math.floor(mixed / 4)
+    if (position >>> 0 !== position) throw new CheckpointFormatError(`${position} has more than 32 bits`)
+    const hasKey = mixed % 2 === 1
+    const orderIndex = hasKey ? index + from.integer() : 0
+    const orderNumber = hasKey ? from.integer() : 0
+    const history = mixed % 4 >= 2 ? this.#readHistory(from) : undefined
+    return { index, position, orderIndex, orderNumber, history }
+  }
+
+  #readHistory(from: ChunkReader): History {
+    const mixed = from.integer()
+    if (mixed > 0) this.#history = this.#readNewHistory(from, mixed - 1)
+    if (this.#history === undefined) throw new CheckpointFormatError('a message has the history of no other one')
+    return this.#history
+  }
+
+  #readNewHistory(from: ChunkReader, flags: number): History {
+    const marks = Math.floor(flags / 4) % 4
+    const failures = from.integer()
+    const ttlMs = from.number()
+    const expiresMs = from.number()
+    const bytes = from.integer()
+    const count = from.integer()
+    const isDead = hasFlag(flags, 1)
+    if (marks > MARKS_MAX || flags >= 2 * TRANSFER || count > DEATHS_KEPT_MAX || (isDead && count === 0)) {
+      throw new CheckpointFormatError('a message has a history that cannot be')
+    }
+    const deaths = Array.from({ length: count }, () => this.#readDeath(from))
+    const order = hasFlag(flags, 2) ? readOrder(from) : { key: undefined, priority: defaults.priority }
+    const sent = hasFlag(flags, SENT) ? from.text() : undefined
+    const given = hasFlag(flags, GIVEN) ? from.integer() : undefined
+    const times = { ttlMs, expiresMs, joinedMs: hasFlag(flags, JOINED) ? from.number() : 0 }
+    const transfer = hasFlag(flags, TRANSFER) ? { hops: from.integer(), copies: from.integer() } : undefined
+    return historyOf({ failures, marks, deaths, isDead, ...times, bytes, ...order, given, sent, transfer })
+  }
+
+  #readDeath(from: ChunkReader): Death {
+    const queue = from.text()
+    const mixed = from.integer()
+    const reason = deathReasons[mixed % AGAIN]
+    if (reason === undefined || mixed >= 2 * OWNER) {
+      throw new CheckpointFormatError('a message died for no known reason')
+    }
+    const attempts = from.integer()
+    const wallMs = from.number()
+    const index = from.integer()
+    if (index !== 0) this.#references.add(index)
+    return {
+      queue,
+      reason,
+      attempts,
+      wallMs,
+      ...(index !== 0 && { error: { index, position: from.uint32() } }),
+      ...(hasFlag(mixed, AGAIN) ? { count: from.integer(), firstWallMs: from.number() } : { count: 1 }),
+      ...(hasFlag(mixed, FROM) && { from: from.text() }),
+      ...(hasFlag(mixed, TO) && { to: from.text() }),
+      ...(hasFlag(mixed, ORIGIN) && { origin: from.text() }),
+      ...(hasFlag(mixed, OWNER) && { owner: from.text() }),
+      ...(hasFlag(mixed, FIRST) && { isFirst: true }),
+    }
+  }
+}
+
+function readOrder(from: ChunkReader): Pick<History, 'key' | 'priority'> {
+  const mixed = from.integer()
+  const priority = Math.floor(mixed / 2)
+  if (priority > PRIORITY_PLACE_MAX) throw new CheckpointFormatError(`${priority} is no priority`)
+  return { key: mixed % 2 === 1 ? from.text() : undefined, priority }
+}

@@ -1,0 +1,98 @@
+/**
+ * Reads a checkpoint, chunk by chunk as they come from the disk or from another node. Holds the state in the checkpoint
+ * until a machine takes it over.
+ *
+ * The reader finds chunks that are missing, repeated or changed: chunks have numbers and checksums, sections have an
+ * order, and the last chunk has the total number of chunks.
+ */
+
+import type { EntrySet } from '../base/index-set.ts'
+import { InvariantError } from '../base/invariant-error.ts'
+import type { State } from '../state/state.ts'
+import { CheckpointFormatError, ChunkReader, mayFollow, Section } from './format.ts'
+import { Restoration } from './restore.ts'
+
+export class CheckpointReader {
+  readonly #restoration = new Restoration()
+  #chunks = 0
+  #rows = 0
+  #section = 0
+  readonly #sections = new Set<number>()
+  #isWhole = false
+  /** True while a chunk is being read. Stays true after a chunk that could not be read. */
+  #isBroken = false
+
+  /**
+   * Reads the next chunk, and does not keep its bytes. Throws CheckpointFormatError. After that, the checkpoint cannot
+   * be read.
+   */
+  push(chunk: Uint8Array): void {
+    if (this.#isBroken || this.#isWhole) throw new CheckpointFormatError('a chunk behind the last one that can be read')
+    this.#isBroken = true
+    const from = new ChunkReader(chunk, this.#chunks++)
+    while (!from.isAtEnd) this.#readPiece(from)
+    this.#isBroken = false
+  }
+
+  /** The sections that were read so far. */
+  get sections(): ReadonlySet<number> {
+    return this.#sections
+  }
+
+  /** Called after the last chunk. Throws CheckpointFormatError if chunks are missing. */
+  finish(): RestoredState {
+    if (!this.#isWhole || this.#isBroken) throw new CheckpointFormatError('the checkpoint is not whole')
+    return new RestoredState(this.#restoration)
+  }
+
+  #readPiece(from: ChunkReader): void {
+    const section = from.byte()
+    const rows = from.rows()
+    const isFirst = this.#section === 0
+    const isInOrder = mayFollow(section, this.#section)
+    if (isFirst !== (section === Section.machine) || !isInOrder || this.#isWhole || rows === 0) {
+      throw new CheckpointFormatError(`section ${section} is not expected here`)
+    }
+    this.#section = section
+    this.#sections.add(section)
+    if (section === Section.end) {
+      if (from.integer() !== this.#chunks || from.integer() !== this.#rows || rows !== 1) {
+        throw new CheckpointFormatError('the checkpoint has more or fewer rows than it says')
+      }
+      this.#restoration.check()
+      this.#isWhole = true
+      return
+    }
+    this.#rows += rows
+    this.#restoration.read(section, rows, from)
+  }
+}
+
+/** A state from a checkpoint, for one machine (`Machine.restore`). */
+export class RestoredState {
+  /** Index of the last entry that was applied to the state. */
+  readonly index: number
+  readonly group: number
+  readonly #references: EntrySet
+  #state: State | undefined
+
+  constructor({ state, group, references }: Restoration) {
+    this.index = state.appliedIndex
+    this.group = group
+    this.#state = state
+    this.#references = references
+  }
+
+  /** Indexes of the entries that hold the bodies of the state's messages. */
+  references(): EntrySet {
+    return this.#references
+  }
+
+  /** Hands the state over. Works only once, since two machines must not share a state. */
+  take(): State {
+    const state = this.#state
+    if (state === undefined) throw new InvariantError('a restored state was taken twice')
+    this.#state = undefined
+    return state
+  }
+}

@@ -1,0 +1,534 @@
+/**
+ * Builds a machine's state from the sections of a checkpoint, in their order, so that whatever a row refers to is there before it. What a
+ * checkpoint does not hold follows from what it does: sums, heaps of timers, memberships.
+ *
+ * Never: a state of which half is missing: the first thing that cannot be is a CheckpointFormatError.
+ */
+import { isErrorCode } from '../../../wire/errors.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { hasKey } from '../backlog/keyed-messages.ts'
+import { isBehind, type MessageRun } from '../backlog/order-key.ts'
+import { ATTEMPTS_MAX } from '../base/constants.ts'
+import { EntrySet } from '../base/index-set.ts'
+import type { Run } from '../base/ranges.ts'
+import { type Burst, Pace } from '../base/rate-limiter.ts'
+import type { Timer } from '../base/timers.ts'
+import { restoreTtl } from '../delivery/ttl.ts'
+import { countSettings } from '../lifecycle/queues.ts'
+import { joinTurns } from '../state/consumer-ring.ts'
+import { restoreShares } from '../state/dispatch-policy.ts'
+import {
+  BootState,
+  Channel,
+  Consumer,
+  type Due,
+  Queue,
+  queuedCopies,
+  Redrive,
+  Session,
+  State,
+  type Subjects,
+  totalNames,
+  type Work,
+  type WorkType,
+  workSubjects,
+} from '../state/state.ts'
+import {
+  storedBoots,
+  storedConsumers,
+  storedOverrides,
+  storedQueues,
+  storedRedrives,
+  storedSessions,
+} from './columns.ts'
+import { restoreDedupIds } from './dedup-ids.ts'
+import { restoreBinding, restoreExchange } from './exchanges.ts'
+import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
+import { type Place, PlaceReader } from './message-columns.ts'
+import { UserRestoration } from './users.ts'
+
+export class Restoration {
+  readonly state = new State()
+  readonly references = new EntrySet()
+  group = 0
+  readonly #users = new UserRestoration(this.state)
+  readonly #boots: BootState[] = []
+  readonly #sessions = new Map<number, Session>()
+  readonly #queues = new Map<number, Queue>()
+  readonly #consumers = new Map<number, Consumer>()
+  readonly #held = new Map<Consumer, Run[]>()
+  readonly #touched = new Map<Consumer, Run[]>()
+  /** What queues have handed out lately, then what each of their keys has. */
+  readonly #bursts = new Map<Queue, Burst[][]>()
+  /** Copies found in queues. */
+  #copies = 0
+
+  /** Reads the rows of one piece. */
+  read(section: number, rows: number, from: ChunkReader): void {
+    if (section === Section.open) return this.#open(rows, from)
+    if (section === Section.outcomes) return this.#outcomes(rows, from)
+    if (section === Section.returned || section === Section.delayed) return this.#heap(section, rows, from)
+    if (section === Section.coming || section === Section.scheduled) return this.#coming(section, rows, from)
+    if (section === Section.ready) return this.#ready(rows, from)
+    if (section === Section.dedup) return restoreDedupIds(this.state, rows, from)
+    if (section === Section.keyed) return this.#keyed(rows, from)
+    for (let row = 0; row < rows; row++) this.#row(section, from)
+  }
+
+  /** Throws unless the messages that were found are those that the totals account for. */
+  check(): void {
+    this.#users.finish()
+    for (const queue of this.state.queues.values()) {
+      countSettings(this.state, queue, 1)
+      restoreShares(this.state, queue)
+      restoreTtl(this.state, queue)
+    }
+    if (this.#copies === queuedCopies(this.state)) return
+    throw new CheckpointFormatError(`${this.#copies} messages are queued, not ${queuedCopies(this.state)}`)
+  }
+
+  #row(section: number, from: ChunkReader): void {
+    switch (section) {
+      case Section.machine:
+        return this.#machine(from)
+      case Section.boots:
+        return this.#boot(from)
+      case Section.openings:
+        this.#bootAt(from).openings.set(from.integer(), from.integer())
+        return
+      case Section.users:
+        return this.#users.user(from)
+      case Section.userTokens:
+        return this.#users.token(from)
+      case Section.userRights:
+        return this.#users.pattern(from)
+      case Section.sessionUsers:
+        return this.#users.owner(from)
+      case Section.sessions:
+        return this.#session(from)
+      case Section.attachments:
+        return this.#attachment(from)
+      case Section.listeners:
+        return this.#listener(from)
+      case Section.queues:
+        return this.#queue(from)
+      case Section.bindings:
+        return this.#binding(from)
+      case Section.exchanges:
+        return restoreExchange(this.state, from)
+      case Section.exchangeBindings:
+        return restoreBinding(this.state, this.#queues, from)
+      case Section.disuse:
+        return this.#setTimer(known(this.#queues, from.integer()).disuse, from.number())
+      case Section.consumers:
+        return this.#consumer(from)
+      case Section.channels:
+        return this.#channel(from)
+      case Section.channelConsumers:
+        return this.#member(from)
+      case Section.claims:
+        return this.#claim(from)
+      case Section.held:
+        return this.#heldRun(from)
+      case Section.turns:
+        return this.#turn(from)
+      case Section.work:
+        return this.#work(from)
+      case Section.unassigned:
+        return this.#unassigned(from)
+      case Section.overrides:
+        return this.state.overrides.set(storedOverrides.read(from, this.state))
+      case Section.touched:
+        return this.#touchedRun(from)
+      case Section.started:
+        known(this.#consumers, from.integer()).started.add(from.integer())
+        return
+      case Section.kept:
+        known(this.#consumers, from.integer()).kept.add(from.integer())
+        return
+      case Section.redrives:
+        return this.#redrive(from)
+      case Section.keys:
+        return this.#key(from)
+      case Section.bursts:
+        return this.#burst(from)
+      case Section.ranks:
+        known(this.#queues, from.integer()).backlog.restoreTurn(from.integer(), from.integer(), from.integer())
+        return
+      default:
+        throw new CheckpointFormatError(`there is no section ${section}`)
+    }
+  }
+
+  #machine(from: ChunkReader): void {
+    const { state } = this
+    const version = from.integer()
+    if (version !== CHECKPOINT_VERSION) throw new CheckpointFormatError(`version ${version} of checkpoints is unknown`)
+    const machine = from.integer()
+    if (machine < FIRST_MACHINE_VERSION || machine > MACHINE_VERSION) {
+      throw new CheckpointFormatError(`version ${machine} of the machine is unknown`)
+    }
+    state.machineVersion = machine
+    this.group = from.integer()
+    state.timeMs = from.number()
+    state.wallMs = from.number()
+    state.clockMs = state.rules.hasClock ? from.number() : state.wallMs
+    state.appliedIndex = from.integer()
+    for (const name of totalNames(state)) state.totals[name] = from.integer()
+  }
+
+  #boot(from: ChunkReader): void {
+    const { node, bootId, isLatest, lost, voidBelow, voidAtMs } = storedBoots.read(from, this.state)
+    const boot = Object.assign(new BootState(node, bootId), { lost, voidBelow, voidAtMs })
+    this.#boots.push(boot)
+    if (isLatest) addNew(this.state.boots, node, boot)
+  }
+
+  #bootAt(from: ChunkReader): BootState {
+    const boot = this.#boots[from.integer()]
+    if (boot === undefined) throw new CheckpointFormatError('a row refers to a boot that is not there')
+    return boot
+  }
+
+  #session(from: ChunkReader): void {
+    const { name, id, isAlive, leaseMs, detachGraceMs, connection, ...row } = storedSessions.read(from, this.state)
+    const session = new Session(id, name, leaseMs, detachGraceMs, connection, this.#users.ownerOf(id))
+    session.lastSequence = row.lastSequence
+    session.seen = row.seen
+    session.isLocal = row.isLocal
+    this.#setTimer(session.lease, row.lease)
+    this.#setTimer(session.grace, row.grace)
+    addNew(this.#sessions, id, session)
+    if (isAlive) this.state.sessions.set(id, session)
+  }
+
+  /** Each goes to the end of its boot's sessions: their order is that of their epochs. */
+  #attachment(from: ChunkReader): void {
+    const boot = this.#bootAt(from)
+    const session = known(this.#sessions, from.integer())
+    const { node, bootId } = boot
+    session.attached = { to: { session: session.id, node, bootId, epoch: from.integer() }, boot }
+    boot.sessions.add(session)
+  }
+
+  #outcomes(rows: number, from: ChunkReader): void {
+    const session = known(this.#sessions, from.integer())
+    for (let row = 0; row < rows; row++) {
+      const outcome = readOutcome(from)
+      addNew(session.outcomes, outcome.sequence, outcome)
+    }
+    this.state.outcomes += rows
+  }
+
+  #listener(from: ChunkReader): void {
+    const pattern = from.text()
+    const id = from.integer()
+    const session = known(this.#sessions, from.integer())
+    const listening = { id, session, pattern }
+    addNew(session.listeners, id, listening)
+    this.state.listening.add(pattern, listening)
+  }
+
+  #queue(from: ChunkReader): void {
+    const row = storedQueues.read(from, this.state)
+    const { id, name, durable, owner: ownerId, isResting, lookMs, ...others } = row
+    const { release, expiry, overflow, resumption, rest, schedule, ...figures } = others
+    const owner = ownerId === 0 ? undefined : known(this.#sessions, ownerId)
+    const queue = Object.assign(new Queue(id, name, durable, owner), figures)
+    queue.pace = this.#pace(queue, isResting, lookMs)
+    this.#setTimer(queue.release, release)
+    this.#setTimer(queue.expiry, expiry)
+    this.#setTimer(queue.overflow, overflow)
+    this.#setTimer(queue.resumption, resumption)
+    this.#setTimer(queue.rest, rest)
+    if (schedule !== Number.POSITIVE_INFINITY) this.state.clockTimers.set(queue.schedule, schedule)
+    addNew(this.#queues, id, queue)
+    if (queue.deleted) return
+    addNew(this.state.queues, name, queue)
+    owner?.exclusiveQueues.add(queue)
+  }
+
+  #key(from: ChunkReader): void {
+    const key = from.text()
+    const queue = known(this.#queues, from.integer())
+    const turn = from.integer()
+    queue.backlog.restoreKey(key, turn, this.#pace(queue, from.flag(), from.number()))
+  }
+
+  /** Makes the pace of the queue, or of the next one of its keys. Its bursts follow. */
+  #pace(queue: Queue, isResting: boolean, lookMs: number): Pace | undefined {
+    const all = this.#bursts.get(queue) ?? []
+    this.#bursts.set(queue, all)
+    const bursts: Burst[] = []
+    all.push(bursts)
+    return lookMs === Number.POSITIVE_INFINITY ? undefined : new Pace(bursts, isResting, lookMs)
+  }
+
+  #burst(from: ChunkReader): void {
+    const bursts = this.#bursts.get(known(this.#queues, from.integer()))?.[from.integer()]
+    if (bursts === undefined) throw new CheckpointFormatError('a key has handed out messages and is not in use')
+    bursts.push({ fromMs: from.number(), untilMs: from.number(), count: from.integer() })
+  }
+
+  #binding(from: ChunkReader): void {
+    const pattern = from.text()
+    const queue = known(this.#queues, from.integer())
+    queue.bindings.add(pattern)
+    this.state.bindings.add(pattern, queue)
+  }
+
+  #consumer(from: ChunkReader): void {
+    const { id, prefetch, visibilityTimeoutMs, isReceive, isReturning, ...row } = storedConsumers.read(from, this.state)
+    const session = known(this.#sessions, row.session)
+    const queue = known(this.#queues, row.queue)
+    const consumer = new Consumer(id, session, queue, prefetch, visibilityTimeoutMs, isReceive)
+    consumer.served = row.served
+    consumer.nextDelivery = row.nextDelivery
+    consumer.ended = row.ended
+    consumer.isDead = row.isDead
+    if (row.hasTouched) consumer.touched = this.#touchedOf(consumer)
+    consumer.fence = row.fence
+    consumer.reportsStarts = row.reportsStarts
+    consumer.isSuspended = row.isSuspended
+    if (row.isReserved) queue.reserved = consumer
+    if (row.isActive) queue.active = consumer
+    this.#setTimer(consumer.visibility, row.visibility)
+    if (isReturning) {
+      const held: Run[] = []
+      this.#held.set(consumer, held)
+      consumer.held = held
+      queue.returning++
+    }
+    this.#wait(consumer, row.wait)
+    addNew(this.#consumers, id, consumer)
+    if (consumer.ended) return
+    if (isReceive) queue.receives++
+    this.state.consumers.set(id, consumer)
+    session.consumers.set(id, consumer)
+    queue.consumers.set(id, consumer)
+  }
+
+  #channel(from: ChunkReader): void {
+    const session = known(this.#sessions, from.integer())
+    const channel = new Channel(session, from.integer())
+    channel.limit = from.number()
+    channel.last = from.integer()
+    session.channels ??= new Map()
+    addNew(session.channels, channel.number, channel)
+  }
+
+  #member(from: ChunkReader): void {
+    const consumer = known(this.#consumers, from.integer())
+    const channel = known(consumer.session.channels ?? new Map<number, Channel>(), from.integer())
+    consumer.channel = channel
+    if (!consumer.ended) channel.consumers.set(consumer.id, consumer)
+  }
+
+  #claim(from: ChunkReader): void {
+    const consumer = known(this.#consumers, from.integer())
+    consumer.priority = from.number()
+    consumer.isExclusive = from.integer() === 1
+  }
+
+  #wait({ wait, ended, served }: Consumer, atMs: number): void {
+    const isWaiting = wait !== undefined && !ended && !served
+    if (isWaiting !== Number.isFinite(atMs))
+      throw new CheckpointFormatError('a receive waits that must not, or does not')
+    if (isWaiting) this.state.waits.set(wait, atMs)
+  }
+
+  #heldRun(from: ChunkReader): void {
+    const held = this.#held.get(known(this.#consumers, from.integer()))
+    if (held === undefined) throw new CheckpointFormatError('a consumer holds something without a pending return')
+    held.push([from.integer(), from.integer()])
+  }
+
+  #touchedOf(consumer: Consumer): Run[] {
+    const touched: Run[] = []
+    this.#touched.set(consumer, touched)
+    return touched
+  }
+
+  #touchedRun(from: ChunkReader): void {
+    const touched = this.#touched.get(known(this.#consumers, from.integer()))
+    if (touched === undefined) throw new CheckpointFormatError('somebody had deliveries in hand that do not return')
+    touched.push([from.integer(), from.integer()])
+  }
+
+  #redrive(from: ChunkReader): void {
+    const { queue, to, at, moved, isDone, stoppedAt, isTargetDeleted, next, ...fields } = storedRedrives.read(
+      from,
+      this.state,
+    )
+    const redrive = new Redrive({
+      ...fields,
+      queue: known(this.#queues, queue),
+      to: to === 0 ? undefined : known(this.#queues, to),
+    })
+    Object.assign(redrive, { at, moved, isDone, stoppedAt, isTargetDeleted })
+    this.#setTimer(redrive.next, next)
+    addNew(this.state.redrives, redrive.id, redrive)
+  }
+
+  #open(rows: number, from: ChunkReader): void {
+    const consumer = known(this.#consumers, from.integer())
+    const { open, session, queue, channel } = consumer
+    const places = this.#places()
+    let delivery = 0
+    let deadlineMs = 0
+    let startMs = 0
+    const hasStarts = this.state.rules.storesDeliveryTimes
+    for (let row = 0; row < rows; row++) {
+      delivery += from.integer()
+      const place = places.read(from)
+      const mixed = from.integer()
+      if (mixed % 2 === 1) deadlineMs = from.number()
+      if (mixed % 2 === 1 && hasStarts) startMs = from.number()
+      const isRising = open.size === 0 || delivery > open.deliveryAt(open.endRow - 1)
+      if (!isRising || delivery >= consumer.nextDelivery) throw new CheckpointFormatError('a delivery out of order')
+      const attempts = attemptsOf(Math.floor(mixed / 2))
+      const run = runOf(place, 1, attempts)
+      open.add(delivery, run, attempts, deadlineMs, startMs)
+      if (!queue.deleted) queue.backlog.hold(run)
+    }
+    session.open += rows
+    if (channel !== undefined) {
+      channel.open += rows
+      channel.isFull = channel.room <= 0
+    }
+    if (queue.deleted) return
+    queue.unsettled += rows
+    this.#copies += rows
+  }
+
+  #turn(from: ChunkReader): void {
+    const queue = known(this.#queues, from.integer())
+    const consumer = known(this.#consumers, from.integer())
+    if (consumer.queue !== queue || consumer.next !== undefined) {
+      throw new CheckpointFormatError('a consumer takes turns twice, or in a queue that is not its own')
+    }
+    joinTurns(consumer)
+  }
+
+  #work(from: ChunkReader): void {
+    const type = (Object.keys(workSubjects) as WorkType[])[from.integer()]
+    if (type === undefined) throw new CheckpointFormatError('work of no known type')
+    this.state.work.push({ type, about: this.#subject(workSubjects[type], from) } as Work)
+  }
+
+  #subject(kind: keyof Subjects, from: ChunkReader): Subjects[keyof Subjects] {
+    if (kind === 'boot') return this.#bootAt(from)
+    const objects = { consumer: this.#consumers, queue: this.#queues, session: this.#sessions }
+    return known<Consumer | Queue | Session>(objects[kind], from.integer())
+  }
+
+  #unassigned(from: ChunkReader): void {
+    const queue = known(this.#queues, from.integer())
+    if (queue.marked) throw new CheckpointFormatError('a queue is unassigned twice')
+    queue.marked = true
+    this.state.unassigned.push(queue)
+  }
+
+  #heap(section: number, rows: number, from: ChunkReader): void {
+    const queue = known(this.#queues, from.integer())
+    const places = this.#places()
+    for (let row = 0; row < rows; row++) {
+      const dueMs = from.number()
+      if (dueMs > 0 !== (section === Section.delayed))
+        throw new CheckpointFormatError('a message is delayed and is not')
+      const place = places.read(from)
+      const attempts = from.integer()
+      // A delivery that nobody had in hand does not count, so there may have been none that does.
+      const isUntouched = attempts === 0 && this.state.rules.countsFailures
+      const run = runOf(place, 1, isUntouched ? 0 : attemptsOf(attempts))
+      queue.backlog.hold(run)
+      queue.backlog.giveBack(run, dueMs)
+    }
+    this.#copies += rows
+  }
+
+  /** Messages that have not joined their queue. */
+  #coming(section: number, rows: number, from: ChunkReader): void {
+    const queue = known(this.#queues, from.integer())
+    const places = this.#places()
+    for (let row = 0; row < rows; row++) {
+      const dueMs = from.number()
+      const run = runOf(places.read(from), 1, 0)
+      if (section === Section.coming) queue.backlog.postpone(run, dueMs)
+      else queue.backlog.schedule(run, dueMs)
+      if (from.integer() !== 0) throw new CheckpointFormatError('a message was delivered before it joined its queue')
+    }
+    this.#copies += rows
+  }
+
+  #ready(rows: number, from: ChunkReader): void {
+    const queue = known(this.#queues, from.integer())
+    const places = this.#places(true)
+    let before: MessageRun | undefined
+    for (let row = 0; row < rows; row++) {
+      const run = runOf(places.read(from), from.uint32(), 0)
+      if (run.count === 0 || (before !== undefined && !isBehind(run, before))) {
+        throw new CheckpointFormatError('a run of messages is empty or out of order')
+      }
+      before = run
+      queue.backlog.append(run)
+      this.#copies += run.count
+    }
+  }
+
+  #keyed(rows: number, from: ChunkReader): void {
+    const queue = known(this.#queues, from.integer())
+    const places = this.#places()
+    for (let row = 0; row < rows; row++) {
+      const run = runOf(places.read(from), from.uint32(), from.integer())
+      if (run.count === 0 || !hasKey(run.history)) throw new CheckpointFormatError('a message has no key')
+      queue.backlog.restoreKeyed(run)
+      this.#copies += run.count
+    }
+  }
+
+  #places(isReady = false): PlaceReader {
+    return new PlaceReader({ machineVersion: this.state.machineVersion, isReady }, this.references)
+  }
+
+  #setTimer(timer: Timer<Due>, atMs: number): void {
+    if (atMs !== Number.POSITIVE_INFINITY) this.state.timers.set(timer, atMs)
+  }
+}
+
+function readOutcome(from: ChunkReader): OutcomeNotice {
+  const sequence = from.integer()
+  const code = from.text()
+  const message = from.text()
+  const fields = from.integer()
+  if (code !== '') {
+    if (!isErrorCode(code) || fields > 0) throw new CheckpointFormatError(`'${code}' is no code of an outcome`)
+    return { sequence, code, message }
+  }
+  const result: Record<string, number> = {}
+  for (let field = 0; field < fields; field++) result[from.text()] = from.number()
+  return { sequence, result }
+}
+
+/** Field by field: a spread object takes 40 times as long to make, and there may be millions. */
+function runOf(place: Place, count: number, attempts: number): MessageRun {
+  const { index, position, orderIndex, orderNumber, history } = place
+  return { index, position, count, attempts, orderIndex, orderNumber, history }
+}
+
+function attemptsOf(value: number): number {
+  if (value >= 1 && value <= ATTEMPTS_MAX) return value
+  throw new CheckpointFormatError(`${value} is no number of attempts`)
+}
+
+function known<T>(items: ReadonlyMap<number, T>, id: number): T {
+  const item = items.get(id)
+  if (item === undefined) throw new CheckpointFormatError(`a row refers to ${id}, which is not there`)
+  return item
+}
+
+function addNew<K, T>(items: Map<K, T>, key: K, item: T): void {
+  if (items.has(key)) throw new CheckpointFormatError(`${String(key)} is there twice`)
+  items.set(key, item)
+}

@@ -1,0 +1,27 @@
+/** The settings of a queue as text, for checkpoints. Equal settings give the same text on each replica. */
+import { isQueueSetting, type KeptSettings, queueSettingProblem } from '../../../wire/model/queue-settings.ts'
+import { settingText } from '../base/setting-text.ts'
+import { CheckpointFormatError } from './format.ts'
+
+/** The order of fields follows from the names, and not from the order in which somebody has set them. */
+export function settingsText(settings: KeptSettings): string {
+  const names = Object.keys(settings)
+  return names.length === 0 ? '' : settingText(settings)
+}
+
+export function readSettings(text: string): KeptSettings {
+  if (text === '') return {}
+  let settings: unknown
+  try {
+    settings = JSON.parse(text)
+  } catch {
+    throw new CheckpointFormatError('the settings of a queue are not JSON')
+  }
+  for (const [name, value] of Object.entries(settings as object)) {
+    const isKnown = isQueueSetting(name) && name !== 'durable' && name !== 'exclusive'
+    if (!isKnown || queueSettingProblem(name, value) !== undefined) {
+      throw new CheckpointFormatError(`a queue has the setting '${name}' with a value that it cannot have`)
+    }
+  }
+  return settings as KeptSettings
+}

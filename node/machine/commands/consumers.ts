@@ -1,0 +1,127 @@
+/** Commands that begin and end consumers: those that stay, and receives. */
+import { limits } from '../../../wire/limits.ts'
+import { isRun, normalizeRuns, type Runs } from '../base/ranges.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import { type Claim, endConsumer, retireConsumer, startConsumer, useChannel } from '../lifecycle/consumers.ts'
+import { isPresent } from '../queries/stats.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { Channel, type Queue, type Session, type State, settingOf } from '../state/state.ts'
+import { invalid, isIn, limitExceeded, onQueue, type Verdict } from './result.ts'
+
+/** The limit of machine version 3. */
+const FORMER_CONSUMERS_PER_SESSION_MAX = 1024
+
+/** AMQP's clients give any number of 32 bits. */
+const PRIORITY_MAX = 2 ** 31
+
+/** The numbers of AMQP's channels have 16 bits. */
+const CHANNEL_NUMBER_MAX = 65_535
+
+export const consume = onQueue((step, queue, session, fields) => {
+  const { prefetch } = fields
+  if (!isIn(prefetch, limits.prefetchMax)) return invalid(`prefetch is not from 1 to ${limits.prefetchMax}`)
+  return startedConsumer(step, queue, session, fields, prefetch)
+})
+
+export function limitChannel(step: Step, session: Session, { channel: number, prefetch }: Fields): Verdict {
+  if (prefetch !== 0 && !isIn(prefetch, limits.channelPrefetchMax)) {
+    return invalid(`prefetch is not from 0 to ${limits.channelPrefetchMax}`)
+  }
+  const channel = channelOf(session, number)
+  if (!(channel instanceof Channel)) return channel
+  channel.limit = prefetch === 0 ? Number.POSITIVE_INFINITY : prefetch
+  useChannel(step.state, channel)
+  return undefined
+}
+
+/** Returns the channel of this number, which may be new. */
+function channelOf(session: Session, number: Value): Channel | Rejection {
+  if (number !== 0 && !isIn(number, CHANNEL_NUMBER_MAX))
+    return invalid(`channel is not from 0 to ${CHANNEL_NUMBER_MAX}`)
+  const known = session.channels?.get(number)
+  if (known !== undefined) return known
+  session.channels ??= new Map()
+  if (session.channels.size >= limits.channelsPerSessionMax) {
+    return limitExceeded(`the session has ${limits.channelsPerSessionMax} channels already`)
+  }
+  const channel = new Channel(session, number)
+  session.channels.set(number, channel)
+  return channel
+}
+
+export const receive = onQueue((step, queue, session, fields) => {
+  const { max, waitMs } = fields
+  if (!isIn(max, limits.receiveMessagesMax)) return invalid(`max is not from 1 to ${limits.receiveMessagesMax}`)
+  if (waitMs !== 0 && !isIn(waitMs, limits.delayMsMax)) return invalid(`waitMs is not from 0 to ${limits.delayMsMax}`)
+  return startedConsumer(step, queue, session, fields, max, waitMs)
+})
+
+function startedConsumer(
+  step: Step,
+  queue: Queue,
+  session: Session,
+  fields: Fields,
+  prefetch: number,
+  waitMs?: number,
+): Verdict {
+  const mayDiffer = step.state.rules.hasConsumerOptions && fields.isDefaultTimeout === true
+  const ofQueue = mayDiffer ? settingOf(step.state, queue, 'visibilityTimeoutMs') : undefined
+  const visibilityTimeoutMs = ofQueue ?? fields.visibilityTimeoutMs
+  if (!isIn(visibilityTimeoutMs, limits.delayMsMax)) {
+    return invalid(`visibilityTimeoutMs is not from 1 to ${limits.delayMsMax}`)
+  }
+  const mostOfSession = step.state.rules.hasConsumerOptions
+    ? limits.consumersPerSessionMax
+    : FORMER_CONSUMERS_PER_SESSION_MAX
+  if (session.consumers.size >= mostOfSession) {
+    return limitExceeded(`the session has ${mostOfSession} consumers already`)
+  }
+  if (step.state.consumers.size >= limits.consumersMax) {
+    return limitExceeded(`there are ${limits.consumersMax} consumers already`)
+  }
+  const claim =
+    step.state.rules.hasConsumerOptions && waitMs === undefined ? claimOf(step.state, session, queue, fields) : {}
+  if ('code' in claim) return claim
+  const consumer = startConsumer(step, session, queue, prefetch, visibilityTimeoutMs, waitMs, claim)
+  consumer.reportsStarts = step.state.rules.tracksStarts && waitMs === undefined && fields.reportsStarts === true
+  const result = {
+    consumer: consumer.id,
+    ...(ofQueue !== undefined && { visibilityTimeoutMs }),
+    ...(consumer.reportsStarts && { reportsStarts: 1 }),
+  }
+  return { result }
+}
+
+function claimOf(state: State, session: Session, queue: Queue, fields: Fields): Claim | Rejection {
+  const { channel: number, exclusive = false, priority = 0 } = fields
+  if (typeof exclusive !== 'boolean') return invalid('exclusive is not a boolean')
+  if (!Number.isInteger(priority) || Math.abs(priority as number) > PRIORITY_MAX) {
+    return invalid(`priority is not from -${PRIORITY_MAX} to ${PRIORITY_MAX}`)
+  }
+  state.walked += queue.consumers.size
+  for (const consumer of queue.consumers.values()) {
+    if (consumer.wait !== undefined || !(exclusive || consumer.isExclusive) || !isPresent(consumer)) continue
+    const reason = exclusive ? 'has consumers already' : 'has a consumer that shares it with nobody'
+    return { code: 'Forbidden', message: `the queue '${queue.name}' ${reason}` }
+  }
+  const channel = number === undefined ? undefined : channelOf(session, number)
+  if (channel !== undefined && !(channel instanceof Channel)) return channel
+  return { channel, isExclusive: exclusive, priority: priority as number }
+}
+
+export function cancel(step: Step, session: Session, fields: Fields): Verdict {
+  const consumer = typeof fields.consumer === 'number' ? session.consumers.get(fields.consumer) : undefined
+  if (consumer === undefined || consumer.queue.deleted) {
+    return { code: 'NotFound', message: 'the session has no such consumer' }
+  }
+  if (step.state.rules.hasConsumerOptions && fields.keeps === true) retireConsumer(step.state, consumer)
+  else endConsumer(step.state, consumer, { touched: readRuns(fields.touched) })
+  return undefined
+}
+
+/** Returns undefined for anything that is not a list of runs [first, count]. */
+function readRuns(value: Value): Runs | undefined {
+  if (!Array.isArray(value) || !value.every(isRun)) return undefined
+  return normalizeRuns(value)
+}

@@ -1,0 +1,143 @@
+/** Commands that make, bind and delete exchanges. */
+import type { ExchangeBinding } from '../../../wire/frames/control.ts'
+import { limits } from '../../../wire/limits.ts'
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import {
+  type ExchangeSettings,
+  exchangeKinds,
+  RESERVED_EXCHANGES,
+  standingExchanges,
+  TOPICS_EXCHANGE,
+} from '../../../wire/model/exchange.ts'
+import { exchangeNameProblem, patternProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import { bind, lackOfBindings, unbindExchange as takeAway, unbind } from '../lifecycle/queues.ts'
+import { noSuchExchange } from '../routing/exchanges.ts'
+import type { Step } from '../state/apply-context.ts'
+import { type Binding, Exchange } from '../state/exchanges.ts'
+import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { Queue, type QueueExchange, type Session, type State } from '../state/state.ts'
+import { invalid, limitExceeded, noSuchQueue, notYours, type Verdict } from './result.ts'
+
+const flags = ['durable', 'autoDelete', 'internal'] as const
+const compared = ['kind', ...flags, 'alternate'] as const
+
+export function declareExchange({ state }: Step, _session: Session, fields: Fields): Verdict {
+  const { exchange: name, kind, alternate } = fields
+  if (typeof name !== 'string') return invalid('the exchange name is not a string')
+  const problem = exchangeNameProblem(name)
+  if (problem !== undefined) return invalid(problem)
+  if (!exchangeKinds.some((known) => known === kind)) return invalid(`kind is none of ${exchangeKinds.join(', ')}`)
+  if (flags.some((flag) => !['boolean', 'undefined'].includes(typeof fields[flag]))) {
+    return invalid('a setting of the exchange is not a boolean')
+  }
+  if (alternate !== undefined) {
+    if (typeof alternate !== 'string') return invalid('the alternate exchange is not a string')
+    const problem = exchangeNameProblem(alternate)
+    if (problem !== undefined) return invalid(`alternate: ${problem}`)
+  }
+  const declared: QueueExchange = new Exchange(name, fields as unknown as ExchangeSettings)
+  const existing = state.exchanges.get(name)
+  if (existing !== undefined) return differenceOf(existing, declared)
+  if (name.startsWith(RESERVED_EXCHANGES)) return reserved(name)
+  if (state.exchanges.size >= limits.exchangesMax + Object.keys(standingExchanges).length) {
+    return limitExceeded(`there are ${limits.exchangesMax} exchanges already`)
+  }
+  state.exchanges.add(declared)
+  // It may be the alternate of another exchange.
+  state.routes.clear()
+  return undefined
+}
+
+function differenceOf(existing: QueueExchange, declared: QueueExchange): Rejection | undefined {
+  const setting = compared.find((name) => existing[name] !== declared[name])
+  if (setting === undefined) return undefined
+  const message = `the exchange '${existing.name}' has ${setting} '${existing[setting]}', not '${declared[setting]}'`
+  return { code: 'Precondition', message }
+}
+
+export function deleteExchange({ state }: Step, _session: Session, { exchange: name, ifUnused }: Fields): Verdict {
+  if (typeof name !== 'string') return invalid('the exchange name is not a string')
+  if (ifUnused !== undefined && typeof ifUnused !== 'boolean') return invalid('ifUnused is not a boolean')
+  const exchange = state.exchanges.get(name)
+  if (exchange === undefined) return noSuchExchange(name)
+  if (Object.hasOwn(standingExchanges, name)) return reserved(name)
+  if (ifUnused && exchange.bindings.size > 0) {
+    return { code: 'Precondition', message: `the exchange '${name}' is in use: bindings lead from it` }
+  }
+  const bindings = state.exchanges.bindings
+  state.exchanges.delete(exchange)
+  state.walked += bindings - state.exchanges.bindings
+  state.routes.clear()
+  return undefined
+}
+
+function reserved(name: string): Rejection {
+  return {
+    code: 'Forbidden',
+    message: `the exchange '${name}' belongs to the cluster, as all whose names begin with '${RESERVED_EXCHANGES}'`,
+  }
+}
+
+export function bindExchange({ state }: Step, session: Session, fields: Fields): Verdict {
+  const binding = bindingOf(state, session, fields)
+  if ('code' in binding) return binding
+  const { from, to } = binding
+  if (isOfTopics(binding)) {
+    const full = bind(state, to as Queue, binding.key)
+    return full === undefined ? undefined : limitExceeded(full)
+  }
+  const problem = from.kind === 'headers' ? matchProblem(binding.arguments) : undefined
+  if (problem !== undefined) return invalid(problem)
+  if (state.exchanges.has(binding)) return undefined
+  const full = lackOfBindings(state, to instanceof Queue ? to : undefined)
+  if (full !== undefined) return limitExceeded(full)
+  state.exchanges.bind(binding)
+  state.routes.clear()
+  return undefined
+}
+
+export function unbindExchange({ state }: Step, session: Session, fields: Fields): Verdict {
+  const binding = bindingOf(state, session, fields)
+  if ('code' in binding) return binding
+  if (isOfTopics(binding)) unbind(state, binding.to as Queue, binding.key)
+  else takeAway(state, binding)
+  return undefined
+}
+
+/** Whether this is an ordinary binding of a queue to topics. Those are shared with clients that know no exchanges. */
+function isOfTopics({ from, to, key, arguments: values }: Binding<Queue>): boolean {
+  return (
+    from.name === TOPICS_EXCHANGE && to instanceof Queue && values === NO_HEADERS && patternProblem(key) === undefined
+  )
+}
+
+function bindingOf(state: State, session: Session, fields: Fields): Binding<Queue> | Rejection {
+  const { exchange: name, key, arguments: values = NO_HEADERS } = fields as { [K in keyof ExchangeBinding]?: unknown }
+  if (typeof name !== 'string') return invalid('the exchange name is not a string')
+  if (typeof key !== 'string') return invalid('the routing key is not a string')
+  if (typeof values !== 'string') return invalid('the arguments of the binding are not a text')
+  if (values.length > limits.bindingArgumentCharsMax) return invalid('the arguments of the binding are too long')
+  const problem = routingKeyProblem(key) ?? argumentsProblem(values)
+  if (problem !== undefined) return invalid(problem)
+  const from = state.exchanges.get(name)
+  if (from === undefined) return noSuchExchange(name)
+  const to = targetOf(state, session, fields)
+  return 'code' in to ? to : { from, to, key, arguments: values }
+}
+
+function targetOf(
+  state: State,
+  session: Session,
+  { queue: name, toExchange }: Fields,
+): Queue | QueueExchange | Rejection {
+  if (typeof toExchange === 'string' && name === undefined) {
+    return state.exchanges.get(toExchange) ?? noSuchExchange(toExchange)
+  }
+  if (typeof name !== 'string' || toExchange !== undefined)
+    return invalid('a binding leads to one queue or one exchange')
+  const queue = state.queues.get(name)
+  if (queue === undefined) return noSuchQueue(name)
+  return queue.owner !== undefined && queue.owner !== session ? notYours(queue) : queue
+}

@@ -1,0 +1,207 @@
+/** Commands that make, change, bind and delete queues. */
+import { limits } from '../../../wire/limits.ts'
+import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import {
+  type FixedSettings,
+  isQueueSetting,
+  type QueueSettingName,
+  type QueueSettings,
+  queueSettings,
+  type SettingChanges,
+} from '../../../wire/model/queue-settings.ts'
+import { settingText } from '../base/setting-text.ts'
+import { mark } from '../delivery/dispatch.ts'
+import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
+import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import { applySettings } from '../lifecycle/apply-settings.ts'
+import { endConsumer } from '../lifecycle/consumers.ts'
+import { countUse } from '../lifecycle/queue-expiry.ts'
+import {
+  bind,
+  changeSettings,
+  createQueue,
+  deleteQueue,
+  purgeQueue,
+  releaseDeadLetterQueue,
+  unbind,
+} from '../lifecycle/queues.ts'
+import { countsOf } from '../queries/stats.ts'
+import type { Step } from '../state/apply-context.ts'
+import { applyShares } from '../state/dispatch-policy.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { quotaRejection } from '../state/quotas.ts'
+import type { Queue, Session, State } from '../state/state.ts'
+import { invalid, isIn, limitExceeded, notYours, onQueue, type Verdict } from './result.ts'
+import { changedSettings, changeProblem, changeRefusal, deletionRefusal } from './settings.ts'
+
+export function declareQueue(step: Step, session: Session, fields: Fields): Verdict {
+  const { queue: name, durable = true, exclusive = false } = fields
+  if (typeof name !== 'string') return invalid('the queue name is not a string')
+  if (typeof durable !== 'boolean' || typeof exclusive !== 'boolean') return invalid('a setting is not a boolean')
+  const problem = queueNameProblem(name)
+  if (problem !== undefined) return invalid(problem)
+  const owner = exclusive ? session : undefined
+  if (exclusive) takeOver(step.state, name, session, durable)
+  const existing = step.state.queues.get(name)
+  if (existing === undefined) {
+    if (step.state.queues.size >= limits.queuesMax) return limitExceeded(`there are ${limits.queuesMax} queues already`)
+    if (exclusive && session.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax) {
+      return limitExceeded(`the session has ${limits.exclusiveQueuesPerSessionMax} exclusive queues already`)
+    }
+    const excess = quotaRejection(step.state, session.user, 'queues')
+    if (excess !== undefined) return excess
+    const queue = createQueue(step, name, durable, owner, session.user)
+    if (step.state.rules.appliesSettingsByMatch) applySettings(step, queue)
+    return undefined
+  }
+  if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
+  if (existing.durable === durable && existing.owner === owner) {
+    countUse(step.state, existing)
+    return undefined
+  }
+  return { code: 'Precondition', message: `the queue '${name}' exists with other settings` }
+}
+
+/**
+ * Makes the queue, or changes the settings that are named; all others stay as they are. With `mustMatch`, nothing about a
+ * queue that exists changes.
+ */
+export function configureQueue(step: Step, session: Session, { queue: name, settings, mustMatch }: Fields): Verdict {
+  if (typeof name !== 'string') return invalid('the queue name is not a string')
+  if (!isFields(settings)) return invalid('the settings are not a map')
+  const problem = queueNameProblem(name) ?? settingsProblem(step.state, settings)
+  if (problem !== undefined) return invalid(problem)
+  const { durable, exclusive, ...changes } = settings as FixedSettings & SettingChanges
+  const { state } = step
+  const former = state.queues.get(name)
+  const isKept = mustMatch === true && former !== undefined
+  const changed = changedSettings(isKept ? {} : (former?.settings ?? {}), changes)
+  const refusal = isKept ? undefined : changeRefusal(state, former, changed)
+  if (refusal !== undefined) return refusal
+  if (exclusive) takeOver(state, name, session, durable)
+  const existing = state.queues.get(name)
+  if (existing === undefined) {
+    const verdict = declareQueue(step, session, { queue: name, durable, exclusive })
+    if (verdict !== undefined) return verdict
+  } else {
+    if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
+    const is = { durable: existing.durable, exclusive: existing.owner !== undefined, ...existing.settings }
+    const wanted = isKept ? { durable: true, exclusive: false, ...changed, ...settings } : settings
+    const difference = differenceOf(is, wanted, isKept)
+    if (difference !== undefined) return { code: 'Precondition', message: `the queue '${name}' has ${difference}` }
+    if (isKept) {
+      countUse(state, existing)
+      return undefined
+    }
+  }
+  const queue = state.queues.get(name)!
+  const before = queue.settings
+  changeSettings(state, queue, changed)
+  releaseDeadLetterQueue(state, before)
+  if (state.rules.appliesSettingsByMatch) {
+    applySettings(step, queue)
+    return undefined
+  }
+  if (changed.overflow !== undefined) step.crowded.add(queue)
+  applyShares(state, queue)
+  countUse(state, queue)
+  mark(state, queue)
+  return undefined
+}
+
+/** Says which fixed setting differs from the wanted one, if one is wanted. With `inAll`, every setting must be as wanted. */
+function differenceOf(
+  is: QueueSettings,
+  wanted: Readonly<Record<string, unknown>>,
+  inAll: boolean,
+): string | undefined {
+  for (const name of Object.keys(queueSettings) as QueueSettingName[]) {
+    if (!inAll && (!queueSettings[name].isFixed || wanted[name] === undefined)) continue
+    const [present, other] = [is[name], wanted[name] ?? undefined].map(settingText)
+    if (present !== other) return `${name}: ${present}, which cannot become ${other}`
+  }
+  return undefined
+}
+
+/**
+ * Gives an exclusive queue, with its messages and bindings, to a client that comes in place of its owner: the owner was
+ * disconnected for longer than its grace, and the new client has the same name and user. Otherwise a service whose process was killed
+ * would not get its queue back before the lease of its former session ends.
+ */
+function takeOver(state: State, name: string, heir: Session, durable: boolean | undefined): void {
+  const queue = state.queues.get(name)
+  const owner = queue?.owner
+  if (queue === undefined || owner === undefined || owner === heir || !state.rules.hasQueueConditions) return
+  if (durable !== undefined && durable !== queue.durable) return
+  const isGone = owner.attached === undefined && owner.grace.slot < 0
+  if (
+    !isGone ||
+    owner.name !== heir.name ||
+    owner.user !== heir.user ||
+    heir.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax
+  )
+    return
+  // They all belong to the owner. A queue that is not durable goes with the last one.
+  for (const consumer of [...queue.consumers.values()]) endConsumer(state, consumer)
+  if (queue.deleted) return
+  owner.exclusiveQueues.delete(queue)
+  heir.exclusiveQueues.add(queue)
+  queue.owner = heir
+}
+
+function settingsProblem(state: State, settings: Fields): string | undefined {
+  for (const [name, value] of Object.entries(settings)) {
+    const problem = isQueueSetting(name) ? changeProblem(state, name, value) : 'a queue has no such setting'
+    if (problem !== undefined) return problem
+  }
+  return undefined
+}
+
+export const removeQueue = onQueue(({ state }, queue, _session, { ifUnused, ifEmpty }) => {
+  const refusal =
+    deletionRefusal(state, queue) ??
+    (state.rules.hasQueueConditions ? useRefusal(state, queue, ifUnused, ifEmpty) : undefined)
+  if (refusal === undefined) deleteQueue(state, queue)
+  return refusal
+})
+
+function useRefusal(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
+  state.walked += queue.consumers.size
+  const { ready, consumers } = countsOf(queue)
+  const use = ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && ready > 0 ? 'messages' : undefined
+  return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }
+}
+
+export const countMessages = onQueue(({ state }, queue) => {
+  countUse(state, queue)
+  state.walked += queue.consumers.size
+  return { result: countsOf(queue) }
+})
+
+export const dropMessages = onQueue((step, queue) => ({ result: purgeQueue(step.state, queue) }))
+
+export const pause = onQueue(({ state }, queue, _session, { forMs }) => {
+  if (forMs !== undefined && !isIn(forMs, limits.ageMsMax)) return invalid(`forMs is not from 1 to ${limits.ageMsMax}`)
+  pauseQueue(state, queue, forMs)
+  return undefined
+})
+
+export const resume = onQueue(({ state }, queue) => {
+  if (queue.isPaused) resumeQueue(state, queue)
+  return undefined
+})
+
+export const addBinding = onQueue((step, queue, _session, fields) => {
+  const { pattern } = fields
+  if (typeof pattern !== 'string') return invalid('the pattern is not a string')
+  const problem = patternProblem(pattern)
+  if (problem !== undefined) return invalid(problem)
+  const full = bind(step.state, queue, pattern)
+  return full === undefined ? undefined : limitExceeded(full)
+})
+
+export const removeBinding = onQueue((step, queue, _session, fields) => {
+  if (typeof fields.pattern !== 'string') return invalid('the pattern is not a string')
+  unbind(step.state, queue, fields.pattern)
+  return undefined
+})

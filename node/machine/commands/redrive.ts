@@ -1,0 +1,75 @@
+/** Commands that send dead letters back to work, or the messages of a queue to another one. */
+import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { queueNameProblem } from '../../../wire/model/names.ts'
+import { REDRIVES_MAX } from '../base/constants.ts'
+import { endRedrive, hasRoomForRedrive } from '../delivery/redrive.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import type { Step } from '../state/apply-context.ts'
+import { type Queue, Redrive, type Session } from '../state/state.ts'
+import { invalid, isIn, limitExceeded, noSuchQueue, notYours, onQueue, type Verdict } from './result.ts'
+import { redriveUser } from './rights.ts'
+
+/** The highest number of messages a second that a redrive can be told. */
+const PER_SECOND_MAX = 1_000_000
+
+/** The highest number of messages that a move can be told. */
+const MOVED_MAX = 1_000_000_000
+
+export const redrive = onQueue((step, queue, session, { to, origin, reason, perSecond, mayStop }) => {
+  return begin(step, queue, session, { to, origin, reason, perSecond, mayStop }, false)
+})
+
+export const move = onQueue((step, queue, session, { to, perSecond, max, mayStop }) => {
+  if (to === undefined) return invalid('a move has no queue to go to')
+  if (max !== undefined && !isIn(max, MOVED_MAX)) return invalid(`max is not from 1 to ${MOVED_MAX}`)
+  return begin(step, queue, session, { to, perSecond, max, mayStop }, true)
+})
+
+function begin(step: Step, queue: Queue, session: Session, fields: Fields, isMove: boolean): Verdict {
+  const { state } = step
+  const { to: name, origin, reason, perSecond, max } = fields
+  for (const each of [name, origin]) {
+    if (each === undefined) continue
+    if (typeof each !== 'string') return invalid('the name of a queue is not a string')
+    const problem = queueNameProblem(each)
+    if (problem !== undefined) return invalid(problem)
+  }
+  if (reason !== undefined && !isReason(reason)) return invalid(`reason is not one of ${deathReasons.join(', ')}`)
+  if (perSecond !== undefined && !isIn(perSecond, PER_SECOND_MAX)) {
+    return invalid(`perSecond is not from 1 to ${PER_SECOND_MAX}`)
+  }
+  const to = name === undefined ? undefined : state.queues.get(name as string)
+  if (name !== undefined && to === undefined) return noSuchQueue(name as string)
+  if (to?.owner !== undefined && to.owner !== session) return notYours(to)
+  if (to === queue) return { code: 'Precondition', message: `the messages are in the queue '${queue.name}' already` }
+  if (!hasRoomForRedrive(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
+  const { orderIndex: endIndex, orderNumber: endNumber } = step.join(0)
+  const begun = new Redrive({
+    id: step.mint(),
+    queue,
+    isMove,
+    mayStop: state.rules.movesByQueueRules && fields.mayStop === true,
+    to,
+    origin: (origin as string | undefined) ?? '',
+    user: isMove ? '' : redriveUser(state, session, { ...fields, queue: queue.name }),
+    reason,
+    perSecond: perSecond ?? 0,
+    max: (max as number | undefined) ?? Number.POSITIVE_INFINITY,
+    endIndex,
+    endNumber,
+  })
+  state.redrives.set(begun.id, begun)
+  state.timers.set(begun.next, state.timeMs)
+  return { result: { redrive: begun.id } }
+}
+
+export const stopRedrive = onQueue((step, queue, _session, { redrive: id }) => {
+  const known = typeof id === 'number' ? step.state.redrives.get(id) : undefined
+  if (known?.queue !== queue) return { code: 'NotFound', message: 'the queue has no such redrive' }
+  endRedrive(step.state, known)
+  return undefined
+})
+
+function isReason(value: Value): value is (typeof deathReasons)[number] {
+  return (deathReasons as readonly Value[]).includes(value)
+}

@@ -1,0 +1,23 @@
+/** Commands that begin and end a session's interest in requests. */
+import { patternProblem } from '../../../wire/model/names.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import { startListening, stopListening } from '../routing/responders.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { Session } from '../state/state.ts'
+import { invalid, limitExceeded, type Verdict } from './result.ts'
+
+export function listen(step: Step, session: Session, fields: Fields): Verdict {
+  const { pattern } = fields
+  if (typeof pattern !== 'string') return invalid('the pattern is not a string')
+  const problem = patternProblem(pattern)
+  if (problem !== undefined) return invalid(problem)
+  const listening = startListening(step, session, pattern)
+  return typeof listening === 'string' ? limitExceeded(listening) : { result: { listener: listening.id } }
+}
+
+export function unlisten(step: Step, session: Session, fields: Fields): Verdict {
+  const listening = typeof fields.listener === 'number' ? session.listeners.get(fields.listener) : undefined
+  if (listening === undefined) return { code: 'NotFound', message: 'the session has no such listener' }
+  stopListening(step.state, listening)
+  return undefined
+}

@@ -1,0 +1,48 @@
+/** What the commands of clients have in common: their form, what they answer, and the refusals that several of them give. */
+
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import { queueNameProblem } from '../../../wire/model/names.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Queue, Session } from '../state/state.ts'
+
+/** Undefined stands for plain success. */
+export type Verdict = Rejection | { readonly result: NonNullable<OutcomeNotice['result']> } | undefined
+
+/** Checks the fields, does what they say, and never throws. The fields come from a client, so each may be anything. */
+export type Command = (step: Step, session: Session, fields: Fields) => Verdict
+
+/** A command on a queue that must exist and must not be exclusive to somebody else. */
+export function onQueue(command: (step: Step, queue: Queue, session: Session, fields: Fields) => Verdict): Command {
+  return (step, session, fields) => {
+    if (typeof fields.queue !== 'string') return invalid('the queue name is not a string')
+    const queue = step.state.queues.get(fields.queue)
+    if (queue === undefined) return noSuchQueue(fields.queue)
+    if (queue.owner !== undefined && queue.owner !== session) return notYours(queue)
+    return command(step, queue, session, fields)
+  }
+}
+
+/** Whether the value is a whole number from 1 to `max`. */
+export function isIn(value: Value, max: number): value is number {
+  return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= max
+}
+
+/** Names a queue only after its name was judged: outcomes are kept, and must not hold whatever a frame can. */
+export function noSuchQueue(name: string): Rejection {
+  const problem = queueNameProblem(name)
+  return problem === undefined ? { code: 'NotFound', message: `there is no queue '${name}'` } : invalid(problem)
+}
+
+export function invalid(message: string): Rejection {
+  return { code: 'Validation', message }
+}
+
+export function limitExceeded(message: string): Rejection {
+  return { code: 'LimitExceeded', message }
+}
+
+export function notYours(queue: Queue): Rejection {
+  return { code: 'Precondition', message: `the queue '${queue.name}' is exclusive to another session` }
+}

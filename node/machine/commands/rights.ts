@@ -1,0 +1,199 @@
+/**
+ * The right that each command needs. A command that is missing here does not compile. Fields that are not valid are for
+ * the command itself to refuse, so that no text of a refusal holds whatever a frame can.
+ */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { exchangeNameProblem, patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
+import { exclusiveMessagesText } from '../../../wire/model/rights.ts'
+import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
+import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import { isWanted } from '../lifecycle/queues.ts'
+import { isOwn, isSubscription, lack, lackOfQueue, lackOfSource, mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Session, State } from '../state/state.ts'
+
+type Need = (state: State, session: Session, fields: Fields) => Rejection | undefined
+
+const nothing: Need = () => undefined
+const useQueue: Need = (state, session, { queue }) => useOf(state, session, queue)
+
+const useExchange: Need = (state, session, { exchange }) => lackOfExchange(state, session, exchange)
+
+/**
+ * An exclusive queue is its session's own. A subscription that ends deletes its queue, which may have gone with the
+ * consumer before.
+ */
+const manageQueue: Need = (state, session, { queue }) => {
+  const isFree = typeof queue === 'string' && (isOwn(state, session, queue) || isSubscription(state, queue))
+  return isFree ? undefined : lack(state, session, 'manage')
+}
+
+const needs: Readonly<Record<ControlCommand['type'], Need>> = {
+  declareQueue: (state, session, fields) => {
+    const { queue, exclusive } = fields
+    const isForItself = exclusive === true && typeof queue === 'string' && isSubscription(state, queue)
+    return isForItself ? undefined : useQueue(state, session, fields)
+  },
+  configureQueue: (state, session, fields) => useQueue(state, session, fields) ?? lackOfGrave(state, session, fields),
+  overrideSettings: (state, session, fields) =>
+    lack(state, session, 'manage') ?? lackOfGrave(state, session, fields) ?? lackOfOrigins(state, session, fields),
+  deleteQueue: manageQueue,
+  countQueue: useQueue,
+  purgeQueue: (state, session, fields) => {
+    const refusal = manageQueue(state, session, fields)
+    return refusal !== undefined && state.rules.hasSelfService ? useQueue(state, session, fields) : refusal
+  },
+  pauseQueue: manageQueue,
+  resumeQueue: manageQueue,
+  redrive: (state, session, fields) => {
+    const refusal = lackOfFullRedrive(state, session, fields)
+    return refusal !== undefined && state.rules.hasSelfService ? lackOfOwnRedrive(state, session, fields) : refusal
+  },
+  move: (state, session, fields) => useQueue(state, session, fields) ?? useOf(state, session, fields.to),
+  endRedrive: (state, session, fields) => {
+    const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
+    return isItsOwn ? undefined : useQueue(state, session, fields)
+  },
+  bind: (state, session, fields) =>
+    useQueue(state, session, fields) ?? lackOfPattern(state, session, 'subscribe', fields),
+  unbind: useQueue,
+  declareExchange: (state, session, fields) =>
+    useExchange(state, session, fields) ?? lackOfTarget(state, session, fields.alternate, '#'),
+  deleteExchange: useExchange,
+  bindExchange: lackOfWay,
+  unbindExchange: lackOfWay,
+  consume: useQueue,
+  receive: useQueue,
+  cancel: nothing,
+  limitChannel: nothing,
+  listen: (state, session, fields) => lackOfPattern(state, session, 'respond', fields),
+  unlisten: nothing,
+  closeSession: nothing,
+  setUser: (state, session, fields) =>
+    isOwnPassword(state, session, fields) ? undefined : lack(state, session, 'admin'),
+  removeUser: (state, session) => lack(state, session, 'admin'),
+}
+
+/** Says which right the session lacks for the command. */
+export function lackOfRight(state: State, session: Session, fields: Fields): Rejection | undefined {
+  if (session.user === '') return undefined
+  return needs[fields.type as ControlCommand['type']](state, session, fields)
+}
+
+/** Whether the queue is there to get the dead letters of others. */
+export function keepsDeadLetters(state: State, name: string): boolean {
+  const queue = state.queues.get(name)
+  return queue !== undefined && (name === DEAD_LETTERS || isWanted(state, queue))
+}
+
+/** The user whose dead letters alone an allowed redrive takes. Empty: it takes all that its fields choose. */
+export function redriveUser(state: State, session: Session, fields: Fields): string {
+  return lackOfFullRedrive(state, session, fields) === undefined ? '' : session.user
+}
+
+/** Says which right the session lacks to redrive dead letters whatever queues they came from. */
+function lackOfFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { to, origin } = fields
+  const refusal = useQueue(state, session, fields)
+  if (refusal !== undefined) return refusal
+  // Without a target and an origin the messages go back to whatever queues they came from.
+  return to === undefined && origin === undefined ? lack(state, session, 'manage') : useOf(state, session, to ?? origin)
+}
+
+/** The same for a redrive that takes only the dead letters of the user's queues. */
+function lackOfOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { queue, to, origin } = fields
+  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !lack(state, session, 'queues')
+  const refusal = (isOpen ? undefined : useQueue(state, session, fields)) ?? useOf(state, session, to)
+  if (refusal !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return refusal
+  if (mayHaveDeadLettersOf(state, session.user, origin)) return undefined
+  return lack(state, session, 'queues', origin) ?? exclusiveMessages(origin)
+}
+
+function exclusiveMessages(queue: string): Rejection {
+  return { code: 'Forbidden', message: exclusiveMessagesText(queue) }
+}
+
+/** Whether the command gives the session's user a new password, and changes nothing else. */
+function isOwnPassword({ rules, users }: State, session: Session, fields: Fields): boolean {
+  const { user, password, tokens = {}, rights = {}, denied = {}, quotas = {} } = fields
+  if (!rules.hasSelfService || user !== session.user || users.get(user) === undefined) return false
+  const isEmpty = (value: Value) => isFields(value) && Object.keys(value).length === 0
+  return typeof password === 'string' && [tokens, rights, denied, quotas].every(isEmpty)
+}
+
+/**
+ * Says which right an operator lacks for the queues whose dead letters it sends elsewhere. Otherwise `manage` would be
+ * enough to lead the messages of any queue to a place where the operator can read them.
+ */
+function lackOfOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
+  const to = isFields(settings) ? settings.deadLetter : undefined
+  if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
+  if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
+  if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
+  // With `false`, messages that fail too often go to the common queue.
+  if (to === false && lack(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
+  const refusal = lack(state, session, 'queues', pattern)
+  if (refusal !== undefined || state.queues.get(pattern)?.owner === undefined) return refusal
+  return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
+}
+
+function useOf(state: State, session: Session, queue: Value): Rejection | undefined {
+  if (typeof queue !== 'string' || queueNameProblem(queue) !== undefined) return undefined
+  return lackOfQueue(state, session, queue)
+}
+
+/** The names of exchanges need the same right as those of queues. */
+function lackOfExchange(state: State, session: Session, name: Value): Rejection | undefined {
+  if (typeof name !== 'string' || exchangeNameProblem(name) !== undefined) return undefined
+  return lack(state, session, 'queues', name)
+}
+
+/**
+ * Says which right the session lacks to bind the exchange that it names. Whoever takes messages from topics needs the same
+ * right as a subscriber, and whoever leads messages to topics the same as a publisher.
+ */
+function lackOfWay(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { exchange, toExchange, queue, key } = fields
+  // The command refuses what is not valid.
+  if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
+  if (typeof key !== 'string') return undefined
+  const from = lackOfSource(state, session, exchange, key)
+  if (from !== undefined) return from
+  const pattern = patternProblem(key) === undefined ? key : '#'
+  const kind = state.exchanges.get(exchange)?.kind
+  const passed = kind === 'topic' || kind === 'direct' ? pattern : '#'
+  return useOf(state, session, queue) ?? lackOfTarget(state, session, toExchange, passed)
+}
+
+/** An exchange that others lead to. Messages with keys that match the pattern may come to it. */
+function lackOfTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
+  return exchange === TOPICS_EXCHANGE
+    ? lack(state, session, 'publish', pattern)
+    : lackOfExchange(state, session, exchange)
+}
+
+function lackOfPattern(
+  state: State,
+  session: Session,
+  right: 'subscribe' | 'respond',
+  { pattern }: Fields,
+): Rejection | undefined {
+  if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
+  return lack(state, session, right, pattern)
+}
+
+/** Says which right the session lacks for the place to which the settings send dead letters. */
+function lackOfGrave(state: State, session: Session, { settings }: Fields): Rejection | undefined {
+  const to = isFields(settings) ? settings.deadLetter : undefined
+  if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
+  if (!isFields(to)) return useOf(state, session, to)
+  const { exchange, topic, key = '#' } = to
+  if (typeof topic === 'string') return lack(state, session, 'publish', topic)
+  if (exchange === '') return key === '#' ? lack(state, session, 'queues', '#') : useOf(state, session, key)
+  if (typeof exchange !== 'string') return undefined
+  const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
+  return lack(state, session, 'publish', isTopic ? key : exchange)
+}

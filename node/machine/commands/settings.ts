@@ -1,0 +1,84 @@
+/** Changes of the settings of queues: how they are read, and which of them do not fit the other queues. */
+import {
+  type FixedSettings,
+  type KeptSettings,
+  type Overflow,
+  type QueueSettingName,
+  queueSettingProblem,
+  queueSettings,
+  type SettingChanges,
+} from '../../../wire/model/queue-settings.ts'
+import { ttlMsMaxOf } from '../base/rules.ts'
+import { canKeepDeadLetters, DEAD_LETTERS, deadLetterQueue } from '../delivery/dead-letters.ts'
+import { changeSettings, isWanted } from '../lifecycle/queues.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Queue, State } from '../state/state.ts'
+import { invalid } from './result.ts'
+
+/** Says why the setting cannot be changed to this value. Null takes a setting back. */
+export function changeProblem(state: State, name: QueueSettingName, value: unknown): string | undefined {
+  if (value === null && !queueSettings[name].isFixed) return undefined
+  return queueSettingProblem(name, value, ttlMsMaxOf(state.rules))
+}
+
+/** Returns the settings after the changes. */
+export function changedSettings(settings: KeptSettings, changes: FixedSettings & SettingChanges): KeptSettings {
+  const all = Object.entries({ ...settings, ...changes }).filter(([, value]) => value !== null && value !== undefined)
+  return Object.fromEntries(all.map(([name, value]) => [name, typeof value === 'object' ? { ...value } : value]))
+}
+
+/** Says why no queue can have these settings now. `declared`: what applies if they do not say what happens above a limit. */
+export function settingsRefusal(state: State, settings: KeptSettings, declared?: Overflow): Rejection | undefined {
+  const { maxAttempts, deadLetter, overflow = declared } = settings
+  const limit = (['maxLength', 'maxBytes'] as const).find((name) => settings[name] !== undefined)
+  if (limit !== undefined && overflow === undefined) {
+    return invalid(
+      `${limit} needs overflow, which says what happens to messages above it: 'reject', 'drop-oldest' or 'reject-dead-letter'`,
+    )
+  }
+  if (maxAttempts !== undefined && deadLetter === false) {
+    return invalid('maxAttempts needs a queue for dead letters, so deadLetter cannot be false')
+  }
+  if (typeof deadLetter !== 'string') return undefined
+  const target = state.queues.get(deadLetter)
+  if (target === undefined) return unfit(`there is no queue '${deadLetter}' for dead letters; declare it first`)
+  if (canKeepDeadLetters(target)) return undefined
+  return unfit(`the queue '${deadLetter}' cannot get dead letters, since it is exclusive or not durable`)
+}
+
+/** Says why the queue cannot have these settings now. It may not exist yet, and is as it was afterwards. */
+export function changeRefusal(state: State, queue: Queue | undefined, settings: KeptSettings): Rejection | undefined {
+  const refusal = settingsRefusal(state, settings)
+  // No other queue names one that does not exist, so it is in no circle.
+  if (refusal !== undefined || queue === undefined) return refusal
+  const former = queue.settings
+  changeSettings(state, queue, settings)
+  const circle = circleRefusal(state, queue.name)
+  changeSettings(state, queue, former)
+  return circle
+}
+
+/** Says why dead letters would never come to rest with the settings that apply now. They begin at the queue `first`. */
+export function circleRefusal(state: State, first: string): Rejection | undefined {
+  const seen = new Set<Queue>()
+  for (let queue = state.queues.get(first); queue !== undefined; queue = deadLetterQueue(state, queue, 'failed')) {
+    if (seen.has(queue)) return unfit(`dead letters would go in a circle, from '${queue.name}' back to '${queue.name}'`)
+    seen.add(queue)
+    state.walked++
+  }
+  return undefined
+}
+
+/** Says why the queue must stay. */
+export function deletionRefusal(state: State, queue: Queue): Rejection | undefined {
+  const { name } = queue
+  if (!state.rules.countsFailures) return undefined
+  if (name === DEAD_LETTERS) return unfit(`the queue '${name}' belongs to the cluster and cannot be deleted`)
+  return isWanted(state, queue)
+    ? unfit(`the queue '${name}' gets the dead letters of others, whose deadLetter names it`)
+    : undefined
+}
+
+function unfit(message: string): Rejection {
+  return { code: 'Precondition', message }
+}

@@ -1,0 +1,151 @@
+/**
+ * Commands that make, change and remove users. Passwords and tokens were hashed before, since the machine may neither
+ * draw a salt nor take long.
+ */
+import { limits } from '../../../wire/limits.ts'
+import { QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
+import {
+  type DeniedPatterns,
+  deniedProblem,
+  loginNameProblem,
+  PASSWORD_HASH,
+  rightProblem,
+  TOKEN_DIGEST,
+  type UserRights,
+} from '../../../wire/model/rights.ts'
+import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import { endForbidden } from '../lifecycle/revocation.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { Session, State } from '../state/state.ts'
+import { countPatterns, type StoredUser, type Users } from '../state/users.ts'
+import { invalid, limitExceeded, type Verdict } from './result.ts'
+
+/** What a `setUser` changes. Null takes a password or a token away. */
+interface Changes {
+  readonly password: string | null | undefined
+  readonly tokens: readonly (readonly [name: string, digest: string | null])[]
+  readonly rights: UserRights
+  readonly denied: DeniedPatterns
+  readonly quotas: QuotaChanges
+}
+
+/** Makes the user, or changes what is named; all else stays as it is. */
+export function setUser(step: Step, session: Session, fields: Fields): Verdict {
+  const { state } = step
+  const { users } = state
+  const { user: name } = fields
+  if (typeof name !== 'string') return invalid('the name of the user is not a string')
+  const problem = loginNameProblem('user', name)
+  const changes = problem ?? readChanges(state, fields)
+  if (typeof changes === 'string') return invalid(changes)
+  const known = users.get(name)
+  if (known === undefined && users.size >= limits.usersMax)
+    return limitExceeded(`there are ${limits.usersMax} users already`)
+  const refusal = refusalOf(state, known, changes)
+  if (refusal !== undefined) return refusal
+  if (isLastAdmin(users, session, known) && !staysAdmin(known!, changes)) return lastAdmin(name)
+  const user = known ?? users.add(name)
+  if (changes.password !== undefined) user.password = changes.password ?? ''
+  for (const [token, digest] of changes.tokens) users.setToken(user, token, digest ?? undefined)
+  users.setRights(user, { ...user.rights, ...changes.rights }, { ...user.denied, ...changes.denied })
+  user.quotas = withoutNulls({ ...user.quotas, ...changes.quotas })
+  changed(step, name)
+  return undefined
+}
+
+export function removeUser(step: Step, session: Session, { user: name }: Fields): Verdict {
+  const { users } = step.state
+  const user = typeof name === 'string' ? users.get(name) : undefined
+  if (user === undefined) return { code: 'NotFound', message: 'there is no such user' }
+  if (isLastAdmin(users, session, user)) return lastAdmin(user.name)
+  users.delete(user)
+  changed(step, user.name)
+  return undefined
+}
+
+function changed(step: Step, user: string): void {
+  endForbidden(step, user)
+  step.effects.push({ type: 'userChanged', user })
+}
+
+function withoutNulls(quotas: QuotaChanges): UserQuotas {
+  return Object.fromEntries(
+    QUOTAS.map((quota) => [quota, quotas[quota]]).filter(([, most]) => typeof most === 'number'),
+  )
+}
+
+function readChanges({ rules }: State, fields: Fields): Changes | string {
+  const { password, tokens = {}, rights = {} } = fields
+  const { denied = {} } = rules.hasDeniedPatterns ? fields : {}
+  const { quotas = {} } = rules.hasQuotas ? fields : {}
+  if (password !== undefined && password !== null && !isText(password, PASSWORD_HASH)) {
+    return 'the password is not a hash that the cluster knows'
+  }
+  if (!isFields(tokens) || !isFields(rights)) return 'the tokens or the rights are not a map'
+  const digests: [string, string | null][] = []
+  for (const [name, digest] of Object.entries(tokens)) {
+    const problem = loginNameProblem('token', name)
+    if (problem !== undefined) return problem
+    if (digest !== null && !isText(digest, TOKEN_DIGEST)) return `the token '${name}' is not a digest`
+    digests.push([name, digest])
+  }
+  if (!isFields(denied) || !isFields(quotas)) return 'the denied patterns or the quotas are not a map'
+  const problem =
+    firstProblem(rights, rightProblem) ?? firstProblem(denied, deniedProblem) ?? firstProblem(quotas, quotaProblem)
+  return problem ?? { password, tokens: digests, rights, denied, quotas }
+}
+
+function firstProblem(fields: Fields, problemOf: (name: string, value: Value) => string | undefined) {
+  for (const [name, value] of Object.entries(fields)) {
+    const problem = problemOf(name, value)
+    if (problem !== undefined) return problem
+  }
+  return undefined
+}
+
+function isText(value: Value, form: RegExp): value is string {
+  return typeof value === 'string' && form.test(value)
+}
+
+/** Names of the tokens that the user has after the changes. */
+function tokensAfter(known: StoredUser | undefined, { tokens }: Changes): Set<string> {
+  const names = new Set(known?.tokens.keys())
+  for (const [name, digest] of tokens) digest === null ? names.delete(name) : names.add(name)
+  return names
+}
+
+function refusalOf({ users }: State, known: StoredUser | undefined, changes: Changes): Verdict {
+  const { tokens, rights, denied } = changes
+  const digests = new Set<string>()
+  for (const [name, digest] of tokens) {
+    if (digest === null) continue
+    const isElsewhere = users.withToken(digest) !== undefined && known?.tokens.get(name) !== digest
+    if (isElsewhere || digests.has(digest)) {
+      return { code: 'Precondition', message: `the token '${name}' is in use under another name` }
+    }
+    digests.add(digest)
+  }
+  if (tokensAfter(known, changes).size > limits.tokensPerUserMax) {
+    return limitExceeded(`a user has at most ${limits.tokensPerUserMax} tokens`)
+  }
+  const own = countPatterns({ ...known?.rights, ...rights }) + countPatterns({ ...known?.denied, ...denied })
+  const patterns = users.patterns - (known?.patterns ?? 0) + own
+  if (patterns <= limits.userPatternsMax) return undefined
+  return limitExceeded(`the rights of all users have ${limits.userPatternsMax} patterns already`)
+}
+
+/** A user must not lock everybody out. Holders of a token of the configuration can always get in. */
+function isLastAdmin(users: Users, session: Session, user: StoredUser | undefined): boolean {
+  if (session.user === '' || !user?.isAdmin) return false
+  for (const other of users) if (other !== user && other.isAdmin) return false
+  return true
+}
+
+function staysAdmin(user: StoredUser, changes: Changes): boolean {
+  const { password = user.password, rights } = changes
+  return rights.admin !== false && (Boolean(password) || tokensAfter(user, changes).size > 0)
+}
+
+function lastAdmin(name: string): Verdict {
+  return { code: 'Precondition', message: `the user '${name}' is the last one with the right 'admin'` }
+}

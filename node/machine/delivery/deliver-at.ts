@@ -1,0 +1,43 @@
+/**
+ * Scheduled messages: they were published for a time of the wall clock, and join their queues when the clock shows it.
+ * The clock may go back, so these messages have a heap and timers of their own, apart from all that runs on the time of
+ * the machine.
+ */
+import { limits } from '../../../wire/limits.ts'
+import type { CommonAttributes } from '../../../wire/message/attributes.ts'
+import { type MessageRun, withHistory } from '../backlog/order-key.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Queue, State } from '../state/state.ts'
+import { mark } from './dispatch.ts'
+import { joinLate, waitingHistory } from './enqueue.ts'
+
+/** Says why messages cannot come at the time that their publisher wants. */
+export function scheduleRefusal({ clockMs }: State, { delayMs, deliverAtMs }: CommonAttributes): Rejection | undefined {
+  if (deliverAtMs === undefined) return undefined
+  if (delayMs !== undefined) return { code: 'Validation', message: 'a message has delayMs or deliverAt, not both' }
+  if (deliverAtMs - clockMs <= limits.ageMsMax) return undefined
+  return { code: 'Validation', message: 'deliverAt is more than a year ahead' }
+}
+
+/** The messages join when the clock shows `atMs`. Their time to live counts from then. */
+export function schedule(state: State, queue: Queue, run: MessageRun, atMs: number, ttlMs: number | undefined): void {
+  queue.backlog.schedule(withHistory(run, waitingHistory(run.history, ttlMs)), atMs)
+  state.clockTimers.setNoLater(queue.schedule, atMs)
+}
+
+/** Lets messages join whose time has come, at most `most`. Returns their number. */
+export function joinScheduled(step: Step, queue: Queue, most: number): number {
+  const { clockMs, clockTimers } = step.state
+  const { backlog } = queue
+  let joined = 0
+  while (joined < most && backlog.scheduledMs <= clockMs) {
+    const run = backlog.takeScheduled(most - joined)
+    joinLate(step, queue, run)
+    joined += run.count
+  }
+  if (backlog.scheduledMs === Number.POSITIVE_INFINITY) clockTimers.stop(queue.schedule)
+  else clockTimers.set(queue.schedule, backlog.scheduledMs)
+  mark(step.state, queue)
+  return joined
+}

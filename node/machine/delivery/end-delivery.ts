@@ -1,0 +1,170 @@
+/**
+ * Ends deliveries. Their messages return to the queue, or leave it for good. Every delivery ends through one of the two
+ * functions here, so rules about failed or unwanted messages have one place.
+ *
+ * After all deliveries that end now, the caller updates the consumer's credit (`lighten` in lifecycle/consumers.ts).
+ */
+import type { RetryRule } from '../../../wire/model/queue-settings.ts'
+import { type ErrorPlace, isSuspect, withFailure, withMark } from '../backlog/message-metadata.ts'
+import { type MessageRun, partOf, withHistory } from '../backlog/order-key.ts'
+import type { OpenDeliveries } from '../backlog/unacked.ts'
+import { FAILURES_REPORTED } from '../base/constants.ts'
+import { holdsRun, type Runs } from '../base/ranges.ts'
+import type { Step } from '../state/apply-context.ts'
+import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
+import { retryPauseMs } from './backoff.ts'
+import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
+
+/** Why messages return, and what this says about them. */
+export interface Return {
+  /** Their consumer gave them back, their deadline passed, or the consumer is gone. */
+  readonly why: 'released' | 'expired' | 'returned'
+  /** The machine time at which they come back; 0: now. */
+  readonly dueMs: number
+  /**
+   * `failure`: the handler failed. `death`: the holder died, perhaps because of one of them. `none`: nothing was wrong
+   * with them.
+   */
+  readonly fault: 'none' | 'failure' | 'death'
+  /** True: if the queue has a rule for retries, it replaces `dueMs`. */
+  readonly isByRule: boolean
+  readonly error?: ErrorPlace | undefined
+  /** True: no handler had them, so the delivery was no attempt. */
+  readonly isUntouched?: boolean
+}
+
+/** Why messages leave the queue. */
+type Departure = 'acked' | 'rejected'
+
+/** Ends the deliveries in these rows, which must all be open. Their messages return to their places. */
+export function comeBack(step: Step, consumer: Consumer, firstRow: number, endRow: number, how: Return): void {
+  const { open, queue } = consumer
+  const touched = how.why === 'returned' ? consumer.touched : undefined
+  for (let row = firstRow; row < endRow && !queue.deleted; ) {
+    const isTouched = !how.isUntouched && (touched === undefined || holdsRun(touched, open.deliveryAt(row)))
+    const run = open.runAt(row, touched === undefined ? endRow : alikeEnd(open, touched, row, endRow))
+    if (!isTouched) giveBack(step, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
+    else if (!step.state.rules.countsFailures) giveBack(step, queue, run, how.dueMs)
+    else judge(step, queue, run, how)
+    row += run.count
+  }
+  end(step, consumer, firstRow, endRow, how.why)
+}
+
+/** Ends the deliveries in these rows, which must all be open. Their messages leave the queue for good. */
+export function leave(
+  step: Step,
+  consumer: Consumer,
+  firstRow: number,
+  endRow: number,
+  why: Departure,
+  error?: ErrorPlace,
+): void {
+  const { open, queue } = consumer
+  const isRejected = why === 'rejected' && step.state.rules.countsFailures
+  for (let row = firstRow; isRejected && row < endRow; ) {
+    const run = open.runAt(row, endRow)
+    queue.backlog.release(run.history, run.count)
+    makeDeadLetters(step, queue, run, 'rejected', error)
+    row += run.count
+  }
+  if (!isRejected && queue.backlog.hasKeys) {
+    for (let row = firstRow; row < endRow; row++) queue.backlog.release(open.historyAt(row), 1)
+  }
+  queue.settled += endRow - firstRow
+  end(step, consumer, firstRow, endRow, why)
+}
+
+/** Returns the end of the rows that are in `touched` if the first one is, and not if it is not. */
+function alikeEnd(open: OpenDeliveries, touched: Runs, firstRow: number, endRow: number): number {
+  const isFirst = holdsRun(touched, open.deliveryAt(firstRow))
+  let row = firstRow + 1
+  while (row < endRow && holdsRun(touched, open.deliveryAt(row)) === isFirst) row++
+  return row
+}
+
+/** Counts what the return says about the messages. They go back, or become dead letters. */
+function judge(step: Step, queue: Queue, run: MessageRun, how: Return): void {
+  const { fault, dueMs } = how
+  // A dead letter has no marks, so that all of them stay where operators count them and send them back.
+  if (fault === 'none' || (fault === 'death' && run.history?.isDead)) giveBack(step, queue, run, dueMs, true)
+  else if (fault === 'failure') fail(step, queue, run, how, how.isByRule ? ruleOf(step.state, queue) : undefined)
+  // A suspect was alone with its holder, so it is the cause.
+  else if (isSuspect(run.history)) fail(step, queue, run, how, ruleOf(step.state, queue) ?? {})
+  else giveBack(step, queue, withHistory(run, withMark(run.history)), dueMs, true)
+}
+
+function fail(step: Step, queue: Queue, run: MessageRun, how: Return, rule: RetryRule | undefined): void {
+  const { state } = step
+  const history = withFailure(run.history)
+  const { failures } = history
+  state.totals.failed += run.count
+  if (failures >= maxAttemptsOf(state, queue)) {
+    queue.settled += run.count
+    state.totals.died += run.count
+    queue.backlog.release(run.history, run.count)
+    makeDeadLetters(step, queue, run, 'failed', how.error)
+    return
+  }
+  const isWithoutEnd = settingOf(state, queue, 'maxAttempts') === undefined && queue.name !== DEAD_LETTERS
+  if (failures === FAILURES_REPORTED && isWithoutEnd) {
+    state.totals.failedOften += run.count
+    step.effects.push({ type: 'failsOften', queue: queue.name, failures })
+  }
+  if (rule === undefined) {
+    giveBack(step, queue, withHistory(run, history), how.dueMs)
+    return
+  }
+  for (let i = 0; i < run.count; i++) {
+    const one = withHistory(partOf(run, i, 1), history)
+    const pauseMs = retryPauseMs(rule, failures, one.index, one.position)
+    giveBack(step, queue, one, pauseMs === 0 ? 0 : state.timeMs + pauseMs)
+  }
+}
+
+/** The queue's rule for retries. With `maxAttempts` there always is one, so that the attempts last longer than an outage. */
+function ruleOf(state: State, queue: Queue): RetryRule | undefined {
+  return settingOf(state, queue, 'retry') ?? (settingOf(state, queue, 'maxAttempts') === undefined ? undefined : {})
+}
+
+/** Dead letters are deleted only by somebody who rejects them, and not by a handler that fails. */
+function maxAttemptsOf(state: State, queue: Queue): number {
+  const maxAttempts = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'maxAttempts')
+  return maxAttempts ?? Number.POSITIVE_INFINITY
+}
+
+/** `isUndone`: nothing was wrong with the messages, so they come next again. */
+function giveBack(step: Step, queue: Queue, run: MessageRun, dueMs: number, isUndone = false): void {
+  const { timers, timeMs } = step.state
+  const expiresMs = queue.backlog.expiresMsOf(run.history)
+  if (expiresMs <= timeMs) {
+    queue.backlog.release(run.history, run.count)
+    expire(step, queue, run)
+    return
+  }
+  // A message that expires before its delay is over leaves then.
+  const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
+  queue.backlog.giveBack(run, untilMs, isUndone)
+  if (untilMs > 0) timers.setNoLater(queue.release, untilMs)
+  else timers.setNoLater(queue.expiry, queue.backlog.expiresMs)
+}
+
+function end(
+  { state }: Step,
+  consumer: Consumer,
+  firstRow: number,
+  endRow: number,
+  why: Return['why'] | Departure,
+): void {
+  const { open, queue, session, kept, started } = consumer
+  const count = endRow - firstRow
+  for (let row = firstRow; kept.size > 0 && row < endRow; row++) kept.delete(open.deliveryAt(row))
+  for (let row = firstRow; started.size > 0 && row < endRow; row++) started.delete(open.deliveryAt(row))
+  open.remove(firstRow, endRow)
+  session.open -= count
+  if (consumer.channel !== undefined) consumer.channel.open -= count
+  // The messages of a deleted queue were counted when the queue was deleted.
+  if (queue.deleted) return
+  queue.unsettled -= count
+  state.totals[why] += count
+}

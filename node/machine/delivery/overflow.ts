@@ -1,0 +1,174 @@
+/**
+ * Limits for the length of queues: the settings `maxLength`, `maxBytes` and `overflow`. A full queue refuses what is
+ * published, or its oldest messages leave as dead letters. Only messages that wait count. So before a message is refused
+ * or leaves, the consumers get as many as they have credit for. Suspects do not count and stay, because they must be
+ * handed out alone.
+ */
+
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { Overflow } from '../../../wire/model/queue-settings.ts'
+import { MOMENT_MS, roundedSize, withSize } from '../backlog/message-metadata.ts'
+import { type MessageRun, partOf, withHistory } from '../backlog/order-key.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { type Queue, type State, settingOf } from '../state/state.ts'
+import { expire, makeDeadLetters } from './dead-letters.ts'
+import { assign, watchRemoval } from './dispatch.ts'
+import { overflowOf } from './enqueue.ts'
+
+/** Whether one of the queues may refuse a message because of its settings. Runs for each publish. */
+export function mayRefuse(state: State, queues: readonly Queue[]): boolean {
+  for (const queue of queues) {
+    if (refuses(overflowOf(state, queue))) return true
+  }
+  return false
+}
+
+function refuses(overflow: Overflow | undefined): boolean {
+  return overflow === 'reject' || overflow === 'reject-dead-letter'
+}
+
+/** Messages of the same transaction that join a queue before the one that is judged. */
+export interface Ahead {
+  readonly messages: number
+  readonly bytes: number
+}
+
+const nothingAhead: Ahead = { messages: 0, bytes: 0 }
+
+/** A queue that refuses a message, and why. */
+export interface FullQueue {
+  readonly queue: Queue
+  readonly rejection: Rejection
+}
+
+/** Returns the queue that refuses a message of this size. Undefined: all of them take it. */
+export function findFull(
+  step: Step,
+  queues: readonly Queue[],
+  bytes: number,
+  aheadIn?: ReadonlyMap<Queue, Ahead>,
+): FullQueue | undefined {
+  for (const queue of queues) {
+    if (!refuses(overflowOf(step.state, queue))) continue
+    const ahead = aheadIn?.get(queue)
+    let message = limitReached(step.state, queue, bytes, ahead)
+    if (message !== undefined && queue.marked) {
+      assign(step)
+      message = limitReached(step.state, queue, bytes, ahead)
+    }
+    if (message !== undefined) return { queue, rejection: { code: 'QueueFull', message } }
+  }
+  return undefined
+}
+
+function limitReached(state: State, queue: Queue, bytes: number, ahead = nothingAhead): string | undefined {
+  const { name, backlog } = queue
+  const count = backlog.waiting + ahead.messages
+  const maxLength = settingOf(state, queue, 'maxLength')
+  if (maxLength !== undefined && count >= maxLength) {
+    return `${count} messages wait in the queue '${name}', whose maxLength is ${maxLength}`
+  }
+  const maxBytes = settingOf(state, queue, 'maxBytes')
+  const waitingBytes = backlog.waitingBytes + ahead.bytes
+  if (maxBytes === undefined || waitingBytes + roundedSize(bytes) <= roundedSize(maxBytes)) return undefined
+  const waiting = `messages of ${waitingBytes} bytes wait in the queue '${name}'`
+  return `${waiting}, whose maxBytes is ${maxBytes}, and this one has ${bytes}`
+}
+
+/** How many messages of this size the queue takes before it refuses one. The size is a rounded one, or 0 if it is unknown. */
+export function capacityOf(state: State, queue: Queue, bytes: number): number {
+  const { backlog, length } = queue
+  const capacity = limits.queueMessagesMax - length
+  if (!refuses(overflowOf(state, queue))) return capacity
+  const maxLength = settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
+  const maxBytes = settingOf(state, queue, 'maxBytes')
+  const freeBytes = maxBytes === undefined ? Number.POSITIVE_INFINITY : roundedSize(maxBytes) - backlog.waitingBytes
+  if (freeBytes < bytes) return 0
+  return Math.min(capacity, maxLength - backlog.waiting, bytes === 0 ? capacity : Math.floor(freeBytes / bytes))
+}
+
+/** Whether the queue needs the sizes of its messages. Runs for each publish. */
+export function countsBytes(state: State, queue: Queue): boolean {
+  if (state.rules.tracksSizesInAllQueues)
+    return state.byteLimits > 0 || (state.overrides.size > 0 && state.overrides.limitsBytes)
+  const maxBytes = state.overrides.size === 0 ? queue.settings.maxBytes : settingOf(state, queue, 'maxBytes')
+  return maxBytes !== undefined
+}
+
+/** Splits a run of published messages by their sizes, which go into their histories. `first` is its number in the frame. */
+export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun): IterableIterator<MessageRun> {
+  for (let i = 0; i < run.count; ) {
+    const bytes = roundedSize(frame.weight(first + i))
+    let end = i + 1
+    while (end < run.count && roundedSize(frame.weight(first + end)) === bytes) end++
+    yield withHistory(partOf(run, i, end - i), withSize(run.history, bytes))
+    i = end
+  }
+}
+
+/**
+ * Takes out what may not stay in the queues that it joined: messages that are too many, and those that no consumer could
+ * have at once and that may not wait. Consumers come first.
+ */
+export function settleArrivals(step: Step): void {
+  const { crowded } = step
+  if (crowded.size === 0 && step.passed === undefined) return
+  assign(step)
+  while (crowded.size > 0 || step.passed !== undefined) {
+    const [full, left] = [byId(crowded), byId(step.passed ?? [])]
+    crowded.clear()
+    step.passed = undefined
+    for (const queue of full) {
+      step.work -= 1 + dropFrom(step, queue, step.work)
+      // The timer does what was too much for this entry.
+      if (isCrowded(step.state, queue)) step.state.timers.setNoLater(queue.overflow, step.state.timeMs)
+    }
+    for (const queue of left) step.work -= 1 + expireAtOnce(step, queue)
+    // Some of the dead letters may have joined a queue that is full as well. Its consumers come first.
+    assign(step)
+  }
+}
+
+function byId(queues: Iterable<Queue>): Queue[] {
+  return [...queues].sort((a, b) => a.id - b.id)
+}
+
+/** Takes out the messages whose time to live is 0. The timer does what is too much for this entry. */
+function expireAtOnce(step: Step, queue: Queue): number {
+  const { timers, timeMs } = step.state
+  const { backlog } = queue
+  let expired = 0
+  while (expired < step.work && !queue.deleted && backlog.expiresMs <= timeMs + MOMENT_MS) {
+    expired += expire(step, queue, backlog.takeExpiring(step.work - expired))
+  }
+  if (backlog.expiresMs === Number.POSITIVE_INFINITY) timers.stop(queue.expiry)
+  else timers.set(queue.expiry, backlog.expiresMs)
+  return expired
+}
+
+/** Takes out the oldest messages that are too many, at most `most`. Returns their number. */
+export function dropFrom(step: Step, queue: Queue, most: number): number {
+  let dropped = 0
+  while (dropped < most && isCrowded(step.state, queue)) {
+    const maxLength = settingOf(step.state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
+    const excess = Math.max(1, queue.backlog.waiting - maxLength)
+    const run = queue.backlog.takeOldest(Math.min(excess, most - dropped))
+    dropped += run.count
+    queue.settled += run.count
+    step.state.totals.died += run.count
+    makeDeadLetters(step, queue, run, 'length', undefined)
+  }
+  if (dropped > 0) watchRemoval(step.state, queue)
+  return dropped
+}
+
+/** Whether messages must leave the queue because there are too many. */
+export function isCrowded(state: State, queue: Queue): boolean {
+  const { backlog, deleted } = queue
+  if (deleted || overflowOf(state, queue) !== 'drop-oldest') return false
+  const maxLength = settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
+  const maxBytes = settingOf(state, queue, 'maxBytes')
+  return backlog.waiting > maxLength || (maxBytes !== undefined && backlog.waitingBytes > roundedSize(maxBytes))
+}

@@ -1,0 +1,144 @@
+/**
+ * Messages that go from one queue to others: redrives bring dead letters back to work, and moves bring all messages of a
+ * queue to another one. This may last for hours, so each has a timer and takes a few messages each time. It takes what was
+ * there when it began. So a message that dies again is not moved again.
+ *
+ * A target that refuses publishes when it is full stops them too. The messages that it had no room for stay where they are.
+ */
+
+import { type History, isSuspect, NO_HOPS, returnedDead, revived, withTransfer } from '../backlog/message-metadata.ts'
+import { byOrder, isBefore, type MessageRun } from '../backlog/order-key.ts'
+import { REDRIVES_MAX } from '../base/constants.ts'
+import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import type { Step } from '../state/apply-context.ts'
+import { reordered } from '../state/priorities.ts'
+import { withEstimatedSize } from '../state/size-estimate.ts'
+import type { Queue, Redrive, State } from '../state/state.ts'
+import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
+import { joinQueue } from './enqueue.ts'
+import { capacityOf } from './overflow.ts'
+
+/** A redrive with a limit moves messages this often in a second, or less often if its limit is lower. */
+const MOVES_PER_SECOND = 10
+
+/** Moves the next messages. Returns how many steps it took. */
+export function continueRedrive(step: Step, redrive: Redrive, most: number): number {
+  const { state } = step
+  const { timers, timeMs } = state
+  const { isMove, max, perSecond, queue } = redrive
+  // Messages that have expired leave before. Their timer is due, too.
+  if (isMove && queue.backlog.expiresMs <= timeMs) return 1
+  const pace = perSecond === 0 ? most : Math.min(most, Math.max(1, Math.floor(perSecond / MOVES_PER_SECOND)))
+  const share = Math.min(pace, max - redrive.moved)
+  let moved = 0
+  let steps = 0
+  let isDone = false
+  let mustWait = false
+  while (moved < share && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
+    const target = redrive.to ?? state.queues.get(redrive.at)
+    const first = target === undefined || target === queue ? undefined : firstOf(state, redrive)
+    const count = first === undefined ? 0 : moveNext(step, redrive, target!, first, share - moved)
+    moved += count
+    steps += Math.max(1, count)
+    if (count > 0) continue
+    // Consumers of a full target get their messages at the end of this entry, and may make room.
+    mustWait = first !== undefined && moved > 0
+    if (first !== undefined && !mustWait) redrive.stoppedAt ||= target!.name
+    isDone = !mustWait && ((first !== undefined && redrive.to !== undefined) || !goOn(redrive))
+  }
+  redrive.moved += moved
+  if (moved > 0) watchRemoval(state, queue)
+  if (isDone || redrive.moved === max) endRedrive(state, redrive)
+  else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
+  else if (mustWait) timers.set(redrive.next, timeMs + 1)
+  return steps
+}
+
+export function endRedrive(state: State, redrive: Redrive): void {
+  redrive.isDone = true
+  state.timers.stop(redrive.next)
+}
+
+/** Ends the redrives from and to a queue that is deleted. Those from another queue are remembered there, for their callers. */
+export function endRedrivesOf(state: State, queue: Queue): void {
+  for (const redrive of state.redrives.values()) {
+    if (redrive.queue !== queue && redrive.to !== queue) continue
+    if (redrive.queue === queue || !state.rules.movesByQueueRules) state.redrives.delete(redrive.id)
+    else if (!redrive.isDone) Object.assign(redrive, { stoppedAt: queue.name, isTargetDeleted: true })
+    redrive.to = undefined
+    endRedrive(state, redrive)
+  }
+}
+
+/** Makes room for one more redrive by forgetting the oldest one that is done. Returns false if all are under way. */
+export function hasRoomForRedrive({ redrives }: State): boolean {
+  if (redrives.size < REDRIVES_MAX) return true
+  for (const { id, isDone } of redrives.values()) {
+    if (!isDone) continue
+    redrives.delete(id)
+    return true
+  }
+  return false
+}
+
+/** Returns the message that goes next, that of a redrive from the present origin. Undefined if there are no more. */
+function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
+  const { queue, isMove, at, reason, user } = redrive
+  const { backlog } = queue
+  const first = isMove
+    ? older(redrive.mayStop ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
+    : backlog.deadLetters?.firstOf(at, reason)
+  if (first === undefined || !isBefore(first, redrive)) return undefined
+  return user === '' || mayHaveDeadLettersOf(state, user, at, first.history?.deaths[0]?.owner) ? first : undefined
+}
+
+function older(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {
+  return a === undefined || (b !== undefined && byOrder(b, a) < 0) ? b : a
+}
+
+/** Moves the message `first`, and those that follow it directly. Returns their number: 0 if the target is full. */
+function moveNext(step: Step, redrive: Redrive, target: Queue, first: MessageRun, most: number): number {
+  const { state } = step
+  const { isMove, queue, at, reason } = redrive
+  const fitting = redrive.mayStop
+    ? Math.min(most, capacityOf(state, target, withEstimatedSize(queue, first.history)?.bytes ?? 0))
+    : most
+  if (fitting <= 0) return 0
+  const run = isMove ? takeWaiting(state, redrive, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
+  const { index, position, count } = run
+  state.totals[isMove ? 'moved' : 'redriven'] += count
+  state.totals.joined += count
+  const moved = movedHistory(state, redrive, target, withEstimatedSize(queue, run.history))
+  const history = moved && reordered(state, queue, target, moved)
+  joinQueue(step, target, { index, position, count, attempts: 0, ...step.join(count), history })
+  return count
+}
+
+function movedHistory(
+  { rules }: State,
+  { isMove, at }: Redrive,
+  target: Queue,
+  history: History | undefined,
+): History | undefined {
+  if (!rules.tracksTransfers) return revived(history)
+  const isBack = !isMove && target.name === at
+  return withTransfer((isBack ? returnedDead(history!) : undefined) ?? revived(history), NO_HOPS)
+}
+
+function takeWaiting(state: State, { queue, mayStop }: Redrive, first: MessageRun, most: number): MessageRun {
+  const { backlog } = queue
+  if (!isSuspect(first.history)) return mayStop ? backlog.takeMovable(most) : backlog.takeOldest(most)
+  const suspect = backlog.takeSuspect()
+  backlog.release(suspect.history, suspect.count)
+  if (backlog.suspects === 0) endReservation(state, queue)
+  return suspect
+}
+
+/** Goes on to the next origin. Returns false if there is none. */
+function goOn(redrive: Redrive): boolean {
+  const { queue, origin, at, isMove } = redrive
+  if (isMove) return false
+  const next = origin === '' ? queue.backlog.deadLetters?.originAfter(at) : at === origin ? undefined : origin
+  redrive.at = next ?? at
+  return next !== undefined
+}

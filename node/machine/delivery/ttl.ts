@@ -1,0 +1,25 @@
+/**
+ * The setting `ttlMs` of a queue. It applies to the messages that are in the queue, and a change touches none of them: the
+ * backlog computes their expiry from the setting and from the time at which each joined.
+ *
+ * Messages that join a queue without a TTL store no such time. Their age counts from when the queue got its TTL.
+ */
+
+import type { Queue, State } from '../state/state.ts'
+import { watchExpiry } from './dispatch.ts'
+import { ttlOf } from './enqueue.ts'
+
+/** Call it when the settings of the queue may have changed. */
+export function applyTtl(state: State, queue: Queue): void {
+  if (!state.rules.appliesTtlChanges) return
+  const hasTtl = ttlOf(state, queue) !== Number.POSITIVE_INFINITY
+  queue.ttlSinceMs = hasTtl ? Math.min(queue.ttlSinceMs, state.timeMs) : Number.POSITIVE_INFINITY
+  restoreTtl(state, queue)
+  watchExpiry(state, queue)
+}
+
+/** Looks the setting up for a queue that comes from a checkpoint, and changes nothing else. */
+export function restoreTtl(state: State, queue: Queue): void {
+  const sinceMs = queue.ttlSinceMs
+  queue.backlog.setTtl(sinceMs === Number.POSITIVE_INFINITY ? undefined : { ttlMs: ttlOf(state, queue), sinceMs })
+}

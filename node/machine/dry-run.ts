@@ -1,0 +1,103 @@
+/**
+ * Tries commands on a copy of what is set up: queues, exchanges, bindings, overrides and users, without any message. An
+ * import of definitions learns by it whether the cluster would refuse a part, before it changes anything. The commands
+ * themselves decide, so no rule is written twice.
+ */
+
+import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import { invalid } from './commands/result.ts'
+import { lackOfRight } from './commands/rights.ts'
+import { commandOf } from './commands/table.ts'
+import { readFields } from './entry/msgpack-reader.ts'
+import { bind, changeSettings } from './lifecycle/queues.ts'
+import { Step } from './state/apply-context.ts'
+import { Exchange } from './state/exchanges.ts'
+import type { Rejection } from './state/outcomes.ts'
+import { Queue, Session, State } from './state/state.ts'
+
+/** The commands that set something up. */
+const COMMANDS: readonly unknown[] = [
+  'configureQueue',
+  'bind',
+  'declareExchange',
+  'bindExchange',
+  'overrideSettings',
+  'setUser',
+] satisfies ControlCommand['type'][]
+
+export class DryRun {
+  readonly #copy = new State()
+  readonly #session: Session
+
+  private constructor({ id, name, user }: Session) {
+    this.#session = new Session(id, name, 0, 0, 0, user)
+  }
+
+  /**
+   * Makes the copy, and yields after each row. The cluster may work on in between: like every later change, that may
+   * make the result wrong.
+   */
+  static *of(state: State, session: Session): Generator<undefined, DryRun> {
+    const run = new DryRun(session)
+    const copy = run.#copy
+    copy.machineVersion = state.machineVersion
+    copy.appliedIndex = state.appliedIndex
+    copy.overrides.replaceAll([...state.overrides])
+    yield* copyUsers(state, copy)
+    const stranger = new Session(0, '', 0, 0, 0)
+    yield* copyQueues(state, copy, (owner) => (owner === session ? run.#session : stranger))
+    yield* copyExchanges(state, copy)
+    return run
+  }
+
+  /** Applies a command in MessagePack to the copy. Returns why the cluster would refuse it. */
+  apply(command: Uint8Array): Rejection | undefined {
+    // The reader expects the header of a frame before the command, and does not look at it.
+    const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)
+    const step = new Step(this.#copy, ++this.#copy.appliedIndex)
+    step.frame = 0
+    const row = COMMANDS.includes(fields?.type) ? commandOf(step, fields?.type) : undefined
+    if (fields === undefined || row === undefined) return invalid('no such command in a dry run')
+    const result = lackOfRight(this.#copy, this.#session, fields) ?? row.judge(step, this.#session, fields)
+    return result !== undefined && 'code' in result ? result : undefined
+  }
+}
+
+function* copyUsers({ users }: State, { users: copies }: State): Generator<undefined> {
+  for (const { name, password, tokens, rights, denied, quotas } of [...users]) {
+    const user = Object.assign(copies.add(name), { password, quotas })
+    copies.setRights(user, rights, denied)
+    for (const [token, digest] of tokens) copies.setToken(user, token, digest)
+    yield
+  }
+}
+
+function* copyQueues(state: State, copy: State, ownerFor: (owner: Session) => Session): Generator<undefined> {
+  const queues = [...state.queues.values()]
+  for (const { id, name, durable, owner, creator } of queues) {
+    const queue = Object.assign(new Queue(id, name, durable, owner && ownerFor(owner)), { creator })
+    copy.queues.set(name, queue)
+    copy.users.queues.add(creator, 1)
+    yield
+  }
+  // Settings name other queues.
+  for (const { name, settings, bindings } of queues) {
+    const queue = copy.queues.get(name)!
+    changeSettings(copy, queue, settings)
+    for (const pattern of bindings) bind(copy, queue, pattern)
+    yield
+  }
+}
+
+function* copyExchanges(state: State, { exchanges: copies, queues }: State): Generator<undefined> {
+  const exchanges = [...state.exchanges]
+  for (const each of exchanges) if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
+  for (const { name, bindings } of exchanges) {
+    for (const binding of [...bindings]) {
+      const to = (binding.to instanceof Queue ? queues : copies).get(binding.to.name)
+      if (to !== undefined) copies.bind({ ...binding, from: copies.get(name)!, to })
+      yield
+    }
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * Cuts messages that nobody needs any more out of an entry, so that one message that waits for long does not keep its
+ * neighbours on the disk. Nothing of these stays: no body, no topic, no attribute. The messages that are left keep their
+ * numbers and sequences. entry-reader.ts has the layout, and reads such entries.
+ *
+ * Never apply a cut entry: it has lost commands. It is no part of the log.
+ */
+import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
+import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import type { Run, Runs } from '../base/ranges.ts'
+import { encodeEntry, markAsCut, positionFrame, positionMessage, readStamp } from './entry.ts'
+import { NUMBER_BYTES, StoredFrame } from './entry-reader.ts'
+
+/**
+ * Returns the entry with the messages and errors at the `needed` positions, which are normalized runs. The entry may have
+ * been cut before. Returns the same bytes if the copy would be no smaller.
+ */
+export function cutEntry(data: Uint8Array, needed: Runs): Uint8Array {
+  const view = viewOf(data)
+  const frames: Uint8Array[] = []
+  for (const [number, runs] of runsByFrame(needed)) {
+    const frame = StoredFrame.find(data, view, number)
+    if (frame === undefined) continue
+    const { at } = frame
+    const bytes = data.subarray(at, at + logHeader.length(view, at))
+    if (logHeader.kind(view, at) !== FrameKind.publish) {
+      frames.push(withNumbers(bytes, [number]))
+      continue
+    }
+    const messages = numbersIn(runs).filter((message) => frame.rowOf(message) !== undefined)
+    if (messages.length === frame.numbersEnd) {
+      frames.push(withNumbers(bytes, [number]))
+    } else if (messages.length > 0) {
+      frames.push(withNumbers(copyOf(frame, view, messages), [...messages, number]))
+    }
+  }
+  const cut = encodeEntry(readStamp(view), frames)
+  markAsCut(viewOf(cut))
+  return cut.length < data.length ? cut : data
+}
+
+/** The numbers of the needed messages in each frame. */
+function runsByFrame(needed: Runs): Map<number, Run[]> {
+  const found = new Map<number, Run[]>()
+  for (const [position, count] of needed) {
+    const frame = positionFrame(position)
+    const run: Run = [positionMessage(position), count]
+    const runs = found.get(frame)
+    if (runs === undefined) found.set(frame, [run])
+    else runs.push(run)
+  }
+  return found
+}
+
+function numbersIn(runs: Runs): number[] {
+  const numbers: number[] = []
+  for (const [first, count] of runs) for (let number = first; number < first + count; number++) numbers.push(number)
+  return numbers
+}
+
+/** Returns a publish frame with these messages alone. Its first sequence stays that of message 0. */
+function copyOf(frame: StoredFrame, view: DataView, numbers: readonly number[]): Uint8Array {
+  const { at, messages } = frame
+  const builder = new PublishFrameBuilder()
+  for (const number of numbers) {
+    const row = frame.rowOf(number)!
+    builder.add(messages.topic(messages.topicNumber(row)), messages.message(row), messages.attributesOf(row))
+  }
+  return builder.finish({
+    group: logHeader.group(view, at),
+    session: logHeader.session(view, at),
+    epoch: logHeader.epoch(view, at),
+    sequence: logHeader.sequence(view, at),
+    seen: logHeader.seen(view, at),
+  })
+}
+
+function withNumbers(frame: Uint8Array, numbers: readonly number[]): Uint8Array {
+  const bytes = new Uint8Array(frame.length + NUMBER_BYTES * numbers.length)
+  const view = viewOf(bytes)
+  bytes.set(frame)
+  for (const [i, number] of numbers.entries()) view.setUint16(frame.length + NUMBER_BYTES * i, number, true)
+  return bytes
+}

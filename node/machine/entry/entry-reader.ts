@@ -1,0 +1,104 @@
+/**
+ * Finds frames and messages by their numbers in an entry that the machine has accepted. The entry may be whole, or a copy
+ * from which messages were cut (compact-entry.ts). Byte 1 of the entry says which:
+ *
+ * - 0: the entry is whole.
+ * - 1: a frame or a message that was cut has length 0. Such copies are only read.
+ * - 2: the entry has only the frames that are left, and a publish frame has only the messages that are left. Their numbers
+ *   stand behind each frame, and rise:
+ *
+ *       frame | u16[count] number of each message, unless these are 0, 1, 2, … | u16 number of the frame
+ */
+import { logHeader } from '../../../wire/frame.ts'
+import { PublishFrame } from '../../../wire/frames/publish.ts'
+import { CutFormat, cutFormatOf, frameCount, frameEnd, frameStart } from './entry.ts'
+
+export const NUMBER_BYTES = 2
+
+export class StoredFrame {
+  /** The number that the frame has in the whole entry. */
+  readonly number: number
+  /** Offset of the frame's header. */
+  readonly at: number
+  readonly #data: Uint8Array
+  readonly #view: DataView
+  /** Offset of the numbers of the messages. 0: each message stands in the row of its number. */
+  readonly #numbersAt: number
+  /** Messages with numbers below this one are there, in the rows of their numbers. This saves a search for each delivery. */
+  readonly #wholeRows: number
+  #messages: PublishFrame | undefined
+
+  /** Returns the frame with this number. Undefined if it was cut out. */
+  static find(data: Uint8Array, view: DataView, number: number): StoredFrame | undefined {
+    const isNumbered = cutFormatOf(view) === CutFormat.numbered
+    const row = isNumbered ? search(frameCount(view), number, (each) => frameNumberAt(view, each)) : number
+    return row === undefined || frameStart(view, row) === frameEnd(view, row)
+      ? undefined
+      : new StoredFrame(data, view, row)
+  }
+
+  /** Returns the frames that are left. */
+  static all(data: Uint8Array, view: DataView): StoredFrame[] {
+    const frames: StoredFrame[] = []
+    for (let row = 0; row < frameCount(view); row++) {
+      if (frameStart(view, row) < frameEnd(view, row)) frames.push(new StoredFrame(data, view, row))
+    }
+    return frames
+  }
+
+  private constructor(data: Uint8Array, view: DataView, row: number) {
+    const format = cutFormatOf(view)
+    this.number = format === CutFormat.numbered ? frameNumberAt(view, row) : row
+    this.at = frameStart(view, row)
+    this.#data = data
+    this.#view = view
+    const end = this.at + logHeader.length(view, this.at)
+    this.#numbersAt = frameEnd(view, row) - end > NUMBER_BYTES ? end : 0
+    this.#wholeRows = this.#numbersAt > 0 || format === CutFormat.emptied ? 0 : logHeader.count(view, this.at)
+  }
+
+  /** The messages of a publish frame, by their rows. */
+  get messages(): PublishFrame {
+    this.#messages ??= new PublishFrame(this.#data, this.#view, this.at)
+    return this.#messages
+  }
+
+  /** All messages that are left in a publish frame have numbers below this one. */
+  get numbersEnd(): number {
+    const count = logHeader.count(this.#view, this.at)
+    return this.#numbersAt === 0 ? count : this.#numberAt(count - 1) + 1
+  }
+
+  /** Returns the row of the message with this number. Undefined if the message was cut out. */
+  rowOf(message: number): number | undefined {
+    return message < this.#wholeRows ? message : this.#searchRow(message)
+  }
+
+  #searchRow(message: number): number | undefined {
+    const { messages } = this
+    if (this.#numbersAt > 0) return search(messages.count, message, (row) => this.#numberAt(row))
+    return message < messages.count && messages.size(message) > 0 ? message : undefined
+  }
+
+  #numberAt(row: number): number {
+    return this.#view.getUint16(this.#numbersAt + NUMBER_BYTES * row, true)
+  }
+}
+
+function frameNumberAt(view: DataView, row: number): number {
+  return view.getUint16(frameEnd(view, row) - NUMBER_BYTES, true)
+}
+
+/** Returns the row that has this number. The numbers rise. */
+function search(rows: number, number: number, numberAt: (row: number) => number): number | undefined {
+  let low = 0
+  let high = rows
+  while (low < high) {
+    const middle = (low + high) >> 1
+    const found = numberAt(middle)
+    if (found === number) return middle
+    if (found < number) low = middle + 1
+    else high = middle
+  }
+  return undefined
+}

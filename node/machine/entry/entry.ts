@@ -1,0 +1,164 @@
+/**
+ * The data of one command entry: a header with the leader's time stamps, the ends of the frames, then the frames as
+ * they came from their clients (docs/ARCHITECTURE.md, idea 1).
+ *
+ *     0 u8 version   1 u8 cut     2 u16 frames   4 u32 bytes of clockMs   8 f64 timeMs   16 f64 wallMs
+ *     24 u32[frames] end of each frame | f64 clockMs, or nothing if it is the same as wallMs | frames
+ *
+ * `cut` is 0 in every entry of the log. In a copy beside the log that has only some of the messages, it names the format
+ * of this copy (entry-reader.ts).
+ *
+ * Ends count from the first byte of the entry. Frames are numbered from 0. The log index and the number of a frame give
+ * the ids of everything that the frame makes: sessions, consumers, epochs (`mintId`). Together with the number of a
+ * message in its frame they name the message.
+ *
+ * Reading never throws, whatever the bytes are.
+ */
+import { LOG_HEADER_BYTES, logHeader, viewOf } from '../../../wire/frame.ts'
+import { limits } from '../../../wire/limits.ts'
+
+const ENTRY_VERSION = 1
+const HEADER_BYTES = 24
+const CLOCK_BYTES = 8
+
+export interface EntryStamp {
+  /**
+   * The machine's time: the last stamp, plus the time that has passed since on the leader's monotonic clock.
+   * Milliseconds.
+   */
+  readonly timeMs: number
+  /**
+   * The wall clock of the cluster for the timestamps of messages. It stands still while the clock is a little behind
+   * the last stamp, and before machine version 5 while it is behind at all (node/group/proposer.ts).
+   */
+  readonly wallMs: number
+  /** The same clock as it is, so it may go back. Scheduled messages use it. Undefined: the same as `wallMs`. */
+  readonly clockMs?: number
+}
+
+export function encodeEntry(stamp: EntryStamp, frames: readonly Uint8Array[]): Uint8Array {
+  const { timeMs, wallMs, clockMs = wallMs } = stamp
+  const clockAt = HEADER_BYTES + 4 * frames.length
+  const clockBytes = clockMs === wallMs ? 0 : CLOCK_BYTES
+  let end = clockAt + clockBytes
+  let length = end
+  for (const frame of frames) length += frame.length
+  const entry = new Uint8Array(length)
+  const view = viewOf(entry)
+  view.setUint8(0, ENTRY_VERSION)
+  view.setUint16(2, frames.length, true)
+  view.setUint32(4, clockBytes, true)
+  view.setFloat64(8, timeMs, true)
+  view.setFloat64(16, wallMs, true)
+  if (clockBytes > 0) view.setFloat64(clockAt, clockMs, true)
+  for (let i = 0; i < frames.length; i++) {
+    const frame = frames[i]!
+    entry.set(frame, end)
+    end += frame.length
+    view.setUint32(HEADER_BYTES + 4 * i, end, true)
+  }
+  return entry
+}
+
+/** The stamps of an entry and the bounds of its frames. These are checked, but the contents of the frames are not. */
+export interface EntryReader {
+  readonly view: DataView
+  readonly stamp: Required<EntryStamp>
+  readonly frames: number
+  /** Offset of the first byte of frame `i`. */
+  start(i: number): number
+  /** Offset behind the last byte of frame `i`. */
+  end(i: number): number
+}
+
+export function readEntry(data: Uint8Array): EntryReader | undefined {
+  if (data.length < HEADER_BYTES) return undefined
+  const view = viewOf(data)
+  const frames = view.getUint16(2, true)
+  const clockBytes = view.getUint32(4, true)
+  if (clockBytes !== 0 && clockBytes !== CLOCK_BYTES) return undefined
+  const first = HEADER_BYTES + 4 * frames + clockBytes
+  if (view.getUint8(0) !== ENTRY_VERSION || frames > limits.entryFramesMax || first > data.length) return undefined
+  const end = (i: number) => view.getUint32(HEADER_BYTES + 4 * i, true)
+  const start = (i: number) => (i === 0 ? first : end(i - 1))
+  for (let i = 0; i < frames; i++) {
+    if (end(i) < start(i) + LOG_HEADER_BYTES || end(i) > data.length) return undefined
+    if (logHeader.length(view, start(i)) !== end(i) - start(i)) return undefined
+  }
+  if (frames > 0 && end(frames - 1) !== data.length) return undefined
+  const stamp = readStamp(view)
+  if (![stamp.timeMs, stamp.wallMs, stamp.clockMs].every(Number.isFinite)) return undefined
+  return { view, stamp, frames, start, end }
+}
+
+/**
+ * Offset of frame `frame` in an entry that was checked before. It takes a single read, since bodies are fetched one by
+ * one.
+ */
+export function frameStart(view: DataView, frame: number): number {
+  if (frame > 0) return view.getUint32(HEADER_BYTES + 4 * (frame - 1), true)
+  return HEADER_BYTES + 4 * view.getUint16(2, true) + view.getUint32(4, true)
+}
+
+/** Offset behind frame `frame` in an entry that was checked before. */
+export function frameEnd(view: DataView, frame: number): number {
+  return view.getUint32(HEADER_BYTES + 4 * frame, true)
+}
+
+/** Number of frames in an entry that was checked before. */
+export function frameCount(view: DataView): number {
+  return view.getUint16(2, true)
+}
+
+/** How an entry says which messages were cut out of it. Never renumber: cut entries are on disk. */
+export const CutFormat = { whole: 0, emptied: 1, numbered: 2 } as const
+
+export function cutFormatOf(view: DataView): number {
+  return view.getUint8(1)
+}
+
+export function markAsCut(view: DataView): void {
+  view.setUint8(1, CutFormat.numbered)
+}
+
+/** Stamps of an entry whose header is whole. */
+export function readStamp(view: DataView): Required<EntryStamp> {
+  const wallMs = view.getFloat64(16, true)
+  const hasClock = view.getUint32(4, true) > 0
+  const clockMs = hasClock ? view.getFloat64(HEADER_BYTES + 4 * view.getUint16(2, true), true) : wallMs
+  return { timeMs: view.getFloat64(8, true), wallMs, clockMs }
+}
+
+/** Wall-clock stamp of an entry that was checked before. */
+export function entryWallMs(view: DataView): number {
+  return view.getFloat64(16, true)
+}
+
+/**
+ * The id that frame `frame` of the entry at `index` makes. Ids are unique, rise with the log, and are exact below index
+ * 2^41.
+ */
+export function mintId(index: number, frame: number): number {
+  return index * limits.entryFramesMax + frame
+}
+
+/** The index of the entry that made an id. */
+export function mintedAt(id: number): number {
+  return Math.floor(id / limits.entryFramesMax)
+}
+
+/** Number of positions that each frame has for its messages. No frame may have as many messages. */
+export const POSITIONS_PER_FRAME = 2 ** 20
+
+/** The place of a message in its entry, as one u32: the number of the frame, and the message's number in the frame. */
+export function messagePosition(frame: number, message: number): number {
+  return frame * POSITIONS_PER_FRAME + message
+}
+
+export function positionFrame(position: number): number {
+  return Math.floor(position / POSITIONS_PER_FRAME)
+}
+
+export function positionMessage(position: number): number {
+  return position % POSITIONS_PER_FRAME
+}

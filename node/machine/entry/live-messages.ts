@@ -1,0 +1,154 @@
+/**
+ * The messages that a state refers to, by entry. Compaction keeps the entries of these messages, and cuts the bodies of
+ * their neighbours out (compact-entry.ts).
+ *
+ * Messages next to each other are one run, of 8 bytes. Where messages come one by one, most entries need their first
+ * message alone, and that costs a bit.
+ *
+ * References are gathered once, from one state, so nothing can be removed from them.
+ */
+import { EntrySet } from '../base/index-set.ts'
+import { normalizeRuns, type Run } from '../base/ranges.ts'
+
+/** Runs are sorted when somebody asks for an entry of their page. So a page must be small. */
+const PAGE_ENTRIES = 2 ** 7
+const POSITIONS = 2 ** 32
+/** The longest run. It is longer than a frame can be. */
+const COUNTS = 2 ** 14
+
+/** The runs of neighbouring entries. Each is one number: entry, first position, count less one. */
+interface Page {
+  runs: Float64Array
+  count: number
+  isSorted: boolean
+}
+
+export class References {
+  readonly #entries = new EntrySet()
+  /** The entries whose first message is needed. */
+  readonly #firsts = new EntrySet()
+  readonly #pages = new Map<number, Page>()
+  #isOfMessages = true
+
+  /** The number of entries. */
+  get size(): number {
+    return this.#entries.size
+  }
+
+  /** Whether it is known which messages of the entries are needed. Otherwise all of them count as needed. */
+  get isOfMessages(): boolean {
+    return this.#isOfMessages
+  }
+
+  has(index: number): boolean {
+    return this.#entries.has(index)
+  }
+
+  /** Indexes of the entries, rising. */
+  [Symbol.iterator](): IterableIterator<number> {
+    return this.#entries[Symbol.iterator]()
+  }
+
+  /** Adds an entry with all its messages. */
+  addEntry(index: number): void {
+    this.#entries.add(index)
+    this.#isOfMessages = false
+  }
+
+  /** Adds `count` messages of an entry, from `position` on. Errors have positions, too. */
+  add(index: number, position: number, count = 1): void {
+    this.#entries.add(index)
+    if (position === 0 && count === 1) this.#firsts.add(index)
+    else {
+      const page = this.#pageOf(index)
+      for (let done = 0; done < count; done += COUNTS) {
+        this.#addRun(page, index % PAGE_ENTRIES, position + done, Math.min(COUNTS, count - done))
+      }
+    }
+  }
+
+  /** The messages of the entry that are needed: runs of positions, rising and apart. */
+  messages(index: number): readonly Run[] {
+    const found: Run[] = this.#firsts.has(index) ? [[0, 1]] : []
+    const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
+    if (page === undefined) return found
+    const begin = beginningOf(index)
+    for (let row = firstRow(page, begin); row < page.count; row++) {
+      const run = page.runs[row]! - begin
+      if (run >= POSITIONS * COUNTS) break
+      found.push([Math.floor(run / COUNTS), countOf(run)])
+    }
+    return found.length > 1 ? normalizeRuns(found) : found
+  }
+
+  /** The number of these messages. Each compaction asks this for each kept entry, so no list is made. */
+  count(index: number): number {
+    let count = Number(this.#firsts.has(index))
+    const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
+    if (page === undefined) return count
+    const begin = beginningOf(index)
+    // Runs overlap if several queues have the same messages. Positions before this one are counted.
+    let counted = count
+    for (let row = firstRow(page, begin); row < page.count; row++) {
+      const run = page.runs[row]! - begin
+      if (run >= POSITIONS * COUNTS) break
+      const position = Math.floor(run / COUNTS)
+      const end = position + countOf(run)
+      count += Math.max(0, end - Math.max(position, counted))
+      counted = Math.max(counted, end)
+    }
+    return count
+  }
+
+  #pageOf(index: number): Page {
+    const number = Math.floor(index / PAGE_ENTRIES)
+    const known = this.#pages.get(number)
+    if (known !== undefined) return known
+    const page = { runs: new Float64Array(4), count: 0, isSorted: true }
+    this.#pages.set(number, page)
+    return page
+  }
+
+  #addRun(page: Page, entry: number, position: number, count: number): void {
+    const run = (entry * POSITIONS + position) * COUNTS + count - 1
+    const last = page.count === 0 ? -1 : page.runs[page.count - 1]!
+    const lastCount = countOf(last)
+    // Messages mostly come in their order, so this one often continues the run before.
+    if (last >= 0 && last + lastCount * (COUNTS - 1) + count === run && lastCount + count <= COUNTS) {
+      page.runs[page.count - 1] = last + count
+      return
+    }
+    if (page.count === page.runs.length) {
+      const runs = new Float64Array(2 * page.count)
+      runs.set(page.runs)
+      page.runs = runs
+    }
+    page.runs[page.count++] = run
+    if (run < last) page.isSorted = false
+  }
+}
+
+/** The least number that a run of this entry can be. */
+function beginningOf(index: number): number {
+  return (index - Math.floor(index / PAGE_ENTRIES) * PAGE_ENTRIES) * POSITIONS * COUNTS
+}
+
+/** The number of messages in a run. `%` is slow for numbers beyond 32 bits. */
+function countOf(run: number): number {
+  return run - Math.floor(run / COUNTS) * COUNTS + 1
+}
+
+/** Sorts the page if necessary, and returns the first row that is not below `value`. */
+function firstRow(page: Page, value: number): number {
+  const { runs } = page
+  if (!page.isSorted) runs.subarray(0, page.count).sort()
+  page.isSorted = true
+  let low = 0
+  let high = page.count
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (runs[middle]! < value) low = middle + 1
+    else high = middle
+  }
+  return low
+}

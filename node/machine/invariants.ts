@@ -1,0 +1,550 @@
+/**
+ * What is true of every state between two entries: the invariants of the machine, each with a number, a sentence and a check. Comments and
+ * messages cite them by number, so a number is never given to another sentence.
+ *
+ * Tests and simulators call `Machine.brokenInvariants` after each entry. The check walks the whole state, so nodes do not run it.
+ *
+ * Never: a change of the state.
+ */
+import { defaults } from '../../wire/limits.ts'
+import { hasKey } from './backlog/keyed-messages.ts'
+import { isSuspect } from './backlog/message-metadata.ts'
+import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
+import type { Timer } from './base/timers.ts'
+import { hasCredit, isAssignable } from './delivery/dispatch.ts'
+import { lackOfQueue, mayRespond } from './routing/authorize.ts'
+import { findRoute } from './routing/route.ts'
+import { turnsOf } from './state/consumer-ring.ts'
+import { DedupName, nameText } from './state/dedup-key.ts'
+import { type Consumer, inForce, Queue, queuedCopies, type Session, type State } from './state/state.ts'
+
+interface Invariant {
+  readonly number: number
+  readonly sentence: string
+  /** Names what breaks it. */
+  readonly breaches: (state: State) => Iterable<string>
+}
+
+export const invariants: readonly Invariant[] = [
+  {
+    number: 1,
+    sentence: 'a boot lists exactly the sessions that are attached to it, in the order of their epochs',
+    *breaches({ sessions, boots, work }) {
+      const known = new Set(boots.values())
+      for (const item of work) if (item.type === 'detachBoot') known.add(item.about)
+      let listed = 0
+      for (const boot of known) {
+        let epoch = 0
+        for (const session of boot.sessions) {
+          const { attached } = session
+          if (attached?.boot !== boot || attached.to.epoch < epoch) yield nameOf(session)
+          epoch = attached?.to.epoch ?? epoch
+          listed++
+        }
+      }
+      const attached = count(sessions.values(), (session) => session.attached !== undefined)
+      if (listed !== attached) yield `${listed} sessions are listed, and ${attached} attached`
+    },
+  },
+  {
+    number: 2,
+    sentence: 'the lease of a session runs while the session is detached, and its grace runs only then',
+    *breaches({ sessions }) {
+      for (const session of sessions.values()) {
+        const isDetached = session.attached === undefined
+        if (isRunning(session.lease) !== isDetached || (isRunning(session.grace) && !isDetached)) yield nameOf(session)
+      }
+    },
+  },
+  {
+    number: 3,
+    sentence: 'a session keeps outcomes of sequences that were judged and that its client has not seen, in their order',
+    *breaches({ sessions, outcomes }) {
+      let kept = 0
+      for (const session of sessions.values()) {
+        let before = session.seen
+        for (const [sequence, outcome] of session.outcomes) {
+          if (sequence <= before || sequence !== outcome.sequence) yield nameOf(session)
+          before = sequence
+        }
+        if (before > session.lastSequence) yield nameOf(session)
+        kept += session.outcomes.size
+      }
+      if (kept !== outcomes) yield `${kept} outcomes are kept, and ${outcomes} counted`
+    },
+  },
+  {
+    number: 4,
+    sentence: 'the machine, the session and the queue of a consumer list it until it ends',
+    *breaches({ consumers, sessions }) {
+      const queues = new Set<Queue>()
+      for (const consumer of consumers.values()) {
+        const { id, session, queue, ended } = consumer
+        const isListed = session.consumers.get(id) === consumer && queue.consumers.get(id) === consumer
+        if (ended || !isListed || sessions.get(session.id) !== session) yield nameOf(consumer)
+        queues.add(queue)
+      }
+      for (const each of [...sessions.values(), ...queues]) {
+        for (const consumer of each.consumers.values()) {
+          if (consumers.get(consumer.id) !== consumer) yield nameOf(consumer)
+        }
+      }
+    },
+  },
+  {
+    number: 5,
+    sentence: 'a consumer has at most its prefetch of open deliveries, whose numbers rise and were given before',
+    *breaches(state) {
+      for (const consumer of consumersOf(state)) {
+        const { open, prefetch, nextDelivery } = consumer
+        let before = 0
+        let size = 0
+        for (const row of openRows(consumer)) {
+          if (open.deliveryAt(row) <= before) yield nameOf(consumer)
+          before = open.deliveryAt(row)
+          size++
+        }
+        if (before >= nextDelivery || size !== open.size || size > prefetch) yield nameOf(consumer)
+      }
+    },
+  },
+  {
+    number: 6,
+    sentence:
+      'a session, its channels and a queue count the open deliveries of their consumers, those that are about to return too',
+    *breaches(state) {
+      const ofSession = new Map<Session, number>()
+      const ofQueue = new Map<Queue, number>()
+      for (const { session, queue, open } of consumersOf(state)) {
+        ofSession.set(session, (ofSession.get(session) ?? 0) + open.size)
+        ofQueue.set(queue, (ofQueue.get(queue) ?? 0) + open.size)
+      }
+      for (const session of state.sessions.values()) {
+        if (session.open !== (ofSession.get(session) ?? 0)) yield nameOf(session)
+        for (const channel of session.channels?.values() ?? []) {
+          const open = openOf([...consumersOf(state)].filter((each) => each.channel === channel))
+          if (channel.open !== open || channel.isFull !== channel.room <= 0) yield nameOf(session)
+        }
+      }
+      for (const queue of state.queues.values()) {
+        if (queue.unsettled !== (ofQueue.get(queue) ?? 0)) yield nameOf(queue)
+      }
+    },
+  },
+  {
+    number: 7,
+    sentence:
+      'a message is in a queue once, and among those with the same key or priority what was delivered before comes first',
+    *breaches(state) {
+      const delivered = new Map<Queue, MessageRun[]>()
+      for (const consumer of consumersOf(state)) {
+        const runs = delivered.get(consumer.queue) ?? []
+        delivered.set(consumer.queue, runs)
+        for (const row of openRows(consumer)) runs.push(consumer.open.runAt(row, row + 1))
+      }
+      for (const queue of state.queues.values()) {
+        const runs = delivered.get(queue) ?? []
+        const waiting: MessageRun[] = []
+        const { lines, keyed, suspects, delayed } = queue.backlog.capture()
+        // Delayed messages that have not joined have no place yet.
+        for (const messages of [...lines.map(({ returned }) => returned), ...suspects, delayed]) {
+          while (messages !== undefined && messages.length > 0) runs.push(messages.take())
+        }
+        for (const { ready } of lines) {
+          const before = waiting.length
+          while (ready !== undefined && ready.left > 0) waiting.push(ready.next())
+          if (!inOrder(waiting.slice(before))) yield nameOf(queue)
+        }
+        while (keyed !== undefined && keyed.left > 0) {
+          const run = keyed.next()
+          if (run.attempts > 0) runs.push(run)
+          else waiting.push(run)
+        }
+        if (!inOrder(runs.sort(byOrder)) || !inOrder(waiting.sort(byOrder))) yield nameOf(queue)
+        const last = new Map<string | number, MessageRun>()
+        for (const run of runs) last.set(groupOf(run), run)
+        for (const run of waiting) {
+          const before = last.get(groupOf(run))
+          if (before !== undefined && !isBehind(run, before)) yield nameOf(queue)
+        }
+      }
+    },
+  },
+  {
+    number: 8,
+    sentence: 'the totals account for each copy of a message that is in a queue',
+    *breaches(state) {
+      let copies = 0
+      for (const queue of state.queues.values()) copies += queue.length
+      if (copies !== queuedCopies(state)) yield `${copies} copies are in queues, not ${queuedCopies(state)}`
+    },
+  },
+  {
+    number: 9,
+    sentence: 'the consumers that take turns are those with credit whose session is attached, each once',
+    *breaches({ queues }) {
+      for (const queue of queues.values()) {
+        const takers = new Set<Consumer>()
+        for (const first of turnsOf(queue)) {
+          for (let next: Consumer | undefined = first; next !== undefined && !takers.has(next); next = next.next) {
+            // A boot that is over detaches its sessions one by one. Until then their consumers may still take turns.
+            if (
+              next.queue !== queue ||
+              next.priority !== first.priority ||
+              next.next?.previous !== next ||
+              !hasCredit(next) ||
+              next.session.attached === undefined
+            ) {
+              yield nameOf(next)
+            }
+            takers.add(next)
+          }
+        }
+        for (const consumer of queue.consumers.values()) {
+          const takesTurns = consumer.next !== undefined
+          if (takesTurns !== takers.has(consumer)) yield nameOf(consumer)
+          if (hasCredit(consumer) && inForce(consumer.session) !== undefined && !takesTurns) yield nameOf(consumer)
+        }
+      }
+    },
+  },
+  {
+    number: 10,
+    sentence: 'a queue that has a message and a consumer for it waits to be served, once',
+    *breaches(state) {
+      const { queues, unassigned } = state
+      const marked = new Set(unassigned)
+      if (marked.size !== unassigned.length) yield 'a queue waits twice'
+      for (const queue of marked) if (!queue.marked) yield nameOf(queue)
+      for (const queue of queues.values()) {
+        const mustWait = isAssignable(state, queue)
+        if (queue.marked !== marked.has(queue) || (mustWait && !queue.marked)) yield nameOf(queue)
+      }
+    },
+  },
+  {
+    number: 11,
+    sentence: 'a receive waits until it gets something, and is over when nothing of that is open any more',
+    *breaches({ consumers, queues }) {
+      for (const consumer of consumers.values()) {
+        const { wait, served, open, queue } = consumer
+        const isWaiting = wait !== undefined && isRunning(wait)
+        if (isWaiting !== (wait !== undefined && !served)) yield nameOf(consumer)
+        if (served && open.size === 0 && !queue.deleted) yield nameOf(consumer)
+      }
+      for (const queue of queues.values()) {
+        if (queue.receives !== count(queue.consumers.values(), ({ wait }) => wait !== undefined)) yield nameOf(queue)
+      }
+    },
+  },
+  {
+    number: 12,
+    sentence:
+      'a timer runs when the first delayed message of a queue is due, and no later than the first deadline of a consumer. Only a pause has a timer for its end',
+    *breaches({ consumers, queues, timeMs, clockMs }) {
+      for (const queue of queues.values()) {
+        // A timer that has more to do than one run may touch goes on a millisecond later.
+        const isLate = queue.backlog.dueMs <= timeMs && queue.release.atMs <= timeMs + 1
+        if (queue.release.atMs !== queue.backlog.dueMs && !isLate) yield nameOf(queue)
+        if (queue.expiry.atMs > Math.max(queue.backlog.expiresMs, timeMs + 1)) yield nameOf(queue)
+        if (!queue.isPaused && isRunning(queue.resumption)) yield nameOf(queue)
+        const lookMs = Math.min(queue.backlog.lookMs, queue.pace?.lookMs ?? Number.POSITIVE_INFINITY)
+        if (queue.rest.atMs > Math.max(lookMs, timeMs + 1)) yield nameOf(queue)
+        if (queue.schedule.atMs > Math.max(queue.backlog.scheduledMs, clockMs + 1)) yield nameOf(queue)
+      }
+      for (const consumer of consumers.values()) {
+        if (consumer.queue.deleted) continue
+        for (const row of openRows(consumer)) {
+          if (consumer.open.deadlineAt(row) < consumer.visibility.atMs) yield nameOf(consumer)
+        }
+      }
+    },
+  },
+  {
+    number: 13,
+    sentence: 'only timers of what is still there run, and the first one of a heap runs before all others',
+    *breaches({ sessions, consumers, queues, redrives, timers, clockTimers, waits, forgetting }) {
+      const running: Timer<unknown>[] = [forgetting]
+      const waiting: Timer<unknown>[] = []
+      for (const { lease, grace } of sessions.values()) running.push(lease, grace)
+      for (const { release, expiry, overflow, resumption, rest, disuse } of queues.values()) {
+        running.push(release, expiry, overflow, resumption, rest, disuse)
+      }
+      const scheduled = Array.from(queues.values(), ({ schedule }) => schedule)
+      for (const { next } of redrives.values()) running.push(next)
+      for (const { visibility, wait } of consumers.values()) {
+        running.push(visibility)
+        if (wait !== undefined) waiting.push(wait)
+      }
+      for (const [heap, all] of [
+        [timers, running],
+        [clockTimers, scheduled],
+        [waits, waiting],
+      ] as const) {
+        const times = all.filter(isRunning).map(({ atMs }) => atMs)
+        const firstMs = times.reduce((first, atMs) => Math.min(first, atMs), Number.POSITIVE_INFINITY)
+        if (times.length !== heap.length) yield `${heap.length} timers run, and ${times.length} have an owner`
+        if (firstMs !== (heap.first?.atMs ?? Number.POSITIVE_INFINITY)) yield `the first timer runs at ${firstMs}`
+      }
+    },
+  },
+  {
+    number: 14,
+    sentence: 'what has begun and is not finished is listed as work',
+    *breaches(state) {
+      const { sessions, queues, consumers, work } = state
+      const returning = new Set<Consumer>()
+      const about = new Set<unknown>()
+      let returns = 0
+      for (const item of work) {
+        about.add(item.about)
+        if (item.type !== 'return') continue
+        returning.add(item.about)
+        returns++
+      }
+      if (returning.size !== returns) yield 'a consumer returns twice what it has open'
+      for (const consumer of consumersOf(state)) {
+        if ((consumer.held !== undefined) !== returning.has(consumer)) yield nameOf(consumer)
+      }
+      for (const { queue } of consumers.values()) if (queue.deleted && !about.has(queue)) yield nameOf(queue)
+      for (const queue of queues.values()) {
+        const { owner, returning: expected } = queue
+        if (expected !== count(returning, (consumer) => consumer.queue === queue)) yield nameOf(queue)
+        const isOwned = owner === undefined || owner.exclusiveQueues.has(queue)
+        const isKept = owner === undefined || sessions.get(owner.id) === owner || about.has(owner)
+        if (!isOwned || !isKept) yield nameOf(queue)
+      }
+      for (const session of sessions.values()) {
+        const { attached } = session
+        if (attached !== undefined && inForce(session) === undefined && !about.has(attached.boot)) yield nameOf(session)
+      }
+    },
+  },
+  {
+    number: 15,
+    sentence: 'the patterns by which topics are matched are those of the queues and listeners that are there',
+    *breaches(state) {
+      const { sessions, queues, bindings, listening, routes, heard } = state
+      let bound = 0
+      for (const queue of queues.values()) bound += queue.bindings.size
+      if (bound !== bindings.size) yield `${bindings.size} bindings, not ${bound}`
+      let listeners = 0
+      for (const session of sessions.values()) listeners += session.listeners.size
+      if (listeners !== listening.size) yield `${listening.size} listeners, not ${listeners}`
+      for (const [destination, { queues: known }] of routes) {
+        const found = findRoute(state, destination)
+        const isSame = !('code' in found) && found.queues.length === known.length
+        if (!isSame || !known.every((queue, i) => queue === found.queues[i])) yield `the topic '${destination}'`
+      }
+      for (const [topic, known] of heard) {
+        const matching = [...listening.match(topic)].filter(({ session }) => {
+          return inForce(session) !== undefined && mayRespond(state, session, topic)
+        })
+        const epochs = new Map(matching.map(({ id, session }) => [id, inForce(session)!.epoch]))
+        const isSame = known.every(({ listener, to }) => epochs.get(listener) === to.epoch)
+        if (epochs.size !== known.length || !isSame) yield `the topic '${topic}'`
+      }
+    },
+  },
+  {
+    number: 16,
+    sentence:
+      'a consumer that has a suspect has nothing else, and one that is reserved for a suspect is about to be idle',
+    *breaches(state) {
+      for (const consumer of consumersOf(state)) {
+        for (const row of openRows(consumer)) {
+          if (consumer.open.size > 1 && isSuspect(consumer.open.historyAt(row))) yield nameOf(consumer)
+        }
+      }
+      for (const queue of state.queues.values()) {
+        const { reserved, backlog } = queue
+        if (reserved === undefined) continue
+        const isThere = queue.consumers.get(reserved.id) === reserved && reserved.session.attached !== undefined
+        if (!isThere || reserved.next !== undefined || backlog.suspects === 0) yield nameOf(queue)
+      }
+    },
+  },
+  {
+    number: 17,
+    sentence: 'a queue counts those that name it for their dead letters, and what consumers keep is open',
+    *breaches({ queues, consumers }) {
+      const named = new Map<unknown, number>()
+      for (const { name, settings } of queues.values()) {
+        const { deadLetter } = settings
+        if (deadLetter !== undefined && deadLetter !== name) named.set(deadLetter, (named.get(deadLetter) ?? 0) + 1)
+      }
+      for (const queue of queues.values()) if ((named.get(queue.name) ?? 0) !== queue.deadLetterOf) yield nameOf(queue)
+      for (const consumer of consumers.values()) {
+        const open = new Set(Array.from(openRows(consumer), (row) => consumer.open.deliveryAt(row)))
+        for (const delivery of [...consumer.kept, ...consumer.started]) if (!open.has(delivery)) yield nameOf(consumer)
+      }
+    },
+  },
+  {
+    number: 18,
+    sentence: 'a queue counts the bytes of the messages that wait in it, as far as their sizes are known',
+    *breaches({ queues }) {
+      for (const queue of queues.values()) {
+        let bytes = 0
+        const runs: MessageRun[] = []
+        const { lines, keyed } = queue.backlog.capture()
+        for (const { returned, ready } of lines) {
+          while (returned !== undefined && returned.length > 0) runs.push(returned.take())
+          while (ready !== undefined && ready.left > 0) runs.push(ready.next())
+        }
+        while (keyed !== undefined && keyed.left > 0) runs.push(keyed.next())
+        for (const { count, history } of runs) bytes += count * (history?.bytes ?? 0)
+        if (bytes !== queue.backlog.waitingBytes) yield nameOf(queue)
+      }
+    },
+  },
+  {
+    number: 19,
+    sentence: 'a key is busy with its messages that are in work, wait for a retry, or must be handed out alone',
+    *breaches(state) {
+      const busy = new Map<Queue, MessageRun[]>()
+      for (const queue of state.queues.values()) {
+        const { suspects, delayed } = queue.backlog.capture()
+        const runs: MessageRun[] = []
+        for (const messages of [...suspects, delayed]) {
+          while (messages !== undefined && messages.length > 0) runs.push(messages.take())
+        }
+        busy.set(queue, runs)
+      }
+      for (const consumer of consumersOf(state)) {
+        for (const row of openRows(consumer)) busy.get(consumer.queue)?.push(consumer.open.runAt(row, row + 1))
+      }
+      for (const [queue, runs] of busy) {
+        const expected = new Map<string, number>()
+        for (const { history } of runs) {
+          if (hasKey(history)) expected.set(history!.key!, (expected.get(history!.key!) ?? 0) + 1)
+        }
+        for (const { key, busy: counted, length, pace } of queue.backlog.keys) {
+          const isUsed = length > 0 || counted > 0 || pace !== undefined
+          if (counted !== (expected.get(key) ?? 0) || !isUsed) yield `the key '${key}' of ${nameOf(queue)}`
+          expected.delete(key)
+        }
+        for (const key of expected.keys()) yield `the key '${key}' of ${nameOf(queue)}`
+      }
+    },
+  },
+  {
+    number: 27,
+    sentence: 'an id of a message is remembered once, until a timer runs, and counted',
+    *breaches({ dedup, forgetting, timeMs }) {
+      const counting = new Set<string>()
+      let size = 0
+      let characters = 0
+      for (const ids = dedup.capture(); ids.left > 0; size++) {
+        const { name: bytes, untilMs } = ids.next()
+        const name = nameText(bytes)
+        const isFound = dedup.find(new DedupName(name), timeMs) !== undefined
+        if (untilMs > timeMs && (counting.has(name) || !isFound)) yield `the id '${name}'`
+        if (untilMs > timeMs) counting.add(name)
+        characters += name.length
+      }
+      if (size !== dedup.size || characters !== dedup.characters) yield `${dedup.size} ids, not ${size}`
+      // A timer that has more to do than one run may touch goes on a millisecond later.
+      const isLate = dedup.dueMs <= timeMs && forgetting.atMs <= timeMs + 1
+      if (forgetting.atMs !== dedup.dueMs && !isLate) yield `a timer that runs at ${forgetting.atMs}`
+    },
+  },
+  {
+    number: 28,
+    sentence: 'each token leads to its user, and the patterns, queues and connections of users are counted',
+    *breaches({ users, queues, sessions }) {
+      let tokens = 0
+      let patterns = 0
+      for (const user of users) {
+        for (const digest of user.tokens.values()) if (users.withToken(digest) !== user) yield `the user '${user.name}'`
+        tokens += user.tokens.size
+        patterns += user.patterns
+      }
+      if (tokens !== users.tokens.size || patterns !== users.patterns) yield `${tokens} tokens and ${patterns} patterns`
+      for (const { name } of users) {
+        const made = [...queues.values()].filter(({ creator }) => creator === name).length
+        const attached = [...sessions.values()].filter((each) => each.user === name && each.attached).length
+        if (made !== users.queues.of(name) || attached !== users.connections.of(name)) yield `the usage of '${name}'`
+      }
+    },
+  },
+  {
+    number: 29,
+    sentence: 'no consumer is there that its user may not have',
+    *breaches(state) {
+      for (const consumer of state.consumers.values()) {
+        if (lackOfQueue(state, consumer.session, consumer.queue.name) !== undefined) yield nameOf(consumer)
+      }
+    },
+  },
+  {
+    number: 30,
+    sentence: 'an exchange and what it is bound to list the bindings between them, and both are there',
+    *breaches({ exchanges, queues }) {
+      let listed = 0
+      for (const exchange of exchanges) {
+        for (const binding of exchange.bindings) {
+          const { from, to } = binding
+          const isThere = to instanceof Queue ? queues.get(to.name) === to : exchanges.get(to.name) === to
+          if (from !== exchange || !isThere || !exchanges.has(binding)) yield `the exchange '${exchange.name}'`
+          listed++
+        }
+      }
+      let leading = 0
+      for (const target of [...queues.values(), ...exchanges]) leading += exchanges.countTo(target)
+      if (listed !== exchanges.bindings || leading !== listed) yield `${exchanges.bindings} bindings, not ${listed}`
+    },
+  },
+]
+
+/** Messages are in order among those with the same key, or without a key and with the same priority. */
+function groupOf({ history }: MessageRun): string | number {
+  if (history === undefined || history.isDead) return defaults.priority
+  return history.key === undefined ? history.priority : `key ${history.key}`
+}
+
+/** Each invariant that the state breaks, with its first breach, as one line. */
+export function brokenInvariants(state: State): string[] {
+  const broken: string[] = []
+  for (const { number, sentence, breaches } of invariants) {
+    for (const breach of breaches(state)) {
+      broken.push(`invariant ${number} (${sentence}) is broken by ${breach}`)
+      break
+    }
+  }
+  return broken
+}
+
+/** Consumers that are there, and ended ones whose deliveries have not returned yet. */
+function consumersOf({ consumers, work }: State): Set<Consumer> {
+  const all = new Set(consumers.values())
+  for (const item of work) if (item.type === 'return') all.add(item.about)
+  return all
+}
+
+function openOf(consumers: readonly Consumer[]): number {
+  return consumers.reduce((sum, { open }) => sum + open.size, 0)
+}
+
+function* openRows({ open }: Consumer): IterableIterator<number> {
+  for (let row = open.startRow; row < open.endRow; row++) if (open.isOpen(row)) yield row
+}
+
+function isRunning<T>(timer: Timer<T>): boolean {
+  return timer.slot >= 0
+}
+
+function inOrder(runs: readonly MessageRun[]): boolean {
+  return runs.every((run, i) => i === 0 || isBehind(run, runs[i - 1]!))
+}
+
+function count<T>(items: Iterable<T>, isCounted: (item: T) => boolean): number {
+  let counted = 0
+  for (const item of items) if (isCounted(item)) counted++
+  return counted
+}
+
+function nameOf(subject: Session | Consumer | Queue): string {
+  if ('prefetch' in subject) return `consumer ${subject.id}`
+  return 'bindings' in subject ? `the queue '${subject.name}'` : `session ${subject.id}`
+}

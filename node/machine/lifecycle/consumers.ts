@@ -1,0 +1,237 @@
+/**
+ * Consumers: their beginning and end, and the ways in which open deliveries come back to their places other than by a settle:
+ * the consumer or its session is gone, or a deadline has passed.
+ */
+import { UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
+import { holdsRun, intersectRuns, type Runs } from '../base/ranges.ts'
+import { Timer } from '../base/timers.ts'
+import { grantCredit, mark, shareRoom, stepDown } from '../delivery/dispatch.ts'
+import { comeBack } from '../delivery/end-delivery.ts'
+import { suspend } from '../delivery/suspension.ts'
+import type { Step } from '../state/apply-context.ts'
+import { leaveTurns } from '../state/consumer-ring.ts'
+import { type Channel, Consumer, inForce, type Queue, type Session, type State } from '../state/state.ts'
+import { countUse } from './queue-expiry.ts'
+import { deleteQueue } from './queues.ts'
+
+const NOTHING: Runs = []
+
+/** Why a consumer loses deliveries, as far as it says something about their messages. */
+export interface Loss {
+  /** The deliveries that somebody may have had in hand. Undefined: any of them. */
+  readonly touched?: Runs | undefined
+  /** Their holder is presumably dead. */
+  readonly isDeath?: boolean
+  /** The queue stays, even if it is not durable and this was its last consumer. */
+  readonly keepsQueue?: boolean
+}
+
+/** Some deliveries of the channel are open no more, or its limit is another one. A channel that nobody needs is forgotten. */
+export function useChannel(state: State, channel: Channel): void {
+  shareRoom(state, channel)
+  const { session, number, limit, open, consumers } = channel
+  if (open === 0 && consumers.size === 0 && limit === Number.POSITIVE_INFINITY) session.channels?.delete(number)
+}
+
+/** What a consumer wants beside messages. */
+export interface Claim {
+  readonly channel?: Channel | undefined
+  readonly isExclusive?: boolean
+  readonly priority?: number
+}
+
+/** With `waitMs` it is a receive. */
+export function startConsumer(
+  step: Step,
+  session: Session,
+  queue: Queue,
+  prefetch: number,
+  visibilityTimeoutMs: number,
+  waitMs?: number,
+  { channel, isExclusive = false, priority = 0 }: Claim = {},
+): Consumer {
+  const { state } = step
+  const consumer = new Consumer(step.mint(), session, queue, prefetch, visibilityTimeoutMs, waitMs !== undefined)
+  consumer.isExclusive = isExclusive
+  consumer.priority = priority
+  consumer.channel = channel
+  channel?.consumers.set(consumer.id, consumer)
+  if (consumer.wait !== undefined) {
+    queue.receives++
+    state.waits.set(consumer.wait, state.timeMs + waitMs!)
+  }
+  state.consumers.set(consumer.id, consumer)
+  session.consumers.set(consumer.id, consumer)
+  queue.consumers.set(consumer.id, consumer)
+  grantCredit(state, consumer)
+  countUse(state, queue)
+  return consumer
+}
+
+/**
+ * Ends a consumer. Its open deliveries return to their places (trap 39). A queue that is not durable is deleted with its
+ * last consumer, receives aside.
+ */
+export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): void {
+  const { session, queue, channel } = consumer
+  consumer.ended = true
+  leaveTurns(consumer)
+  stepDown(state, consumer)
+  state.consumers.delete(consumer.id)
+  session.consumers.delete(consumer.id)
+  queue.consumers.delete(consumer.id)
+  state.timers.stop(consumer.visibility)
+  if (consumer.wait !== undefined) {
+    queue.receives--
+    state.waits.stop(consumer.wait)
+  }
+  channel?.consumers.delete(consumer.id)
+  if (queue.deleted) {
+    session.open -= consumer.open.size
+    if (channel !== undefined) channel.open -= consumer.open.size
+    consumer.open.clear()
+    if (channel !== undefined) useChannel(state, channel)
+    return
+  }
+  if (channel !== undefined) useChannel(state, channel)
+  startReturn(state, consumer, NOTHING, loss)
+  countUse(state, queue)
+  if (!queue.durable && !loss.keepsQueue && consumer.wait === undefined && queue.consumers.size === queue.receives) {
+    deleteQueue(state, queue)
+  }
+}
+
+/**
+ * The consumer gets nothing more, and keeps what it has. From now on it is like a receive that has got its messages. So it
+ * ends when they are settled, and does not keep a queue alive that is not durable.
+ */
+export function retireConsumer(state: State, consumer: Consumer): void {
+  const { queue } = consumer
+  if (consumer.open.size === 0) return endConsumer(state, consumer)
+  leaveTurns(consumer)
+  stepDown(state, consumer)
+  if (consumer.wait === undefined) {
+    consumer.wait = new Timer(consumer, 0, consumer.id)
+    queue.receives++
+  }
+  consumer.served = true
+  if (!queue.durable && queue.consumers.size === queue.receives) deleteQueue(state, queue)
+}
+
+/** Some of its deliveries are open no more: it has credit again, or is over, if it was a receive and those were the last. */
+export function lighten(state: State, consumer: Consumer): void {
+  if (consumer.channel !== undefined) useChannel(state, consumer.channel)
+  if (!consumer.served) grantCredit(state, consumer)
+  else if (consumer.open.size === 0 && !consumer.ended) endConsumer(state, consumer)
+}
+
+/** All of its open deliveries but the held ones are in the queue again as of now; moving them is work for later. */
+export function startReturn(state: State, consumer: Consumer, held: Runs, loss: Loss): void {
+  if (consumer.open.size === 0) return
+  if (consumer.held !== undefined) {
+    consumer.held = intersectRuns(consumer.held, held)
+    return
+  }
+  consumer.held = held
+  if (state.rules.countsFailures) {
+    consumer.touched = loss.touched
+    consumer.isDead = loss.isDeath === true
+  }
+  consumer.queue.returning++
+  state.work.push({ type: 'return', about: consumer })
+}
+
+/** What a walk through the consumer's open deliveries counts. It must be the same on a replica that was restored. */
+function walkWork({ rules }: State, { open }: Consumer): number {
+  return rules.countsNoHoles ? open.size : open.endRow
+}
+
+/** Does what `startReturn` promised. Returns its work. */
+export function finishReturn(step: Step, consumer: Consumer): number {
+  const { state } = step
+  const { open, queue } = consumer
+  const held = consumer.held ?? NOTHING
+  const end = open.endRow
+  const work = walkWork(state, consumer)
+  const how = { why: 'returned', dueMs: 0, fault: consumer.isDead ? 'death' : 'none', isByRule: false } as const
+  for (let row = open.startRow; row < end; row++) {
+    const first = row
+    while (row < end && open.isOpen(row) && !holdsRun(held, open.deliveryAt(row))) row++
+    if (row > first) comeBack(step, consumer, first, row, how)
+  }
+  consumer.held = undefined
+  consumer.touched = undefined
+  consumer.isDead = false
+  queue.returning--
+  lighten(state, consumer)
+  mark(state, queue)
+  return work
+}
+
+/**
+ * Brings back the deliveries whose deadline has passed and sets the timer for the next one. Returns its work.
+ */
+export function expireDeliveries(step: Step, consumer: Consumer): number {
+  const { state } = step
+  const { open, queue } = consumer
+  if (queue.deleted) {
+    // A timer before this one took the queue away; the consumer is about to be told.
+    state.timers.stop(consumer.visibility)
+    return 0
+  }
+  const end = open.endRow
+  const work = walkWork(state, consumer)
+  // Since version 4, deliveries that are about to return for another reason cannot expire as well.
+  const held = state.rules.countsFailures ? consumer.held : undefined
+  const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
+  const forcedFailureRow = forcedFailureRowOf(consumer)
+  let nextMs = Number.POSITIVE_INFINITY
+  for (let row = open.startRow; row < end; row++) {
+    const first = row
+    while (row < end && isOpen(row) && open.deadlineAt(row) <= state.timeMs) row++
+    if (row > first) expireRows(step, consumer, first, row, forcedFailureRow)
+    if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
+  }
+  if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
+  else state.timers.set(consumer.visibility, nextMs)
+  lighten(state, consumer)
+  mark(state, queue)
+  return work
+}
+
+/** The time of these open deliveries is over. That is a failure, unless they only waited in their client's buffer. */
+function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: number, forcedFailureRow: number): void {
+  const { reportsStarts, started, kept, open } = consumer
+  const isFailure = (row: number) =>
+    !reportsStarts || row === forcedFailureRow || started.has(open.deliveryAt(row)) || kept.has(open.deliveryAt(row))
+  for (let row = firstRow; row < endRow; ) {
+    const first = row
+    const hasFailed = isFailure(first)
+    while (row < endRow && isFailure(row) === hasFailed) row++
+    comeBack(step, consumer, first, row, {
+      why: 'expired',
+      dueMs: 0,
+      fault: hasFailed ? 'failure' : 'none',
+      isByRule: true,
+    })
+  }
+  suspend(step, consumer)
+}
+
+/** The row whose timeout is a failure even without a report, or -1. Later deliveries may only have waited behind it. */
+function forcedFailureRowOf({ open, isSuspended }: Consumer): number {
+  return !isSuspended && open.size > 0 && open.attemptAt(open.startRow) >= UNSTARTED_ATTEMPTS_MAX ? open.startRow : -1
+}
+
+/** Ends one consumer of a deleted queue and tells its session. */
+export function cancelConsumer(
+  step: Step,
+  consumer: Consumer,
+  reason = `the queue '${consumer.queue.name}' was deleted`,
+): void {
+  const to = inForce(consumer.session)
+  if (to !== undefined) {
+    step.effects.push({ type: 'cancelled', to, consumer: consumer.id, reason })
+  }
+  endConsumer(step.state, consumer)
+}

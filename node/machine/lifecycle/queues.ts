@@ -1,0 +1,134 @@
+/**
+ * Queues and their bindings: declare, delete, bind and unbind. Fan-out is by reference: a message that matches many
+ * queues is one pair of numbers in each.
+ */
+import { limits } from '../../../wire/limits.ts'
+import type { KeptSettings } from '../../../wire/model/queue-settings.ts'
+import { releaseDedupIds } from '../delivery/dedup.ts'
+import { endReservation } from '../delivery/dispatch.ts'
+import { endRedrivesOf } from '../delivery/redrive.ts'
+import type { Step } from '../state/apply-context.ts'
+import { applyShares } from '../state/dispatch-policy.ts'
+import type { Binding } from '../state/exchanges.ts'
+import { Queue, type Session, type State } from '../state/state.ts'
+import { countUse } from './queue-expiry.ts'
+
+export function createQueue(
+  step: Step,
+  name: string,
+  durable: boolean,
+  owner: Session | undefined,
+  user: string,
+): Queue {
+  const queue = new Queue(step.mint(), name, durable, owner)
+  step.state.queues.set(name, queue)
+  owner?.exclusiveQueues.add(queue)
+  if (step.state.rules.hasQuotas) queue.creator = user
+  step.state.users.queues.add(queue.creator, 1)
+  applyShares(step.state, queue)
+  return queue
+}
+
+/** Replaces the settings that programs have declared. */
+export function changeSettings(state: State, queue: Queue, settings: KeptSettings): void {
+  countSettings(state, queue, -1)
+  queue.settings = settings
+  countSettings(state, queue, 1)
+}
+
+/** Counts the settings that concern other queues: the queue that `deadLetter` names cannot be deleted, and `maxBytes` needs sizes. */
+export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
+  const { deadLetter, maxBytes } = queue.settings
+  if (maxBytes !== undefined) state.byteLimits += change
+  const target = typeof deadLetter === 'string' ? state.queues.get(deadLetter) : undefined
+  if (target !== undefined && target !== queue) target.deadLetterOf += change
+}
+
+/** Whether other queues name this one for their dead letters. */
+export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): boolean {
+  return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
+}
+
+/** These settings no longer apply. If nobody else needs their queue for dead letters, its stopped `expiresMs` runs again. */
+export function releaseDeadLetterQueue(state: State, settings: KeptSettings | undefined): void {
+  const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined
+  const queue = typeof name === 'string' ? state.queues.get(name) : undefined
+  if (queue !== undefined && queue.disuse.slot < 0 && !isWanted(state, queue)) countUse(state, queue)
+}
+
+/** Its name and bindings are free at once, its messages are gone; its consumers end by and by, and get nothing any more. */
+export function deleteQueue(state: State, queue: Queue): void {
+  countSettings(state, queue, -1)
+  endRedrivesOf(state, queue)
+  queue.deleted = true
+  state.queues.delete(queue.name)
+  state.users.queues.add(queue.creator, -1)
+  releaseDedupIds(state, queue)
+  releaseDeadLetterQueue(state, queue.settings)
+  state.walked += queue.bindings.size + state.exchanges.countTo(queue) + queue.backlog.keyRows
+  for (const pattern of queue.bindings) state.bindings.remove(pattern, queue)
+  if (queue.bindings.size + state.exchanges.countTo(queue) > 0) state.routes.clear()
+  queue.bindings.clear()
+  state.exchanges.forget(queue)
+  queue.owner?.exclusiveQueues.delete(queue)
+  state.totals.dropped += queue.length
+  queue.backlog.clear()
+  queue.unsettled = 0
+  state.timers.stop(queue.release)
+  state.timers.stop(queue.expiry)
+  state.timers.stop(queue.overflow)
+  state.timers.stop(queue.resumption)
+  state.timers.stop(queue.rest)
+  state.timers.stop(queue.disuse)
+  state.clockTimers.stop(queue.schedule)
+  if (queue.consumers.size > 0) state.work.push({ type: 'cancelConsumers', about: queue })
+}
+
+/** Drops the messages that no consumer holds. Returns how many waited, and how many were delayed. */
+export function purgeQueue(state: State, queue: Queue): { readonly ready: number; readonly delayed: number } {
+  const { ready, suspects, unrouted } = queue.backlog
+  const delayed = queue.backlog.delayed - unrouted
+  state.totals.dropped += ready + suspects + delayed
+  state.walked += queue.backlog.keyRows + (unrouted > 0 ? unrouted + delayed : 0)
+  queue.backlog.clear()
+  if (unrouted > 0) state.timers.set(queue.release, queue.backlog.dueMs)
+  else state.timers.stop(queue.release)
+  state.timers.stop(queue.expiry)
+  state.timers.stop(queue.overflow)
+  state.clockTimers.stop(queue.schedule)
+  endReservation(state, queue)
+  return { ready: ready + suspects, delayed }
+}
+
+/** Why there is no room for the binding; undefined: it is made. Without effect when the queue is bound so already. */
+export function bind(state: State, queue: Queue, pattern: string): string | undefined {
+  if (queue.bindings.has(pattern)) return undefined
+  const full = lackOfBindings(state, queue)
+  if (full !== undefined) return full
+  queue.bindings.add(pattern)
+  state.bindings.add(pattern, queue)
+  state.routes.clear()
+  return undefined
+}
+
+/** Takes a binding that leads from an exchange away. */
+export function unbindExchange(state: State, binding: Binding<Queue>): void {
+  state.exchanges.unbind(binding)
+  state.routes.clear()
+}
+
+/** Says why there is no room for one more binding to the queue, or to an exchange. Undefined: there is room. */
+export function lackOfBindings({ bindings, exchanges }: State, queue: Queue | undefined): string | undefined {
+  if (queue !== undefined && queue.bindings.size + exchanges.countTo(queue) >= limits.bindingsPerQueueMax) {
+    return `the queue '${queue.name}' has ${limits.bindingsPerQueueMax} bindings already`
+  }
+  return bindings.size + exchanges.bindings >= limits.bindingsMax
+    ? `there are ${limits.bindingsMax} bindings already`
+    : undefined
+}
+
+export function unbind(state: State, queue: Queue, pattern: string): void {
+  if (!queue.bindings.delete(pattern)) return
+  state.bindings.remove(pattern, queue)
+  state.routes.clear()
+}

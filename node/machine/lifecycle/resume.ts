@@ -1,0 +1,106 @@
+/**
+ * What a node must tell its clients again after its machine was restored from a checkpoint. The checkpoint stands for
+ * entries that were never applied here, so their effects were never performed here.
+ */
+
+import type { Death } from '../backlog/message-metadata.ts'
+import { holdsRun } from '../base/ranges.ts'
+import { fenceOf } from '../delivery/dispatch.ts'
+import type { Effect } from '../state/effect.ts'
+import { type Consumer, inForce, type Session, type State } from '../state/state.ts'
+
+/** Most rows of one deliver effect. */
+const ROWS_MAX = 1024
+
+/**
+ * For each session that is attached to this boot, in the order of epochs: first which of its messages are judged, then
+ * its open deliveries.
+ */
+export function* resumeEffects(state: State, node: string, bootId: number): IterableIterator<Effect> {
+  const boot = state.boots.get(node)
+  if (boot === undefined || boot.bootId !== bootId) return
+  for (const session of boot.sessions) {
+    if (inForce(session) === undefined) continue
+    yield resumed(session)
+    yield* owedEffects(session)
+  }
+}
+
+/** The deliveries that the session has got and not settled. There are none if the session is not attached. */
+export function* owedEffects(session: Session): IterableIterator<Effect> {
+  if (inForce(session) === undefined) return
+  for (const consumer of consumersOf(session)) {
+    yield* openDeliveries(session, consumer)
+    if (consumer.served) yield received(session, consumer)
+    if (consumer.isSuspended) yield { type: 'suspended', to: inForce(session)!, consumer: consumer.id }
+  }
+}
+
+function resumed(session: Session): Effect {
+  return { type: 'resumed', to: inForce(session)!, ...standingOf(session) }
+}
+
+/** What a client must know when it comes to a node: which of its messages are judged, and which consumers it has. */
+export function standingOf(session: Session) {
+  return {
+    lastSequence: session.lastSequence,
+    outcomes: [...session.outcomes.values()],
+    consumers: consumersOf(session).map(({ id }) => id),
+  }
+}
+
+function consumersOf(session: Session): Consumer[] {
+  return [...session.consumers.values()].filter(({ queue }) => !queue.deleted)
+}
+
+/** Some of these deliveries may be settled already. The client was told so, or no longer holds them either. */
+function received(session: Session, { id, nextDelivery }: Consumer): Effect {
+  return { type: 'received', to: inForce(session)!, consumer: id, count: nextDelivery - 1 }
+}
+
+/**
+ * Returns the open deliveries as effects. The rows of one effect have consecutive delivery numbers. Deliveries whose
+ * messages are about to return to the queue are left out.
+ */
+function* openDeliveries(session: Session, consumer: Consumer): IterableIterator<Effect> {
+  const { id, open, held } = consumer
+  const fence = fenceOf(consumer)
+  let indexes: number[] = []
+  let positions: number[] = []
+  let attempts: number[] = []
+  let deaths: (readonly Death[])[] = []
+  let transferred: true[] = []
+  let first = 0
+  const batch = (): Effect => {
+    const rows = {
+      firstDelivery: first,
+      indexes,
+      positions,
+      attempts,
+      ...(deaths.length > 0 && { deaths }),
+      ...(transferred.length > 0 && { transferred }),
+      ...(fence && { fence }),
+    }
+    indexes = []
+    positions = []
+    attempts = []
+    deaths = []
+    transferred = []
+    return { type: 'deliver', to: inForce(session)!, consumer: id, ...rows }
+  }
+  for (let row = open.startRow; row < open.endRow; row++) {
+    const delivery = open.deliveryAt(row)
+    if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) continue
+    if (indexes.length > 0 && (delivery !== first + indexes.length || indexes.length === ROWS_MAX)) yield batch()
+    if (indexes.length === 0) first = delivery
+    const message = open.runAt(row, row + 1)
+    if (message.history !== undefined && message.history.deaths.length > 0) {
+      deaths[indexes.length] = message.history.deaths
+    }
+    if (message.history?.transfer !== undefined) transferred[indexes.length] = true
+    indexes.push(message.index)
+    positions.push(message.position)
+    attempts.push(message.attempts)
+  }
+  if (indexes.length > 0) yield batch()
+}

@@ -1,0 +1,46 @@
+/** Ends what sessions have and may no longer have, after the rights of their user have changed. */
+
+import { lack, lackOfQueue, lackOfSource } from '../routing/authorize.ts'
+import { forgetHeard } from '../routing/responders.ts'
+import type { Step } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Queue, Session, State } from '../state/state.ts'
+import { cancelConsumer } from './consumers.ts'
+import { unbind, unbindExchange } from './queues.ts'
+
+/**
+ * Ends what sessions of the user have and may no longer have: consumers, and bindings of their own queues. Bindings of
+ * shared queues belong to nobody, so they stay.
+ */
+export function endForbidden(step: Step, user: string): void {
+  const { state } = step
+  state.walked += state.sessions.size + state.consumers.size
+  forgetHeard(state)
+  const cut = new Map<Queue, Rejection>()
+  for (const session of state.sessions.values()) {
+    if (session.user !== user) continue
+    for (const queue of session.exclusiveQueues) {
+      const refusal = dropForbiddenBindings(state, session, queue)
+      if (refusal !== undefined) cut.set(queue, refusal)
+    }
+  }
+  for (const consumer of [...state.consumers.values()]) {
+    const { session, queue } = consumer
+    if (session.user !== user || consumer.ended) continue
+    const refusal = lackOfQueue(state, session, queue.name) ?? cut.get(queue)
+    if (refusal !== undefined) cancelConsumer(step, consumer, refusal.message)
+  }
+}
+
+/** Returns the right that is missing for the first of them. */
+function dropForbiddenBindings(state: State, session: Session, queue: Queue): Rejection | undefined {
+  const forbidden = [...queue.bindings].filter((bound) => lack(state, session, 'subscribe', bound) !== undefined)
+  for (const pattern of forbidden) unbind(state, queue, pattern)
+  let refusal = forbidden[0] === undefined ? undefined : lack(state, session, 'subscribe', forbidden[0])
+  for (const binding of state.exchanges.leadingTo(queue)) {
+    const lacking = lackOfSource(state, session, binding.from.name, binding.key)
+    if (lacking !== undefined) unbindExchange(state, binding)
+    refusal ??= lacking
+  }
+  return refusal
+}

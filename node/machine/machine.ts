@@ -1,0 +1,453 @@
+/**
+ * The queue machine: applies log entries to the state and says, as values, what the nodes shall do. The only class that the rest
+ * of the node sees; what a frame does is in the files it calls.
+ *
+ * Deterministic: time, order and ids come from the log, decoding is total, bad bytes are a rejection (traps 31–42). Never: a clock,
+ * dice, a socket, a promise, the body of a message.
+ */
+import { FrameKind, LOG_FRAME_VERSION, logHeader } from '../../wire/frame.ts'
+import type { Definitions, ExchangeRow, ExchangeState, QueueConsumer } from '../../wire/frames/session.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import type { QuotaUsage } from '../../wire/model/quotas.ts'
+import { applyControl } from './apply/control.ts'
+import { continueWork } from './apply/deferred-work.ts'
+import { applyNodeCommand } from './apply/node-commands.ts'
+import { applyPublish, applyRefusedPublish } from './apply/publish.ts'
+import { applySettle } from './apply/settle.ts'
+import { endWaits, runDueTimers } from './apply/timers.ts'
+import type { DeadLetterCount } from './backlog/dead-letter-lists.ts'
+import { InvariantError } from './base/invariant-error.ts'
+import { MachineCheckpoint } from './checkpoint/checkpoint.ts'
+import { CheckpointFormatError } from './checkpoint/format.ts'
+import type { RestoredState } from './checkpoint/reader.ts'
+import { hashState } from './checkpoint/state-hash.ts'
+import { keepsDeadLetters } from './commands/rights.ts'
+import { createDeadLetterQueue } from './delivery/dead-letters.ts'
+import { assign } from './delivery/dispatch.ts'
+import { settleArrivals } from './delivery/overflow.ts'
+import { applyTtl } from './delivery/ttl.ts'
+import { DryRun } from './dry-run.ts'
+import { type EntryReader, type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
+import { type Boot, encodeNodeCommand } from './entry/node-command.ts'
+import { brokenInvariants } from './invariants.ts'
+import { endConsumer } from './lifecycle/consumers.ts'
+import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
+import { closeSession } from './lifecycle/sessions.ts'
+import { consumersOf } from './queries/consumers.ts'
+import { definitionsOf } from './queries/definitions.ts'
+import { exchangeRows, exchangeState } from './queries/exchanges.ts'
+import { type Destinations, destinationsOf, type ExchangeMessage } from './queries/explain-route.ts'
+import { findCopies, type MessageCopy } from './queries/find.ts'
+import { type Holding, holdingsOf } from './queries/in-flight.ts'
+import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
+import { QueueGlance } from './queries/queue-summary.ts'
+import {
+  figuresOf,
+  type QueueFigures,
+  type QueueStats,
+  type SessionSummary,
+  statsOf,
+  summaryOf,
+} from './queries/stats.ts'
+import { mayHaveDeadLettersOf } from './routing/authorize.ts'
+import { detachedListenersOf, listenersOf } from './routing/responders.ts'
+import { route } from './routing/route.ts'
+import { type EntryWork, Step } from './state/apply-context.ts'
+import type { Attachment, Effect } from './state/effect.ts'
+import { refuseFrame } from './state/outcomes.ts'
+import type { Override } from './state/overrides.ts'
+import { usageOf } from './state/quotas.ts'
+import { inForce, type Listener, State, settingOf, type Totals } from './state/state.ts'
+import type { StoredUser } from './state/users.ts'
+
+export type { QueueStats, SessionSummary } from './queries/stats.ts'
+export type { Listener, Totals } from './state/state.ts'
+
+/** Log indexes for the work of `leaveCluster`. */
+const ENTRIES_TO_LEAVE = 2 ** 24
+
+function isTooHigh({ timeMs, wallMs, clockMs }: Required<EntryStamp>): boolean {
+  return Math.max(timeMs, wallMs, clockMs) > Number.MAX_SAFE_INTEGER
+}
+
+export class Machine {
+  readonly #group: number
+  #state = new State()
+  #lastStep: Step | undefined
+
+  constructor(group = 0) {
+    this.#group = group
+  }
+
+  /**
+   * Applies the entry at `index`, which is above every one before. Whatever the bytes, it does not throw; an entry that does not
+   * decode has no effect, a frame that does not is refused alone. `data` is not kept.
+   */
+  apply(index: number, _term: number, data: Uint8Array): Effect[] {
+    const state = this.#state
+    if (index <= state.appliedIndex) throw new InvariantError(`entry ${index} after entry ${state.appliedIndex}`)
+    state.appliedIndex = index
+    const entry = readEntry(data)
+    if (entry === undefined || isTooHigh(entry.stamp)) return []
+    state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
+    state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
+    state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
+    const step = new Step(state, index)
+    this.#lastStep = step
+    continueWork(step)
+    runDueTimers(step)
+    continueWork(step)
+    for (step.frame = 0; step.frame < entry.frames; step.frame++) {
+      this.#applyFrame(step, entry, data)
+      continueWork(step)
+    }
+    assign(step)
+    settleArrivals(step)
+    endWaits(step)
+    for (const [reason, count] of step.deaths ?? []) step.effects.push({ type: 'deadLettered', reason, count })
+    return step.effects
+  }
+
+  /** The work of the last entry that decoded. Undefined before the first one. */
+  get lastWork(): EntryWork | undefined {
+    return this.#lastStep?.used
+  }
+
+  /** The rules that hold. */
+  get version(): number {
+    return this.#state.machineVersion
+  }
+
+  /** From the next entry on these rules hold. A membership entry says so, hence on each replica at the same index. Throws on rules that this program lacks. */
+  raise(version: number): void {
+    if (version > MACHINE_VERSION) {
+      const known = `this program knows up to ${MACHINE_VERSION}`
+      throw new InvariantError(
+        `the cluster has raised its machine version to ${version}, and ${known}: install a newer release`,
+      )
+    }
+    const state = this.#state
+    if (version <= state.machineVersion) return
+    state.machineVersion = version
+    createDeadLetterQueue(state)
+    for (const queue of state.queues.values()) applyTtl(state, queue)
+  }
+
+  /** Machine time, milliseconds; never falls. */
+  get timeMs(): number {
+    return this.#state.timeMs
+  }
+
+  /** The leaders' wall clock as of the last entry, milliseconds. */
+  get wallMs(): number {
+    return this.#state.wallMs
+  }
+
+  get appliedIndex(): number {
+    return this.#state.appliedIndex
+  }
+
+  get totals(): Readonly<Totals> {
+    return this.#state.totals
+  }
+
+  /**
+   * The machine time at which an `advance` is due; undefined: none. While work of former entries is left it is now, so that
+   * whoever proposes `advance` until it is in the future leaves nothing undone.
+   */
+  nextTimerMs(): number | undefined {
+    const { work, unassigned, timers, waits, timeMs } = this.#state
+    if (work.length > 0 || unassigned.length > 0) return timeMs
+    const [timer, wait] = [timers.first?.atMs, waits.first?.atMs]
+    return timer === undefined || wait === undefined ? (timer ?? wait) : Math.min(timer, wait)
+  }
+
+  /** The wall-clock time at which an `advance` is due for scheduled messages; undefined: there are none. */
+  nextScheduleMs(): number | undefined {
+    return this.#state.clockTimers.first?.atMs
+  }
+
+  session(id: number): SessionSummary | undefined {
+    const session = this.#state.sessions.get(id)
+    return session === undefined ? undefined : summaryOf(session)
+  }
+
+  /** Sessions attached to the node's latest boot, if it is the given one. */
+  *sessionsOf(node: string, bootId?: number): IterableIterator<SessionSummary> {
+    const boot = this.#state.boots.get(node)
+    if (boot === undefined || (bootId !== undefined && bootId !== boot.bootId)) return
+    for (const session of boot.sessions) if (inForce(session) !== undefined) yield summaryOf(session)
+  }
+
+  /** The attachments of the sessions whose clients run in the process of this node. */
+  *localAttachments(node: string): IterableIterator<Attachment> {
+    for (const session of this.#state.boots.get(node)?.sessions ?? []) {
+      const to = inForce(session)
+      if (session.isLocal && to !== undefined) yield to
+    }
+  }
+
+  /** The latest boot of each node. `lost`: the leader lost sight of it, and nothing was attached to it since. */
+  *bootsOf(): IterableIterator<Boot & { readonly lost: boolean }> {
+    for (const { node, bootId, lost } of this.#state.boots.values()) yield { node, bootId, lost }
+  }
+
+  /** Attached sessions that listen to the topic, in order of listener ids. The same array until something changes. */
+  listeners(topic: string): readonly Listener[] {
+    return listenersOf(this.#state, topic)
+  }
+
+  /** Sessions that listen to the topic and are attached nowhere at the moment. */
+  detachedListeners(topic: string): readonly number[] {
+    return detachedListenersOf(this.#state, topic)
+  }
+
+  /** Who gets messages and requests on the topic, and by which patterns. */
+  destinations(topic: string): Destinations {
+    return destinationsOf(this.#state, topic)!
+  }
+
+  /** Who gets a message that is published to an exchange. Undefined: there is no such exchange. */
+  destinationsFrom(message: ExchangeMessage, key: string): Destinations | undefined {
+    return destinationsOf(this.#state, key, message)
+  }
+
+  exchange(name: string): ExchangeState | undefined {
+    return exchangeState(this.#state, name)
+  }
+
+  /** All exchanges with their bindings, in the order of their names. */
+  exchanges(): IterableIterator<ExchangeRow> {
+    return exchangeRows(this.#state)
+  }
+
+  queueStats(name: string): QueueStats | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue === undefined ? undefined : statsOf(this.#state, queue)
+  }
+
+  /** The same without the bindings. */
+  queueFigures(name: string): QueueFigures | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue === undefined ? undefined : figuresOf(this.#state, queue)
+  }
+
+  /** Whether a message to this destination reaches a queue. */
+  isRouted(destination: string): boolean {
+    const way = route(this.#state, destination)
+    return !('code' in way) && way.queues.length > 0
+  }
+
+  /** The name of the consumer's queue. Undefined if the consumer has ended. */
+  queueOf(consumer: number): string | undefined {
+    return this.#state.consumers.get(consumer)?.queue.name
+  }
+
+  /** Whether the queue is bound to a pattern that matches the topic. */
+  isBound(name: string, topic: string): boolean {
+    const queue = this.#state.queues.get(name)
+    return queue !== undefined && queue.bindings.size > 0 && this.#state.bindings.match(topic).has(queue)
+  }
+
+  /** How many dead letters the queue has, by origin and reason. Not those that a consumer holds, or that have a delay. */
+  deadLetters(name: string): readonly DeadLetterCount[] {
+    return this.#state.queues.get(name)?.backlog.deadLetters?.counts() ?? []
+  }
+
+  /** Returns the first messages that no consumer holds, at most `most`, and leaves them where they are. */
+  peek(name: string, most: number, filter?: DeadLetterFilter): PeekedMessages | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue === undefined ? undefined : peek(queue, most, filter)
+  }
+
+  /** Returns the messages of the queue that consumers have held for longest, at most `most`. */
+  inFlight(name: string, most: number): Holding[] | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue === undefined ? undefined : holdingsOf(this.#state, queue, most)
+  }
+
+  /**
+   * Finds the queues that have the message at this position of an entry, as of the first call of `next`. Each further
+   * call looks at some thousands of messages more.
+   */
+  find(index: number, position: number): Generator<undefined, MessageCopy[]> {
+    return findCopies(this.#state, index, position)
+  }
+
+  /** Returns the consumers of the queue, at most `most`. Calls of `receive` are among them. */
+  consumers(name: string, most: number): QueueConsumer[] | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue === undefined ? undefined : consumersOf(queue, most)
+  }
+
+  /** What is set up: the first queues after the one of this name, and with the very first ones settings and users. */
+  definitions(after: string, most: number): Definitions {
+    return definitionsOf(this.#state, after, most)
+  }
+
+  /** Settings of queues that an operator has set, in the order in which they were set. */
+  overrides(): Override[] {
+    return [...this.#state.overrides]
+  }
+
+  /** All queues, in the order in which they were made. Queues may come and go while they are listed. */
+  *glances(): IterableIterator<QueueGlance> {
+    for (const queue of this.#state.queues.values()) yield new QueueGlance(queue)
+  }
+
+  glance(name: string): QueueGlance | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue === undefined ? undefined : new QueueGlance(queue)
+  }
+
+  get queueCount(): number {
+    return this.#state.queues.size
+  }
+
+  /** Sorted. */
+  queueNames(): string[] {
+    return [...this.#state.queues.keys()].sort()
+  }
+
+  get userCount(): number {
+    return this.#state.users.size
+  }
+
+  /** In the order in which they were made. */
+  users(): StoredUser[] {
+    return [...this.#state.users]
+  }
+
+  user(name: string): StoredUser | undefined {
+    return this.#state.users.get(name)
+  }
+
+  /** Returns the user whose token has this digest. */
+  userWithToken(digest: string): StoredUser | undefined {
+    return this.#state.users.withToken(digest)
+  }
+
+  /** How much the user has of what quotas count. */
+  usage(user: string): QuotaUsage {
+    return usageOf(this.#state, user)
+  }
+
+  /** The session that the queue is exclusive to. */
+  ownerOf(queue: string): number | undefined {
+    return this.#state.queues.get(queue)?.owner?.id
+  }
+
+  /** Whether the queue is there to get the dead letters of others. */
+  keepsDeadLetters(queue: string): boolean {
+    return keepsDeadLetters(this.#state, queue)
+  }
+
+  /** The queues whose `deadLetter` names this one. */
+  deadLetterSources(name: string): string[] {
+    const state = this.#state
+    const sources = [...state.queues.values()].filter((queue) => settingOf(state, queue, 'deadLetter') === name)
+    return sources.map((queue) => queue.name)
+  }
+
+  /** Whether the user may have the dead letters that came from the queue `origin`, wherever they wait. */
+  mayHaveDeadLettersOf(user: string, origin: string, formerOwner?: string): boolean {
+    return mayHaveDeadLettersOf(this.#state, user, origin, formerOwner)
+  }
+
+  /** Copies what is set up, a row for each call of `next`, to try commands of the session. Undefined: it has ended. */
+  dryRun(id: number): Generator<undefined, DryRun> | undefined {
+    const session = this.#state.sessions.get(id)
+    return session && DryRun.of(this.#state, session)
+  }
+
+  /** Equal on replicas that applied the same entries. Walks the whole state: for tests and checks, not for every entry. */
+  stateHash(): string {
+    return hashState(this.#state)
+  }
+
+  /** What is wrong with the state, by the list in invariants.ts; empty when all is well. Walks the whole state, like `stateHash`. */
+  brokenInvariants(): string[] {
+    return brokenInvariants(this.#state)
+  }
+
+  /** Captures the state as of the last entry applied; encoding it is for later, whatever is applied meanwhile. */
+  checkpoint(): MachineCheckpoint {
+    return new MachineCheckpoint(this.#state, this.#group)
+  }
+
+  /**
+   * Replaces the state by one that came from a checkpoint: from then on this machine behaves like the one that was captured. Throws
+   * CheckpointFormatError when that was a machine of another group.
+   */
+  restore(restored: RestoredState): void {
+    if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)
+    this.#state = restored.take()
+    this.#lastStep = undefined
+  }
+
+  /**
+   * Makes the state ready for another cluster, which has neither the clients nor the nodes of this one. All sessions end
+   * as if their clients had closed them, and the messages that they hold return to their queues. `index` becomes the
+   * index of the state, and must be far enough above the present one.
+   */
+  leaveCluster(index: number): void {
+    const state = this.#state
+    const first = index - ENTRIES_TO_LEAVE
+    if (first <= state.appliedIndex) throw new InvariantError(`entry ${first} after entry ${state.appliedIndex}`)
+    const step = new Step(state, first)
+    step.frame = 0
+    // An auto-delete queue waits with its messages for a consumer of the new cluster.
+    for (const consumer of [...state.consumers.values()]) {
+      if (!consumer.queue.durable && consumer.queue.owner === undefined)
+        endConsumer(state, consumer, { keepsQueue: true })
+    }
+    for (const session of [...state.sessions.values()]) closeSession(step, session, 'closed')
+    const { timeMs, wallMs, clockMs } = state
+    const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
+    state.appliedIndex = first
+    // Entries do a bounded amount of this work each.
+    while (state.work.length > 0 || state.unassigned.length > 0) this.apply(state.appliedIndex + 1, 0, advance)
+    state.boots.clear()
+    if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)
+    state.appliedIndex = index
+  }
+
+  /**
+   * What the sessions attached to this boot must be told when the machine was restored: for each of them `resumed`, then its open deliveries.
+   * To be used up before the next entry is applied.
+   */
+  resume(node: string, bootId: number): IterableIterator<Effect> {
+    return resumeEffects(this.#state, node, bootId)
+  }
+
+  /** What that session has open, as deliver effects; nothing when it is not attached. To be used up before the next entry is applied. */
+  owed(session: number): Iterable<Effect> {
+    const known = this.#state.sessions.get(session)
+    return known === undefined ? [] : owedEffects(known)
+  }
+
+  #applyFrame(step: Step, entry: EntryReader, data: Uint8Array): void {
+    const { view } = entry
+    const at = entry.start(step.frame)
+    const length = entry.end(step.frame) - at
+    const kind = logHeader.kind(view, at)
+    const isOurs = logHeader.group(view, at) === this.#group && logHeader.version(view, at) === LOG_FRAME_VERSION
+    if (kind === FrameKind.node) {
+      if (isOurs) applyNodeCommand(step, data, view, at, length)
+      return
+    }
+    const epoch = logHeader.epoch(view, at)
+    const session = step.state.sessions.get(logHeader.session(view, at))
+    const to = session === undefined ? undefined : inForce(session)
+    if (session === undefined || to === undefined || to.epoch !== epoch) {
+      step.effects.push({ type: 'staleFrame', session: logHeader.session(view, at), epoch })
+      return
+    }
+    if (!isOurs) refuseFrame(step, to, logHeader.sequence(view, at), 'a frame of another group or version')
+    else if (kind === FrameKind.publish) applyPublish(step, session, to, data, view, at, length)
+    else if (kind === FrameKind.refusedPublish) applyRefusedPublish(step, session, to, view, at, length)
+    else if (kind === FrameKind.settle) applySettle(step, session, to, view, at, length)
+    else if (kind === FrameKind.control) applyControl(step, session, to, data, view, at, length)
+    else refuseFrame(step, to, logHeader.sequence(view, at), 'a frame of another kind')
+  }
+}

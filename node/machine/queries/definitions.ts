@@ -1,0 +1,32 @@
+/** What operators and programs have set up: queues, bindings, settings and users, without any message. */
+import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
+import type { State } from '../state/state.ts'
+import { boundTo, definedExchanges } from './exchanges.ts'
+
+/**
+ * Returns the shared queues whose names come after the given one, at most `most`. Exclusive queues belong to their
+ * clients. Settings and users come with the first queues.
+ */
+export function definitionsOf(state: State, after: string, most: number): Definitions {
+  const names = [...state.queues.keys()].filter((name) => name > after).sort()
+  const queues: DefinedQueue[] = []
+  for (const name of names.slice(0, most)) {
+    const { bindings, durable, owner, settings } = state.queues.get(name)!
+    if (owner !== undefined) continue
+    const sources = boundTo(state, state.queues.get(name)!)
+    const defined = { queue: name, durable, settings, bindings: [...bindings].sort() }
+    queues.push(sources.length === 0 ? defined : { ...defined, boundTo: sources })
+  }
+  const rest = names.length > most ? { after: names[most - 1]! } : {}
+  if (after !== '') return { queues, ...rest }
+  const settings = [...state.overrides].map((each) => ({ queues: each.pattern, settings: each.settings }))
+  const users = [...state.users].map(({ name, password, tokens, rights, denied, quotas }) => ({
+    user: name,
+    password,
+    tokens: Object.fromEntries(tokens),
+    rights,
+    ...(Object.keys(denied).length > 0 && { denied }),
+    ...(Object.keys(quotas).length > 0 && { quotas }),
+  }))
+  return { queues, exchanges: definedExchanges(state), settings, users, ...rest }
+}

@@ -1,0 +1,69 @@
+/** What the cluster tells of its exchanges and their bindings. */
+
+import type { DefinedExchange, ExchangeInfo, ExchangeRow, ExchangeState } from '../../../wire/frames/session.ts'
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import { type ExchangeSource, type ExchangeTarget, RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
+import type { Binding } from '../state/exchanges.ts'
+import { Queue, type QueueExchange, type State } from '../state/state.ts'
+
+/** Undefined: there is no such exchange. */
+export function exchangeState(state: State, name: string): ExchangeState | undefined {
+  const exchange = state.exchanges.get(name)
+  return exchange && { ...infoOf(exchange), reachesHeaders: reachesHeaders(state, exchange) }
+}
+
+/** All exchanges, in the order of their names. They may come and go while they are listed. */
+export function* exchangeRows({ exchanges }: State): IterableIterator<ExchangeRow> {
+  for (const name of [...exchanges].map((each) => each.name).sort()) {
+    const exchange = exchanges.get(name)
+    if (exchange === undefined) continue
+    const bindings = [...exchange.bindings].map((binding) => ({ ...targetOf(binding), ...conditionOf(binding) }))
+    yield { ...infoOf(exchange), bindings: bindings.sort(byTexts) }
+  }
+}
+
+/** All that were declared, and of the others those to which bindings lead. */
+export function definedExchanges(state: State): DefinedExchange[] {
+  const sorted = [...state.exchanges].sort((a, b) => (a.name < b.name ? -1 : 1))
+  const all = sorted.map((exchange) => ({ ...infoOf(exchange), boundTo: boundTo(state, exchange) }))
+  return all.filter(({ exchange, boundTo }) => boundTo.length > 0 || !exchange.startsWith(RESERVED_EXCHANGES))
+}
+
+/** The bindings that lead from exchanges to the queue or exchange, sorted. */
+export function boundTo({ exchanges }: State, target: Queue | QueueExchange): ExchangeSource[] {
+  return [...exchanges.leadingTo(target)].map(sourceOf).sort(byTexts)
+}
+
+export function sourceOf(binding: Binding<Queue>): ExchangeSource {
+  return { exchange: binding.from.name, ...conditionOf(binding) }
+}
+
+function infoOf({ name, kind, durable, autoDelete, internal, alternate }: QueueExchange): ExchangeInfo {
+  return { exchange: name, kind, durable, autoDelete, internal, ...(alternate !== '' && { alternate }) }
+}
+
+function targetOf({ to }: Binding<Queue>): Pick<ExchangeTarget, 'queue' | 'toExchange'> {
+  return to instanceof Queue ? { queue: to.name } : { toExchange: to.name }
+}
+
+function conditionOf({ key, arguments: values }: Binding<Queue>): Pick<ExchangeTarget, 'key' | 'arguments'> {
+  return { key, ...(values !== NO_HEADERS && { arguments: values }) }
+}
+
+/** Compares rows with the same fields, which are all texts. */
+function byTexts(a: object, b: object): number {
+  const [first, second] = [Object.values(a).join('\0'), Object.values(b).join('\0')]
+  return first === second ? 0 : first < second ? -1 : 1
+}
+
+/** Whatever the keys of the messages are. */
+function reachesHeaders({ exchanges }: State, from: QueueExchange): boolean {
+  const reached = new Set([from])
+  for (const each of reached) {
+    if (each.needsHeaders) return true
+    for (const { to } of each.bindings) if (!(to instanceof Queue)) reached.add(to)
+    const alternate = exchanges.get(each.alternate)
+    if (alternate !== undefined) reached.add(alternate)
+  }
+  return false
+}

@@ -1,0 +1,80 @@
+/**
+ * Who would get a message that is published on a topic, or a request, and by which patterns. Operators ask this when
+ * messages do not arrive where they expect them.
+ */
+
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import { type ExchangeSource, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { mayRespond } from '../routing/authorize.ts'
+import { spread } from '../routing/exchanges.ts'
+import type { Binding } from '../state/exchanges.ts'
+import { Headers } from '../state/header-matcher.ts'
+import { inForce, type Queue, type State } from '../state/state.ts'
+import { sourceOf } from './exchanges.ts'
+
+/** A queue that gets a copy of each message on the topic. */
+export interface RoutedQueue {
+  readonly queue: string
+  /** The patterns of its bindings that match the topic, sorted. */
+  readonly patterns: readonly string[]
+  /** The bindings by which exchanges pass the message on to it. Absent: none. */
+  readonly boundTo?: readonly ExchangeSource[]
+}
+
+/** A client that responds to requests on the topic. One of them gets each request. */
+export interface RoutedResponder {
+  /** The name that the client has given itself; empty if it has none. */
+  readonly client: string
+  /** The node that serves the client. Undefined while the client has no connection. */
+  readonly node?: string
+  readonly patterns: readonly string[]
+}
+
+export interface Destinations {
+  /** Sorted by name. */
+  readonly queues: readonly RoutedQueue[]
+  /** In the order in which the clients connected first. */
+  readonly responders: readonly RoutedResponder[]
+}
+
+/** A message to an exchange, whose routing key is asked for in place of a topic. */
+export interface ExchangeMessage {
+  readonly exchange: string
+  readonly headers?: string | undefined
+}
+
+/** Undefined: there is no such exchange. */
+export function destinationsOf(state: State, topic: string, to?: ExchangeMessage): Destinations | undefined {
+  const from = state.exchanges.get(to?.exchange ?? TOPICS_EXCHANGE)
+  if (from === undefined) return undefined
+  const headers = to?.headers ?? NO_HEADERS
+  const { queues, exchanges } = spread(state, from, [topic], headers)
+  const taken = new Set<Binding<Queue>>()
+  for (const each of exchanges) {
+    for (const binding of each.match([topic], new Headers(headers)).bindings) taken.add(binding)
+  }
+  const isOnTopic = [...exchanges].some(({ name }) => name === TOPICS_EXCHANGE)
+  const patternsOf = isOnTopic ? state.bindings.matchPatterns(topic) : new Map<Queue, string[]>()
+  const routed = [...queues].map((queue): RoutedQueue => {
+    const sources = [...state.exchanges.leadingTo(queue)].filter((binding) => taken.has(binding)).map(sourceOf)
+    const patterns = (patternsOf.get(queue) ?? []).sort()
+    return { queue: queue.name, patterns, ...(sources.length > 0 && { boundTo: sources }) }
+  })
+  const responders = to === undefined ? respondersOf(state, topic) : []
+  return { queues: routed.sort((a, b) => (a.queue < b.queue ? -1 : 1)), responders }
+}
+
+function respondersOf(state: State, topic: string): RoutedResponder[] {
+  const patternsOf = new Map<number, string[]>()
+  for (const { session, pattern } of state.listening.match(topic)) {
+    if (!mayRespond(state, session, topic)) continue
+    patternsOf.set(session.id, [...(patternsOf.get(session.id) ?? []), pattern])
+  }
+  const responders: RoutedResponder[] = []
+  for (const [id, patterns] of [...patternsOf].sort(([a], [b]) => a - b)) {
+    const session = state.sessions.get(id)!
+    const node = inForce(session)?.node
+    responders.push({ client: session.name, ...(node !== undefined && { node }), patterns: patterns.sort() })
+  }
+  return responders
+}

@@ -1,0 +1,73 @@
+/** Who holds the messages of a queue, since when and until when. */
+import type { OpenDeliveries } from '../backlog/unacked.ts'
+import { holdsRun } from '../base/ranges.ts'
+import { type Consumer, inForce, type Queue, type State } from '../state/state.ts'
+import { wallOf } from './stats.ts'
+
+/** A message that a consumer holds. */
+export interface Holding {
+  /** The place of the message in the log. */
+  readonly index: number
+  readonly position: number
+  readonly attempt: number
+  readonly consumer: number
+  /** The name that the client has given itself; empty if it has none. */
+  readonly client: string
+  /** The node that serves the client. Undefined while the client has no connection. */
+  readonly node?: string
+  /** By the wall clock, milliseconds. Undefined if machine version 3 handed the message out. */
+  readonly sinceMs?: number
+  /** The message comes back at this time, unless its consumer settles or extends it before. */
+  readonly untilMs: number
+}
+
+interface Row {
+  readonly consumer: Consumer
+  readonly row: number
+}
+
+/** Returns the messages that have been held for longest, at most `most`. */
+export function holdingsOf(state: State, queue: Queue, most: number): Holding[] {
+  const rows: Row[] = []
+  let latestMs = Number.POSITIVE_INFINITY
+  const cut = () => {
+    rows.sort((a, b) => startOf(a) - startOf(b) || a.consumer.id - b.consumer.id || a.row - b.row)
+    rows.length = Math.min(rows.length, most)
+    if (rows.length === most) latestMs = startOf(rows[most - 1]!)
+  }
+  for (const consumer of queue.consumers.values()) {
+    const { open } = consumer
+    // The deliveries of a consumer are in the order of their starts.
+    for (let row = open.startRow; row < open.endRow && open.startAt(row) <= latestMs; row++) {
+      if (isHeld(consumer, open, row) && rows.push({ consumer, row }) >= 2 * most) cut()
+    }
+  }
+  cut()
+  return rows.map((row) => holdingOf(state, row))
+}
+
+function startOf({ consumer, row }: Row): number {
+  return consumer.open.startAt(row)
+}
+
+/** Whether the delivery is open, and does not return to its queue right now. */
+function isHeld({ held }: Consumer, open: OpenDeliveries, row: number): boolean {
+  return open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
+}
+
+function holdingOf(state: State, { consumer, row }: Row): Holding {
+  const { id, open, session } = consumer
+  const { index, position, attempts } = open.runAt(row, row + 1)
+  const node = inForce(session)?.node
+  const startMs = open.startAt(row)
+  return {
+    index,
+    position,
+    attempt: attempts,
+    consumer: id,
+    client: session.name,
+    ...(node !== undefined && { node }),
+    ...(startMs > 0 && { sinceMs: wallOf(state, startMs) }),
+    untilMs: wallOf(state, open.deadlineAt(row)),
+  }
+}

@@ -1,0 +1,69 @@
+/** Looks at the first messages of a queue that no consumer holds, without taking them. */
+import type { DeathReason } from '../../../wire/frames/deliver.ts'
+import type { Death } from '../backlog/message-metadata.ts'
+import { byOrder, type MessageRun } from '../backlog/order-key.ts'
+import type { Queue } from '../state/state.ts'
+
+/** Rows like those of a deliver effect. */
+export interface PeekedMessages {
+  readonly indexes: readonly number[]
+  readonly positions: readonly number[]
+  /** How often each was delivered so far. */
+  readonly attempts: readonly number[]
+  readonly deaths: readonly (readonly Death[] | undefined)[]
+}
+
+/** Chooses dead letters. Without a filter all messages are looked at. */
+export interface DeadLetterFilter {
+  /** The queue that they came from. */
+  readonly origin?: string | undefined
+  readonly reason?: DeathReason | undefined
+  /** Selects dead letters by their latest death. */
+  readonly isVisible?: ((death: Death) => boolean) | undefined
+}
+
+/** Messages whose delay is not over are left out. */
+export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): PeekedMessages {
+  const { lines, suspects } = backlog.capture()
+  const runs: MessageRun[] = []
+  const heaps = [...lines.map(({ returned }) => returned), ...suspects]
+  for (const heap of heaps) {
+    for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {
+      const run = heap.take()
+      if (!fits(run, filter)) continue
+      runs.push(run)
+      left--
+    }
+  }
+  for (const { ready } of lines) {
+    for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
+      const run = ready.next()
+      // All messages that nobody has got yet are alike in this, in each line.
+      if (!fits(run, filter)) break
+      runs.push(run)
+      left -= run.count
+    }
+  }
+  for (const run of backlog.longestKeyed(most)) if (fits(run, filter)) runs.push(run)
+  return rowsOf(runs.sort(byOrder), most)
+}
+
+function fits({ history }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
+  const death = history?.isDead ? history.deaths[0] : undefined
+  if (isVisible !== undefined && (death === undefined || !isVisible(death))) return false
+  return (origin === undefined || death?.queue === origin) && (reason === undefined || death?.reason === reason)
+}
+
+function rowsOf(runs: readonly MessageRun[], most: number): PeekedMessages {
+  const rows = { indexes: [] as number[], positions: [] as number[], attempts: [] as number[] }
+  const deaths: (readonly Death[] | undefined)[] = []
+  for (const { index, position, count, attempts, history } of runs) {
+    for (let i = 0; i < count && deaths.length < most; i++) {
+      rows.indexes.push(index)
+      rows.positions.push(position + i)
+      rows.attempts.push(attempts)
+      deaths.push(history?.deaths)
+    }
+  }
+  return { ...rows, deaths }
+}

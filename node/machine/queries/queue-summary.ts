@@ -1,0 +1,94 @@
+/** A queue as lists of all queues see it. */
+import type { MessageRun } from '../backlog/order-key.ts'
+import type { Queue } from '../state/state.ts'
+import { countPresent } from './stats.ts'
+
+/** Reads the figures from the queue itself, so a list of many queues copies only those that it needs. */
+export class QueueGlance {
+  readonly #queue: Queue
+
+  constructor(queue: Queue) {
+    this.#queue = queue
+  }
+
+  get id(): number {
+    return this.#queue.id
+  }
+
+  get name(): string {
+    return this.#queue.name
+  }
+
+  get ready(): number {
+    const { backlog } = this.#queue
+    return backlog.ready + backlog.suspects
+  }
+
+  get unsettled(): number {
+    return this.#queue.unsettled
+  }
+
+  get delayed(): number {
+    return this.#queue.backlog.delayed
+  }
+
+  get consumers(): number {
+    return countPresent(this.#queue)
+  }
+
+  get published(): number {
+    return this.#queue.published
+  }
+
+  get delivered(): number {
+    return this.#queue.delivered
+  }
+
+  get settled(): number {
+    return this.#queue.settled
+  }
+
+  get redelivered(): number {
+    return this.#queue.redelivered
+  }
+
+  /** Counts the messages that left the queue as dead letters. */
+  get deadLettered(): number {
+    return this.#queue.deadLettered
+  }
+
+  /** Dead letters that wait in the queue. */
+  get deadLetters(): number {
+    let count = 0
+    for (const { messages } of this.#queue.backlog.deadLetters?.counts() ?? []) count += messages
+    return count
+  }
+
+  get isPaused(): boolean {
+    return this.#queue.isPaused
+  }
+
+  get isDeleted(): boolean {
+    return this.#queue.deleted
+  }
+
+  /** The message that has waited for longest. Undefined if none waits. */
+  get oldest(): OldestMessage | undefined {
+    const { oldest, firstSuspect } = this.#queue.backlog
+    const [first, second] = [oldest, firstSuspect].map((run) => (run === undefined ? undefined : beginningOf(run)))
+    return second === undefined || (first !== undefined && first.index <= second.index) ? first : second
+  }
+}
+
+export interface OldestMessage {
+  /** The log entry with which the waiting began, so queues can be compared by it. */
+  readonly index: number
+  /** Since when a dead letter waits, by the wall clock, milliseconds. For other messages the entry says it. */
+  readonly wallMs?: number
+}
+
+/** A dead letter waits since its death, and every other message since it was published. */
+function beginningOf({ index, orderIndex, history }: MessageRun): OldestMessage {
+  const death = history?.isDead ? history.deaths[0] : undefined
+  return death === undefined ? { index } : { index: orderIndex === 0 ? index : orderIndex, wallMs: death.wallMs }
+}

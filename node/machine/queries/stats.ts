@@ -1,0 +1,182 @@
+/** Figures about queues and sessions, for the node and its users. They are small copies, made on request. */
+import type { DeathReason } from '../../../wire/frames/deliver.ts'
+import type { ExchangeSource } from '../../../wire/model/exchange.ts'
+import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
+import type { Attachment } from '../state/effect.ts'
+import { type Consumer, inForce, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
+import { boundTo } from './exchanges.ts'
+
+/** Has the settings that apply, whoever has set them. */
+export interface QueueStats extends QueueFigures {
+  /** Patterns, sorted. */
+  readonly bindings: readonly string[]
+  /** Bindings that lead from exchanges to the queue. Absent: none. */
+  readonly boundTo?: readonly ExchangeSource[]
+}
+
+/** All about a queue but its bindings, of which there may be many. */
+export interface QueueFigures extends ChangeableSettings {
+  readonly queue: string
+  readonly durable: boolean
+  readonly exclusive: boolean
+  /** Messages that can be delivered as soon as a consumer has credit. */
+  readonly ready: number
+  /** Open deliveries. */
+  readonly unsettled: number
+  /** Messages that were given back with a delay that is not over. */
+  readonly delayed: number
+  /** Number of consumers whose clients are connected, or will soon be again. Calls of `receive` do not count. */
+  readonly consumers: number
+  /** True: an operator has stopped the queue from handing out messages. */
+  readonly paused: boolean
+  /** When the pause ends by itself, by the wall clock, milliseconds. */
+  readonly resumesAtMs?: number
+  /** The settings that an operator has set, sorted. They win over those that a program declares. */
+  readonly overridden?: readonly string[]
+  /** Counters since the queue was declared. */
+  readonly published: number
+  readonly delivered: number
+  /** Number of messages that were accepted or rejected. */
+  readonly settled: number
+  readonly redelivered: number
+  /** Number of messages that left this queue as dead letters. */
+  readonly deadLettered: number
+  /** Redrives and moves of this queue's messages: those under way, and the last ones that are done. */
+  readonly redrives?: readonly RedriveStats[]
+}
+
+export interface RedriveStats {
+  readonly redrive: number
+  /** The queue that the dead letters go to. Undefined: each goes to the one that it came from. */
+  readonly to?: string
+  /** Only dead letters that came from this queue. */
+  readonly origin?: string
+  /** Only dead letters that came from the queues of this user. */
+  readonly user?: string
+  readonly reason?: DeathReason
+  readonly perSecond?: number
+  /** All messages of the queue move, and not only dead letters. */
+  readonly isMove?: true
+  /** The most messages that move. */
+  readonly max?: number
+  readonly moved: number
+  readonly isDone: boolean
+  /** Messages were left because this queue was full, or was deleted. */
+  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+}
+
+export interface SessionSummary {
+  readonly session: number
+  readonly name: string
+  /** Empty: its client logged in with a token of the configuration, or without one. */
+  readonly user: string
+  /** Undefined while the session is detached. */
+  readonly attachment: Attachment | undefined
+  /** Highest connection number that was attached so far. */
+  readonly connection: number
+  readonly lastSequence: number
+  /** Number of consumers, including calls of `receive` that wait or hold messages. */
+  readonly consumers: number
+  readonly listeners: number
+  /** Open deliveries of all its consumers. */
+  readonly unsettled: number
+  /** Number of outcomes that its client has not seen yet. */
+  readonly outcomes: number
+}
+
+export function statsOf(state: State, queue: Queue): QueueStats {
+  const sources = boundTo(state, queue)
+  const bindings = [...queue.bindings].sort()
+  return { ...figuresOf(state, queue), bindings, ...(sources.length > 0 && { boundTo: sources }) }
+}
+
+export function figuresOf(state: State, queue: Queue): QueueFigures {
+  const overrides = state.overrides.of(queue)
+  const overridden = Object.keys(overrides).sort()
+  const redrives = [...state.redrives.values()].filter((redrive) => redrive.queue === queue).map(redriveStats)
+  return {
+    queue: queue.name,
+    durable: queue.durable,
+    exclusive: queue.owner !== undefined,
+    ...countsOf(queue),
+    unsettled: queue.unsettled,
+    delayed: queue.backlog.delayed,
+    paused: queue.isPaused,
+    ...(queue.resumption.slot >= 0 && { resumesAtMs: wallOf(state, queue.resumption.atMs) }),
+    ...queue.settings,
+    ...overrides,
+    ...(overridden.length > 0 && { overridden }),
+    published: queue.published,
+    delivered: queue.delivered,
+    settled: queue.settled,
+    redelivered: queue.redelivered,
+    deadLettered: queue.deadLettered,
+    ...(redrives.length > 0 && { redrives }),
+  }
+}
+
+/** Returns the wall-clock time that belongs to a machine time. */
+export function wallOf({ timeMs, clockMs }: State, atMs: number): number {
+  return clockMs + atMs - timeMs
+}
+
+function redriveStats({
+  id: redrive,
+  to,
+  origin,
+  user,
+  reason,
+  perSecond,
+  isMove,
+  max,
+  moved,
+  isDone,
+  stoppedAt,
+  isTargetDeleted,
+}: Redrive): RedriveStats {
+  return {
+    redrive,
+    ...(to !== undefined && { to: to.name }),
+    ...(origin !== '' && { origin }),
+    ...(user !== '' && { user }),
+    ...(reason !== undefined && { reason }),
+    ...(perSecond > 0 && { perSecond }),
+    ...(isMove && { isMove }),
+    ...(Number.isFinite(max) && { max }),
+    moved,
+    isDone,
+    ...(stoppedAt !== '' && { stoppedBy: { queue: stoppedAt, reason: isTargetDeleted ? 'deleted' : 'full' } }),
+  }
+}
+
+/** The messages that wait in the queue, and its consumers. */
+export function countsOf(queue: Queue): { readonly ready: number; readonly consumers: number } {
+  return { ready: queue.backlog.ready + queue.backlog.suspects, consumers: countPresent(queue) }
+}
+
+/** Counts the consumers whose clients are connected, or will soon be again. */
+export function countPresent(queue: Queue): number {
+  let count = 0
+  for (const consumer of queue.consumers.values()) if (isPresent(consumer) && consumer.wait === undefined) count++
+  return count
+}
+
+/** Whether the client of the consumer is connected, or will soon be again. */
+export function isPresent({ session }: Consumer): boolean {
+  return session.attached !== undefined || session.grace.slot >= 0
+}
+
+export function summaryOf(session: Session): SessionSummary {
+  return {
+    session: session.id,
+    name: session.name,
+    user: session.user,
+    attachment: inForce(session),
+    connection: session.connection,
+    lastSequence: session.lastSequence,
+    consumers: session.consumers.size,
+    listeners: session.listeners.size,
+    unsettled: session.open,
+    outcomes: session.outcomes.size,
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Judges what sessions may do, by the rights of their users as of this entry. So every replica decides alike, and a
+ * change of rights takes effect with the next entry. Sessions without a user may do everything.
+ */
+
+import { limits } from '../../../wire/limits.ts'
+import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
+import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { patternProblem } from '../../../wire/model/names.ts'
+import { isAllowed, missingRight, type Right } from '../../../wire/model/rights.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Session, State } from '../state/state.ts'
+import type { RoutingRejection } from './exchanges.ts'
+import { route } from './route.ts'
+
+/** Queues that a subscription makes for itself. A client may use its own ones without a right to their names. */
+const OWN_QUEUE = /^sub\.[^.]+$/
+
+/** Says which right the session lacks. The subject must be a valid name or pattern. */
+export function lack({ users }: State, session: Session, right: Right, subject?: string): Rejection | undefined {
+  if (session.user === '') return undefined
+  if (isAllowed(users.get(session.user), right, subject)) return undefined
+  return { code: 'Forbidden', message: missingRight(session.user, right, subject) }
+}
+
+/** Says which right the session lacks for the use of a queue. It may use those that are exclusive to it. */
+export function lackOfQueue(state: State, session: Session, name: string): Rejection | undefined {
+  return isOwn(state, session, name) ? undefined : lack(state, session, 'queues', name)
+}
+
+/** Whether the queue is exclusive to the session. */
+export function isOwn(state: State, session: Session, name: string): boolean {
+  return state.users.get(session.user) !== undefined && state.queues.get(name)?.owner === session
+}
+
+/**
+ * Whether the user may have the dead letters that came from the queue of this name, without the right to the queue that
+ * they wait in. Those of an exclusive queue are for its owner and for admins. A dead letter remembers its
+ * `formerOwner`, since it outlasts such a queue.
+ */
+export function mayHaveDeadLettersOf(
+  { users, queues }: State,
+  name: string,
+  origin: string,
+  formerOwner?: string,
+): boolean {
+  const user = users.get(name)
+  const owner = formerOwner ?? queues.get(origin)?.owner?.user
+  const isPrivate = owner !== undefined && owner !== name && !isAllowed(user, 'admin')
+  return !isPrivate && isAllowed(user, 'queues', origin)
+}
+
+/** Whether the session may make this queue for itself without a right to its name. */
+export function isSubscription(state: State, name: string): boolean {
+  return OWN_QUEUE.test(name) && !state.queues.has(name)
+}
+
+/** Says which right the session lacks to lead messages from an exchange to others. Those of topics need the right of a subscriber. */
+export function lackOfSource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
+  if (exchange !== TOPICS_EXCHANGE) return lack(state, session, 'queues', exchange)
+  return lack(state, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
+}
+
+/** Returns the judge of the topics and queues that the session publishes to. Undefined: it may publish everywhere. */
+export function publishJudge(
+  state: State,
+  session: Session,
+): ((destination: string) => RoutingRejection | undefined) | undefined {
+  if (session.user === '') return undefined
+  const user = state.users.get(session.user)
+  const lackOf = (topic: string): Rejection | undefined => {
+    // What is too long for a topic has no way, and no refusal may repeat it.
+    if (topic.length > limits.nameBytesMax || user?.mayPublish(topic)) return undefined
+    return { code: 'Forbidden', message: missingRight(session.user, 'publish', topic) }
+  }
+  /** A message that exchanges pass on to `amq.topic` arrives on all of its keys as topics. */
+  const lackOnArrival = (destination: string, keys: readonly string[]): RoutingRejection | undefined => {
+    if (!state.rules.checksArrivalTopics) return undefined
+    const found = route(state, destination)
+    if ('code' in found || !found.reachesTopics) return undefined
+    const refusal = keys.map(lackOf).find((each) => each !== undefined)
+    return refusal && { ...refusal, cost: found.cost }
+  }
+  return (destination) => {
+    const queue = destinedQueue(destination)
+    if (queue !== undefined) return lackOfQueue(state, session, queue)
+    const way = destinedExchange(destination)
+    if (way === undefined) return lackOf(destination)
+    const { exchange, keys } = way
+    if (exchange !== TOPICS_EXCHANGE && exchange !== DEFAULT_EXCHANGE)
+      return lackOf(exchange) ?? lackOnArrival(destination, keys)
+    const judged = keys.filter((key) => key.length <= limits.nameBytesMax)
+    const lackOfKey = exchange === TOPICS_EXCHANGE ? lackOf : (name: string) => lackOfQueue(state, session, name)
+    return judged.map(lackOfKey).find((refusal) => refusal !== undefined)
+  }
+}
+
+/** Whether requests on the topic may go to the session. */
+export function mayRespond({ users }: State, session: Session, topic: string): boolean {
+  return session.user === '' || isAllowed(users.get(session.user), 'respond', topic)
+}

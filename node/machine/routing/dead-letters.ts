@@ -1,0 +1,161 @@
+/**
+ * Where dead letters go that are published again, through an exchange or on a topic. They may reach several queues, or none.
+ *
+ * Never: an endless circle that no consumer takes part in, or copies without bound. A dead letter does not return to a queue
+ * unless it was rejected or moved since it was there.
+ */
+
+import type { DeathReason } from '../../../wire/frames/deliver.ts'
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { headersTextIn } from '../../../wire/message/header-reader.ts'
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import {
+  destinedExchange,
+  destinedQueue,
+  type ExchangeDestination,
+  exchangeDestination,
+} from '../../../wire/model/destination.ts'
+import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
+import { type Death, destinationOf, type History, NO_HOPS, type Transfer } from '../backlog/message-metadata.ts'
+import { DEAD_LETTER_COPIES_MAX, DEATHS_KEPT_MAX } from '../base/constants.ts'
+import { type Queue, type State, settingOf } from '../state/state.ts'
+import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
+
+/** Characters of a destination that a message remembers. A message with more routing keys than fit in keeps the first ones. */
+const SENT_CHARS_MAX = 8192
+
+/** What the messages of a queue must remember, since their dead letters are published again with it. */
+export type Memory = 'nothing' | 'keys' | 'headers'
+
+/**
+ * Headers come with the keys. If there is any headers exchange, all dead letters that are published again may come to it,
+ * perhaps after a stay in other queues. Runs for each publish.
+ */
+export function memoryOf(state: State, queue: Queue): Memory {
+  const route = state.overrides.size === 0 ? queue.settings.deadLetter : settingOf(state, queue, 'deadLetter')
+  if (typeof route !== 'object' || 'drop' in route) return 'nothing'
+  if (state.exchanges.useHeaders) return 'headers'
+  return 'exchange' in route && route.key === undefined ? 'keys' : 'nothing'
+}
+
+/** What message `i` of the frame remembers of the destination to which it is published. */
+export function rememberedOf(published: PublishFrame, i: number, memory: Memory): string | undefined {
+  if (memory === 'nothing') return undefined
+  const destination = published.topic(published.topicNumber(i))
+  if (memory === 'keys') return remembered(destination)
+  const { headers = headersTextIn(published.message(i)), ...way } = wayOf(destination)
+  const whole = exchangeDestination({ ...way, headers })
+  return whole.length <= SENT_CHARS_MAX ? whole : remembered(destination)
+}
+
+/** The same without the headers. */
+function remembered(destination: string): string {
+  const way = destinedExchange(destination)
+  if (way === undefined) return destination
+  const { exchange, keys } = way
+  const place = exchangeDestination({ exchange, keys })
+  if (place.length <= SENT_CHARS_MAX) return place
+  const fitting = Math.floor(SENT_CHARS_MAX / (place.length / keys.length))
+  return exchangeDestination({ exchange, keys: keys.slice(0, Math.max(1, fitting)) })
+}
+
+/** The exchange through which messages with this destination go, or would go. */
+function wayOf(destination: string): ExchangeDestination {
+  const queue = destinedQueue(destination)
+  if (queue !== undefined) return { exchange: DEFAULT_EXCHANGE, keys: [queue] }
+  return destinedExchange(destination) ?? { exchange: TOPICS_EXCHANGE, keys: [destination] }
+}
+
+/** Returns the destination to which a dead letter is published. Undefined: its key is not known. */
+export function deadLetterDestination(
+  route: Exclude<DeadLetterRoute, { readonly drop: true }>,
+  history: History | undefined,
+): string | undefined {
+  if ('topic' in route) return route.topic
+  const { exchange, key } = route
+  if (key !== undefined) return exchangeDestination({ exchange, keys: [key] })
+  const sent = destinationOf(history)
+  if (sent === undefined) return undefined
+  return exchangeDestination({ exchange, keys: wayOf(sent).keys })
+}
+
+/** Counts a death. A rejection is a consumer's doing, so the count begins anew with it. */
+export function nextHop(history: History | undefined, reason: DeathReason): Transfer {
+  const { hops, copies } = history?.transfer ?? NO_HOPS
+  return reason === 'rejected' ? NO_HOPS : { hops: hops + 1, copies }
+}
+
+/** The queues in which the dead letter has died since it was last published, rejected or moved. Undefined before machine version 5. */
+export function queuesPassed({ deaths, transfer }: History): ReadonlySet<string> | undefined {
+  return transfer && new Set(deaths.slice(0, transfer.hops).map(({ queue }) => queue))
+}
+
+/** Whether the dead letter would forget some of these queues with its next death. Then a circle could go unnoticed. */
+export function hasTooManyHops({ transfer }: History): boolean {
+  return transfer !== undefined && transfer.hops >= DEATHS_KEPT_MAX - 1
+}
+
+/**
+ * Returns the queues that get a dead letter, whose latest death has its destination, and what it took to find them. `queues`
+ * is undefined if the way depends on headers that the message does not remember, if it is too long, makes too many copies,
+ * or leads to topics for which nobody had the right.
+ */
+export function deadLetterRoute(
+  state: State,
+  history: History,
+): { readonly queues: readonly Queue[] | undefined; readonly cost: number } {
+  const { deaths, sent, transfer } = history
+  const { exchange, keys } = wayOf(deaths[0]!.to!)
+  const headers = sent && destinedExchange(sent)?.headers
+  const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS)
+  const cost = 1 + (route.cost ?? 0)
+  if ('code' in route) return { queues: [], cost }
+  const way = { exchange, keys, headers }
+  if (route.reachesTopics && (arrivesWithoutRight(state, way) || exceedsCreator(state, deaths[0]!.queue, way)))
+    return { queues: undefined, cost }
+  if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
+  const passed = queuesPassed(history) ?? queuesSinceRejection(deaths)
+  const queues = route.queues.filter(({ name }) => !passed.has(name))
+  const leadsBack = queues.length < route.queues.length
+  const isTooMany =
+    transfer !== undefined &&
+    (multipliesTooOften(transfer, queues.length) || (leadsBack && feedEachOther(state, queues)))
+  return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(history)) ? undefined : queues, cost }
+}
+
+/**
+ * Whether an exchange passes a dead letter on to topics on which the user who made its queue may not publish. A route that
+ * an operator has set, and one that names the topic, were checked when they were set.
+ */
+function exceedsCreator(state: State, name: string, { exchange, keys }: ExchangeDestination): boolean {
+  if (exchange === TOPICS_EXCHANGE || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
+  const queue = state.queues.get(name)
+  // The queue was deleted while the dead letter waited for its routing.
+  if (queue === undefined) return true
+  if (queue.creator === '' || state.overrides.of(queue).deadLetter !== undefined) return false
+  return !keys.every((key) => state.users.get(queue.creator)?.mayPublish(key))
+}
+
+/** The first fan-out of a dead letter is as free as that of a publish. */
+function multipliesTooOften({ copies }: Transfer, queues: number): boolean {
+  return copies > 1 && queues > 1 && copies * queues > DEAD_LETTER_COPIES_MAX
+}
+
+/**
+ * A route that leads back to its own queue mostly had brought the message to all of its queues. If each of them publishes
+ * its copy again, the copies are squared at once.
+ */
+function feedEachOther(state: State, queues: readonly Queue[]): boolean {
+  const publishing = queues.filter((queue) => {
+    const route = settingOf(state, queue, 'deadLetter')
+    return typeof route === 'object' && !('drop' in route)
+  })
+  return publishing.length ** 2 > DEAD_LETTER_COPIES_MAX
+}
+
+/** The rule of machine version 4, which does not notice moves, or circles longer than the list of deaths. */
+function queuesSinceRejection(deaths: readonly Death[]): ReadonlySet<string> {
+  const end = deaths.findIndex(({ reason }) => reason === 'rejected')
+  return new Set((end < 0 ? deaths : deaths.slice(0, end)).map(({ queue }) => queue))
+}

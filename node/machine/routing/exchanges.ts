@@ -1,0 +1,146 @@
+/**
+ * The way of a message from an exchange to queues. It may lead through other exchanges, each of which sees the message
+ * once, so circles do no harm. An exchange passes a message that matches none of its bindings to its alternate exchange.
+ *
+ * The exchange `amq.topic` has the bindings of topics beside its own ones. So a message on a topic takes the same way as
+ * one that is published to `amq.topic`.
+ */
+
+import { limits } from '../../../wire/limits.ts'
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import type { ExchangeDestination } from '../../../wire/model/destination.ts'
+import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import { Headers } from '../state/header-matcher.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { Queue, type QueueExchange, type Route, type State } from '../state/state.ts'
+
+/** A refusal for which exchanges were looked at. */
+export type RoutingRejection = Rejection & { readonly cost?: number }
+
+const headersNeeded: Rejection = {
+  code: 'HeadersNeeded',
+  message: 'the message reaches a headers exchange, and its headers are not told',
+}
+
+/**
+ * Returns the queues that get a message with these routing keys from the exchange, each once, in the order of their ids.
+ * `headers` is a text from `headersText`. Without it, a message that reaches a headers exchange is refused.
+ */
+export function routeExchange(
+  state: State,
+  name: string,
+  keys: readonly string[],
+  headers?: string,
+): Route | RoutingRejection {
+  if (name === DEFAULT_EXCHANGE) return { queues: queuesNamed(state, keys), cost: keys.length }
+  const exchange = state.exchanges.get(name)
+  if (exchange === undefined) return noSuchExchange(name)
+  const { queues, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers)
+  if (usesHeaders && headers === undefined) return { ...headersNeeded, cost }
+  const reachesTopics = exchanges.has(state.exchanges.get(TOPICS_EXCHANGE)!)
+  return { queues: [...queues].sort((a, b) => a.id - b.id), cost: cost + queues.size, usesHeaders, reachesTopics }
+}
+
+/**
+ * Whether a dead letter would arrive on a topic for which nobody had the right to publish. It has no publisher, so the
+ * bindings that lead it to `amq.topic` stand in: whoever made them had the right for the keys that they match. One key
+ * that matches must not take others along.
+ */
+export function arrivesWithoutRight(state: State, { exchange, keys, headers }: ExchangeDestination): boolean {
+  if (keys.length < 2 || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
+  const [from, topics] = [state.exchanges.get(exchange), state.exchanges.get(TOPICS_EXCHANGE)!]
+  if (from === undefined || from === topics) return false
+  const { exchanges } = spread(state, from, keys, headers ?? NO_HEADERS)
+  if (!exchanges.has(topics)) return false
+  const read = new Headers(headers ?? NO_HEADERS)
+  const leadsThere = (each: QueueExchange, some: readonly string[]) =>
+    [...each.match(some, read).bindings].some(({ to }) => to === topics)
+  // An alternate exchange, and a binding of an exchange that ignores keys, need the right for all topics.
+  if ([...exchanges].some(({ alternate }) => alternate === TOPICS_EXCHANGE)) return false
+  const last = [...exchanges].filter((each) => leadsThere(each, keys))
+  if (last.some(({ kind }) => kind === 'fanout' || kind === 'headers')) return false
+  return !keys.every((key) => last.some((each) => leadsThere(each, [key])))
+}
+
+/** A key that is the name of no queue leads nowhere. */
+function queuesNamed({ queues }: State, names: readonly string[]): Queue[] {
+  const found = new Set(names.map((name) => queues.get(name)))
+  return [...found].filter((queue) => queue !== undefined).sort((a, b) => a.id - b.id)
+}
+
+/** How far a message has come. */
+interface Spread {
+  readonly queues: ReadonlySet<Queue>
+  readonly exchanges: ReadonlySet<QueueExchange>
+  readonly cost: number
+  /** True: some of the exchanges compare headers. Without headers, the rest of the way is not known then. */
+  readonly usesHeaders: boolean
+}
+
+/** Finds all queues and exchanges that a message reaches from the exchange. */
+export function spread(
+  state: State,
+  from: QueueExchange,
+  keys: readonly string[],
+  headers: string | undefined,
+): Spread {
+  const queues = new Set<Queue>()
+  const read = new Headers(headers ?? NO_HEADERS)
+  let cost = 1
+  let usesHeaders = false
+  // Exchanges that the message reaches join the set, and the loop comes to them later.
+  const exchanges = new Set([from])
+  for (const each of exchanges) {
+    usesHeaders ||= each.needsHeaders
+    if (usesHeaders && headers === undefined) break
+    const match = each.match(keys, read)
+    cost += match.cost
+    let isPassedOn = false
+    for (const { to } of match.bindings) {
+      isPassedOn = true
+      if (to instanceof Queue) queues.add(to)
+      else exchanges.add(to)
+    }
+    if (each.name === TOPICS_EXCHANGE) cost += addBound(state, keys, queues)
+    const alternate = isPassedOn ? undefined : state.exchanges.get(each.alternate)
+    if (alternate !== undefined) exchanges.add(alternate)
+  }
+  return { queues, exchanges, cost, usesHeaders }
+}
+
+/** Returns where a message leads to that is published to an exchange, or why it is refused. */
+export function routePublished(
+  state: State,
+  { exchange: name, keys, headers }: ExchangeDestination,
+): Route | RoutingRejection {
+  if (state.exchanges.get(name)?.internal) {
+    const message = `the exchange '${name}' is internal: only other exchanges send messages to it`
+    return { code: 'Forbidden', message }
+  }
+  const problem = keysProblem(keys)
+  return problem === undefined ? routeExchange(state, name, keys, headers) : { code: 'Validation', message: problem }
+}
+
+function keysProblem(keys: readonly string[]): string | undefined {
+  if (keys.length > limits.routingKeysMax) return `the message has more than ${limits.routingKeysMax} routing keys`
+  return keys.map(routingKeyProblem).find((problem) => problem !== undefined)
+}
+
+/** Whether messages on topics go through `amq.topic`, since it has bindings of its own. */
+export function hasWaysBeside({ exchanges }: State): boolean {
+  return exchanges.bindings > 0 && exchanges.get(TOPICS_EXCHANGE)!.bindings.size > 0
+}
+
+export function noSuchExchange(name: string): Rejection {
+  const problem = exchangeNameProblem(name)
+  if (problem !== undefined) return { code: 'Validation', message: problem }
+  return { code: 'NotFound', message: `there is no exchange '${name}'` }
+}
+
+/** Adds the queues that are bound to the keys as topics. Returns what it took. */
+function addBound({ bindings }: State, keys: readonly string[], queues: Set<Queue>): number {
+  const visits = bindings.visits
+  for (const key of keys) for (const queue of bindings.match(key)) queues.add(queue)
+  return bindings.visits - visits
+}

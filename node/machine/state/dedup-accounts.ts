@@ -1,0 +1,77 @@
+/**
+ * Counts the dedup ids that are remembered, by user and by queue. Such an id points to its account. So the ids of a deleted
+ * queue stop counting at once, however many there are.
+ */
+import { Tally } from '../base/tally.ts'
+
+/** The ids of the messages that one user has sent to one queue by name, or to all other destinations. */
+export interface DedupAccount {
+  /** Empty: no user. */
+  readonly user: string
+  /** The id of the queue, or 0. */
+  readonly queue: number
+  ids: number
+  characters: number
+  /** The serial number of the release, by which a capture tells whether it came later. Infinity while the ids count. */
+  releasedAt: number
+}
+
+export class DedupAccounts {
+  readonly idsByUser = new Tally()
+  readonly charactersByUser = new Tally()
+  /** Released ids that still take memory. */
+  readonly released = { ids: 0, characters: 0 }
+  /** Accounts that have ids and are not released, by queue and user. */
+  readonly #open = new Map<number, Map<string, DedupAccount>>()
+  #releases = 0
+
+  /** The serial number of the last release. */
+  get releases(): number {
+    return this.#releases
+  }
+
+  /** Returns the account for a new id, which the caller must `count`. An id without a user and a queue needs none. */
+  open(user: string, queue: number): DedupAccount | undefined {
+    if (user === '' && queue === 0) return undefined
+    const known = this.#open.get(queue)?.get(user)
+    if (known !== undefined) return known
+    const account = { user, queue, ids: 0, characters: 0, releasedAt: Number.POSITIVE_INFINITY }
+    this.#open.set(queue, (this.#open.get(queue) ?? new Map<string, DedupAccount>()).set(user, account))
+    return account
+  }
+
+  /** Counts ids that come, or with negative numbers ids that go. */
+  count(account: DedupAccount, ids: number, characters: number): void {
+    if (isReleased(account)) {
+      this.released.ids += ids
+      this.released.characters += characters
+      return
+    }
+    const { user, queue } = account
+    account.ids += ids
+    account.characters += characters
+    this.idsByUser.add(user, ids)
+    this.charactersByUser.add(user, characters)
+    if (account.ids > 0) return
+    const ofQueue = this.#open.get(queue)!
+    ofQueue.delete(user)
+    if (ofQueue.size === 0) this.#open.delete(queue)
+  }
+
+  /** The ids of the queue stop counting. Takes one step for each user who has some. */
+  release(queue: number): void {
+    for (const account of this.#open.get(queue)?.values() ?? []) {
+      const { ids, characters } = account
+      this.count(account, -ids, -characters)
+      account.releasedAt = ++this.#releases
+      this.count(account, ids, characters)
+    }
+  }
+}
+
+/** The account of ids that were released before a checkpoint. */
+export const RELEASED: DedupAccount = { user: '', queue: 0, ids: 0, characters: 0, releasedAt: 0 }
+
+export function isReleased({ releasedAt }: DedupAccount): boolean {
+  return releasedAt !== Number.POSITIVE_INFINITY
+}

@@ -1,0 +1,475 @@
+/**
+ * The ids that publishers gave to their messages (`dedupId`). Each is remembered for a while, so that a second message
+ * with the same id is not stored.
+ *
+ * The ids are grouped by the second in which they are forgotten, and stay in a group in the order in which they came. So
+ * neither a publish nor a capture depends on how many ids there are.
+ *
+ * There may be a million ids, so they are rows of typed arrays, which the garbage collector need not look at. The rows are
+ * divided into pages. A row never changes, but for its links. A page is dropped as a whole when all its ids are forgotten. So a
+ * capture may share the pages.
+ *
+ * The ids of a deleted queue are released: they no longer count, but their rows stay. When half of all rows are such, a
+ * sweep goes through the groups in bounded steps. It drops released rows and copies the others to new pages.
+ */
+import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
+import { type DedupName, nameText } from './dedup-key.ts'
+
+/** The first message with an id. */
+export interface FirstMessage {
+  readonly session: number
+  readonly sequence: number
+}
+
+/** For whom an id counts. */
+export interface DedupOwner {
+  /** Empty: no user. */
+  readonly user: string
+  /** True: its queue was deleted, so it counts for nobody. */
+  readonly isReleased: boolean
+}
+
+/** How far a sweep has come. */
+export interface Sweep {
+  /** The time of the group that it has reached. */
+  readonly timeMs: number
+  /** How many rows at the front of this group it has yet to visit. */
+  readonly left: number
+}
+
+/** What a row stores of a name. */
+type RowName = Pick<DedupName, 'bytes' | 'length' | 'characters' | 'hash'>
+
+/** An id that is remembered. */
+export interface DedupEntry extends FirstMessage, DedupOwner {
+  /** Where the message went, and its id (dedup-key.ts). */
+  readonly name: Uint8Array
+  /** The machine time until which the id counts, milliseconds. */
+  readonly untilMs: number
+}
+
+/** The ids that are forgotten in one second. */
+interface Group {
+  /** The row that is forgotten next. */
+  first: number
+  last: number
+  size: number
+}
+
+const GROUP_MS = 1000
+const PAGE_BITS = 8
+const PAGE_ROWS = 2 ** PAGE_BITS
+const AT_MASK = PAGE_ROWS - 1
+const BUCKETS_MIN = 256
+/**
+ * The numbers of a bucket: its first row, or 0, and one bit for the hash of each of its rows. Most new ids find their bit
+ * unset. Then no row has to be read, which saves cache misses.
+ */
+const BUCKET_NUMBERS = 2
+const MARKS = 1
+/**
+ * A publisher can choose ids that all fall into one bucket. When a bucket has this many rows, further ids whose bit is set go
+ * to a Map, whose hashes nobody knows.
+ */
+const BUCKET_ROWS_MAX = 16
+
+/** The numbers of a row: session and sequence of the first message, and the machine time until which the id counts. */
+const ROW_NUMBERS = 3
+const SEQUENCE = 1
+const UNTIL_MS = 2
+/**
+ * The other numbers of a row: its hash, the next row of its bucket, the next one of its group, the end of its name, and the
+ * length of this name as a string.
+ */
+const ROW_LINKS = 5
+const NEXT = 1
+const FOLLOWING = 2
+const NAME_END = 3
+const CHARACTERS = 4
+
+class Page {
+  readonly number: number
+  readonly numbers = new Float64Array(ROW_NUMBERS * PAGE_ROWS)
+  readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
+  /** Has holes for the rows without an account. */
+  readonly accounts: (DedupAccount | undefined)[] = []
+  /** One behind the other, in UTF-8. */
+  names = new Uint8Array(16 * PAGE_ROWS)
+  /** Number of rows that are written. */
+  rows = 0
+  /** How many of them are not forgotten. */
+  left = 0
+
+  constructor(number: number) {
+    this.number = number
+  }
+
+  nameStart(at: number): number {
+    return at === 0 ? 0 : this.nameEnd(at - 1)
+  }
+
+  nameEnd(at: number): number {
+    return this.links[ROW_LINKS * at + NAME_END]!
+  }
+
+  hasName(at: number, { bytes, length }: DedupName): boolean {
+    const start = this.nameStart(at)
+    if (this.nameEnd(at) - start !== length) return false
+    const { names } = this
+    // Names mostly differ at their end.
+    for (let i = length - 1; i >= 0; i--) if (names[start + i] !== bytes[i]) return false
+    return true
+  }
+
+  /** Writes the next row, and returns its place in the page. */
+  add({ bytes, length, characters, hash }: RowName, { session, sequence }: FirstMessage, untilMs: number): number {
+    const at = this.rows++
+    const start = this.nameStart(at)
+    if (start + length > this.names.length) {
+      const names = new Uint8Array(2 * (start + length))
+      names.set(this.names)
+      this.names = names
+    }
+    for (let i = 0; i < length; i++) this.names[start + i] = bytes[i]!
+    this.numbers[ROW_NUMBERS * at] = session
+    this.numbers[ROW_NUMBERS * at + SEQUENCE] = sequence
+    this.numbers[ROW_NUMBERS * at + UNTIL_MS] = untilMs
+    this.links[ROW_LINKS * at] = hash
+    this.links[ROW_LINKS * at + NAME_END] = start + length
+    this.links[ROW_LINKS * at + CHARACTERS] = characters
+    this.left++
+    return at
+  }
+}
+
+export class DedupIds {
+  #buckets = new Int32Array(BUCKET_NUMBERS * BUCKETS_MIN)
+  /** Undefined where no page is, and at 0, since row 0 stands for none. */
+  #pages: (Page | undefined)[] = [undefined]
+  readonly #freePages: number[] = []
+  /**
+   * The pages that get new rows, by the logarithm of the time for which their ids count. So the ids of a page are forgotten at
+   * about the same time, and no page stays for the sake of a few.
+   */
+  readonly #open: Page[] = []
+  /** Rows by their names, for ids that found their bucket crowded. */
+  readonly #crowded = new Map<string, number>()
+  readonly #groups = new Map<number, Group>()
+  /** The times at which the groups are forgotten, rising. */
+  readonly #times: number[] = []
+  /** The group that was added to last. */
+  #lastGroup: Group | undefined
+  #lastTimeMs = 0
+  #size = 0
+  #characters = 0
+  readonly accounts = new DedupAccounts()
+  /** Undefined while none is under way. Others write it only when they restore a checkpoint. */
+  sweep: Sweep | undefined
+
+  /** Number of rows, including those of ids that are released, or whose time is over. */
+  get size(): number {
+    return this.#size
+  }
+
+  /** The length of all names together, as strings. */
+  get characters(): number {
+    return this.#characters
+  }
+
+  /** The machine time at which the next ids can be forgotten: 0 during a sweep, and infinity if there are none. */
+  get dueMs(): number {
+    return this.sweep === undefined ? (this.#times[0] ?? Number.POSITIVE_INFINITY) : 0
+  }
+
+  /** Returns the first message with this name, unless its time is over. */
+  find(name: DedupName, nowMs: number): FirstMessage | undefined {
+    const { hash } = name
+    for (let row = this.#rowsToSearch(hash); row !== 0; ) {
+      const page = this.#pages[row >>> PAGE_BITS]!
+      const at = row & AT_MASK
+      if (page.links[ROW_LINKS * at] === hash && isValid(page, at, nowMs) && page.hasName(at, name)) {
+        return firstMessage(page, at)
+      }
+      row = page.links[ROW_LINKS * at + NEXT]!
+    }
+    const row = this.#crowded.size === 0 ? undefined : this.#crowded.get(nameText(name.bytes, name.length))
+    if (row === undefined) return undefined
+    const page = this.#pages[row >>> PAGE_BITS]!
+    return isValid(page, row & AT_MASK, nowMs) ? firstMessage(page, row & AT_MASK) : undefined
+  }
+
+  /** The ids of messages that were sent to this queue by name stop counting. */
+  release(queue: number): void {
+    this.accounts.release(queue)
+    this.#considerSweep()
+  }
+
+  /** The time of an earlier message with the same name must be over. `account` is from `accounts.open`, or `RELEASED`. */
+  add(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account?: DedupAccount): void {
+    const page = this.#openPage(untilMs - nowMs)
+    const row = page.number * PAGE_ROWS + page.add(name, first, untilMs)
+    if (account !== undefined) {
+      page.accounts[row & AT_MASK] = account
+      this.accounts.count(account, 1, name.characters)
+    }
+    this.#append(row, Math.ceil(untilMs / GROUP_MS) * GROUP_MS)
+    if (BUCKET_NUMBERS * this.#size >= this.#buckets.length) this.#grow()
+    this.#link(row, page, name)
+    this.#size++
+    this.#characters += name.characters
+  }
+
+  /** Forgets ids whose time is over, then goes on with a sweep. Returns the number of rows visited, at most `most`. */
+  forget(nowMs: number, most: number): number {
+    let forgotten = 0
+    while (forgotten < most && this.#times.length > 0 && this.#times[0]! <= nowMs) {
+      const timeMs = this.#times[0]!
+      const group = this.#groups.get(timeMs)!
+      for (; group.size > 0 && forgotten < most; forgotten++) this.#forgetFirst(group)
+      if (group.size > 0) break
+      this.#dropGroup(timeMs)
+      this.#times.shift()
+    }
+    if (this.sweep !== undefined) forgotten += this.#continueSweep(this.sweep, nowMs, most - forgotten)
+    this.#considerSweep()
+    return forgotten
+  }
+
+  #dropGroup(timeMs: number): void {
+    if (this.#groups.get(timeMs) === this.#lastGroup) this.#lastGroup = undefined
+    this.#groups.delete(timeMs)
+  }
+
+  /** A sweep visits all rows, so it begins only when it frees half of the rows or of their characters. */
+  #considerSweep(): void {
+    const { ids, characters } = this.accounts.released
+    if (ids === 0) this.sweep = undefined
+    else if (2 * ids >= this.#size || 2 * characters >= this.#characters) this.sweep ??= { timeMs: 0, left: 0 }
+  }
+
+  /** Returns the number of rows visited. */
+  #continueSweep({ timeMs, left }: Sweep, nowMs: number, most: number): number {
+    const times = this.#times
+    const start = firstFrom(times, timeMs)
+    let [end, visited] = [start, 0]
+    for (; end < times.length && visited < most; end++) {
+      const group = this.#groups.get(times[end]!)!
+      left = times[end] === timeMs ? Math.min(left, group.size) : group.size
+      timeMs = times[end]!
+      for (; left > 0 && visited < most; left--, visited++) this.#sweepFirst(group, nowMs)
+      if (group.size === 0) this.#dropGroup(timeMs)
+    }
+    this.sweep = end === times.length && visited < most ? undefined : { timeMs, left }
+    times.splice(start, end - start, ...times.slice(start, end).filter((each) => this.#groups.has(each)))
+    return visited
+  }
+
+  /** Drops the first row of the group. An id that is not released gets a new row at the end of the group. */
+  #sweepFirst(group: Group, nowMs: number): void {
+    const page = this.#pages[group.first >>> PAGE_BITS]!
+    const at = group.first & AT_MASK
+    const account = page.accounts[at]
+    this.#forgetFirst(group)
+    if (account !== undefined && isReleased(account)) return
+    const bytes = page.names.subarray(page.nameStart(at), page.nameEnd(at))
+    const [hash, characters] = [page.links[ROW_LINKS * at]!, page.links[ROW_LINKS * at + CHARACTERS]!]
+    const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
+    const name = { bytes, length: bytes.length, characters, hash }
+    this.add(name, firstMessage(page, at), untilMs, nowMs, account && this.accounts.open(account.user, account.queue))
+  }
+
+  /** The ids as of now, in the order in which they are forgotten, to be read later. */
+  capture(): CapturedIds {
+    const groups = this.#times.map((timeMs) => ({ ...this.#groups.get(timeMs)! }))
+    return new CapturedIds([...this.#pages], groups, this.#size, this.accounts.releases)
+  }
+
+  /** Returns a page that has room for an id which counts for so long. */
+  #openPage(forMs: number): Page {
+    const kind = Math.clz32(forMs)
+    const known = this.#open[kind]
+    if (known !== undefined && known.rows < PAGE_ROWS) return known
+    const page = new Page(this.#freePages.pop() ?? this.#pages.length)
+    this.#pages[page.number] = page
+    this.#open[kind] = page
+    return page
+  }
+
+  /** Adds the row to the group that is forgotten at this time. */
+  #append(row: number, timeMs: number): void {
+    const group = this.#lastGroup !== undefined && this.#lastTimeMs === timeMs ? this.#lastGroup : this.#groupAt(timeMs)
+    this.#lastGroup = group
+    this.#lastTimeMs = timeMs
+    if (group.size === 0) group.first = row
+    else this.#pages[group.last >>> PAGE_BITS]!.links[ROW_LINKS * (group.last & AT_MASK) + FOLLOWING] = row
+    group.last = row
+    group.size++
+  }
+
+  #groupAt(timeMs: number): Group {
+    const known = this.#groups.get(timeMs)
+    if (known !== undefined) return known
+    const group = { first: 0, last: 0, size: 0 }
+    this.#groups.set(timeMs, group)
+    let place = this.#times.length
+    while (place > 0 && this.#times[place - 1]! > timeMs) place--
+    this.#times.splice(place, 0, timeMs)
+    return group
+  }
+
+  /** Returns the first row of the hash's bucket, or 0 if no row there can have this hash. */
+  #rowsToSearch(hash: number): number {
+    const bucket = bucketOf(this.#buckets, hash)
+    return (this.#buckets[bucket + MARKS]! & markOf(hash)) === 0 ? 0 : this.#buckets[bucket]!
+  }
+
+  #link(row: number, page: Page, { hash, bytes, length }: RowName): void {
+    let rows = 0
+    for (let next = this.#rowsToSearch(hash); next !== 0 && rows < BUCKET_ROWS_MAX; next = this.#nextOf(next)) rows++
+    if (rows === BUCKET_ROWS_MAX) this.#crowd(nameText(bytes, length), row)
+    else putFirst(this.#buckets, row, page)
+  }
+
+  /** A sweep may copy an id whose time is over. It must not hide the same id that has come again since. */
+  #crowd(name: string, row: number): void {
+    const former = this.#crowded.get(name)
+    if (former === undefined || this.#untilMsOf(former) <= this.#untilMsOf(row)) this.#crowded.set(name, row)
+  }
+
+  #untilMsOf(row: number): number {
+    return this.#pages[row >>> PAGE_BITS]!.numbers[ROW_NUMBERS * (row & AT_MASK) + UNTIL_MS]!
+  }
+
+  #hashOf(row: number): number {
+    return this.#pages[row >>> PAGE_BITS]!.links[ROW_LINKS * (row & AT_MASK)]!
+  }
+
+  #nextOf(row: number): number {
+    return this.#pages[row >>> PAGE_BITS]!.links[ROW_LINKS * (row & AT_MASK) + NEXT]!
+  }
+
+  /** Takes the row out of its bucket, or out of `#crowded`. */
+  #unlink(row: number, page: Page): void {
+    const at = row & AT_MASK
+    const bucket = bucketOf(this.#buckets, page.links[ROW_LINKS * at]!)
+    let before = 0
+    for (let next = this.#buckets[bucket]!; next !== row; next = this.#nextOf(next)) {
+      if (next === 0) {
+        const name = nameText(page.names.subarray(page.nameStart(at), page.nameEnd(at)))
+        // The same id may have come again after its time.
+        if (this.#crowded.get(name) === row) this.#crowded.delete(name)
+        return
+      }
+      before = next
+    }
+    const after = page.links[ROW_LINKS * at + NEXT]!
+    if (before === 0) this.#buckets[bucket] = after
+    else this.#pages[before >>> PAGE_BITS]!.links[ROW_LINKS * (before & AT_MASK) + NEXT] = after
+    let marks = 0
+    for (let next = this.#buckets[bucket]!; next !== 0; next = this.#nextOf(next)) marks |= markOf(this.#hashOf(next))
+    this.#buckets[bucket + MARKS] = marks
+  }
+
+  /** Doubles the number of buckets. */
+  #grow(): void {
+    const former = this.#buckets
+    const buckets = new Int32Array(2 * former.length)
+    for (let bucket = 0; bucket < former.length; bucket += BUCKET_NUMBERS) {
+      for (let row = former[bucket]!; row !== 0; ) {
+        const next = this.#nextOf(row)
+        putFirst(buckets, row, this.#pages[row >>> PAGE_BITS]!)
+        row = next
+      }
+    }
+    this.#buckets = buckets
+  }
+
+  #forgetFirst(group: Group): void {
+    const row = group.first
+    const page = this.#pages[row >>> PAGE_BITS]!
+    const at = ROW_LINKS * (row & AT_MASK)
+    this.#unlink(row, page)
+    group.first = page.links[at + FOLLOWING]!
+    group.size--
+    this.#size--
+    this.#characters -= page.links[at + CHARACTERS]!
+    const account = page.accounts[row & AT_MASK]
+    if (account !== undefined) this.accounts.count(account, -1, -page.links[at + CHARACTERS]!)
+    page.left--
+    if (page.left > 0 || page.rows < PAGE_ROWS) return
+    this.#pages[page.number] = undefined
+    this.#freePages.push(page.number)
+  }
+}
+
+/** The ids of a moment. They can be read once. */
+export class CapturedIds {
+  readonly #pages: readonly (Page | undefined)[]
+  readonly #groups: readonly Group[]
+  /** Releases with a higher serial number came after the capture. */
+  readonly #releases: number
+  #group = 0
+  /** Number of ids that are left to be read. */
+  left: number
+
+  constructor(pages: readonly (Page | undefined)[], groups: readonly Group[], size: number, releases: number) {
+    this.#releases = releases
+    this.#pages = pages
+    this.#groups = groups
+    this.left = size
+  }
+
+  /** Returns the next id. There must be one. */
+  next(): DedupEntry {
+    const group = this.#groups[this.#group]!
+    const page = this.#pages[group.first >>> PAGE_BITS]!
+    const at = group.first & AT_MASK
+    group.first = page.links[ROW_LINKS * at + FOLLOWING]!
+    if (--group.size === 0) this.#group++
+    this.left--
+    const name = page.names.subarray(page.nameStart(at), page.nameEnd(at))
+    const { session, sequence } = firstMessage(page, at)
+    const untilMs = page.numbers[ROW_NUMBERS * at + UNTIL_MS]!
+    const { user = '', releasedAt = Number.POSITIVE_INFINITY } = page.accounts[at] ?? {}
+    const isReleased = releasedAt <= this.#releases
+    return { name, session, sequence, untilMs, user: isReleased ? '' : user, isReleased }
+  }
+}
+
+/** The index of the first of the rising times that is not below `timeMs`. */
+function firstFrom(times: readonly number[], timeMs: number): number {
+  let [low, high] = [0, times.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (times[middle]! < timeMs) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+/** The place of the hash's bucket. The low bits of the hash choose it. */
+function bucketOf(buckets: Int32Array, hash: number): number {
+  return Math.imul(hash, BUCKET_NUMBERS) & (buckets.length - 1)
+}
+
+/** The five highest bits of the hash choose one of 32 bits. */
+function markOf(hash: number): number {
+  return 1 << (hash >>> 27)
+}
+
+/** Makes the row the first one of its bucket. */
+function putFirst(buckets: Int32Array, row: number, { links }: Page): void {
+  const at = ROW_LINKS * (row & AT_MASK)
+  const bucket = bucketOf(buckets, links[at]!)
+  links[at + NEXT] = buckets[bucket]!
+  buckets[bucket] = row
+  buckets[bucket + MARKS]! |= markOf(links[at]!)
+}
+
+function isValid({ numbers }: Page, at: number, nowMs: number): boolean {
+  return numbers[ROW_NUMBERS * at + UNTIL_MS]! > nowMs
+}
+
+function firstMessage({ numbers }: Page, at: number): FirstMessage {
+  return { session: numbers[ROW_NUMBERS * at]!, sequence: numbers[ROW_NUMBERS * at + SEQUENCE]! }
+}

@@ -1,0 +1,210 @@
+/**
+ * The table of exchanges, with the bindings that lead from them. Each exchange finds the bindings that a message matches
+ * in its own way. Messages walk through several exchanges in routing/exchanges.ts.
+ *
+ * `Q` is the type of a queue.
+ */
+
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import { type ExchangeKind, type ExchangeSettings, standingExchanges } from '../../../wire/model/exchange.ts'
+import { HeaderMatcher, type Headers } from './header-matcher.ts'
+import { TopicTrie } from './topic-trie.ts'
+
+/** A binding that leads from an exchange to a queue or to another exchange. */
+export interface Binding<Q> {
+  readonly from: Exchange<Q>
+  readonly to: Q | Exchange<Q>
+  /** The routing key, or a pattern of them. */
+  readonly key: string
+  readonly arguments: string
+}
+
+/** What an exchange asks of a message: its bindings that match, and what it took to find them. */
+interface Match<Q> {
+  readonly bindings: Iterable<Binding<Q>>
+  readonly cost: number
+}
+
+export class Exchange<Q> {
+  readonly name: string
+  readonly kind: ExchangeKind
+  readonly durable: boolean
+  readonly autoDelete: boolean
+  readonly internal: boolean
+  /** Empty if there is none. It need not exist. */
+  readonly alternate: string
+  /** The bindings that lead from it, in the order in which they were made. */
+  readonly bindings = new Set<Binding<Q>>()
+  /** The same by their keys. Only direct exchanges have it. */
+  readonly #byKey = new Map<string, Set<Binding<Q>>>()
+  /** The same by their patterns. Only topic exchanges have it. */
+  readonly #trie = new TopicTrie<Binding<Q>>()
+  /** How their arguments are compared. Only headers exchanges have it. */
+  readonly #matchers = new Map<Binding<Q>, HeaderMatcher>()
+
+  constructor(name: string, settings: ExchangeSettings) {
+    this.name = name
+    this.kind = settings.kind
+    this.durable = settings.durable ?? true
+    this.autoDelete = settings.autoDelete ?? false
+    this.internal = settings.internal ?? false
+    this.alternate = settings.alternate ?? ''
+  }
+
+  /** Whether it needs the headers of a message to pass it on. */
+  get needsHeaders(): boolean {
+    return this.#matchers.size > 0
+  }
+
+  /** Returns the bindings that a message with one of the keys and with these headers matches. Some may come twice. */
+  match(keys: readonly string[], headers: Headers): Match<Q> {
+    if (this.kind === 'fanout') return { bindings: this.bindings, cost: this.bindings.size }
+    if (this.kind === 'headers') return this.#matchHeaders(headers)
+    const found: Binding<Q>[] = []
+    const visits = this.#trie.visits
+    for (const key of keys) {
+      const matches = this.kind === 'direct' ? this.#byKey.get(key) : this.#trie.match(key)
+      for (const binding of matches ?? []) found.push(binding)
+    }
+    return { bindings: found, cost: keys.length + this.#trie.visits - visits + found.length }
+  }
+
+  add(binding: Binding<Q>): void {
+    this.bindings.add(binding)
+    const { key } = binding
+    if (this.kind === 'direct') this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(binding))
+    if (this.kind === 'topic') this.#trie.add(key, binding)
+    if (this.kind === 'headers') this.#matchers.set(binding, new HeaderMatcher(binding.arguments))
+  }
+
+  remove(binding: Binding<Q>): void {
+    this.bindings.delete(binding)
+    const { key } = binding
+    this.#matchers.delete(binding)
+    if (this.kind === 'topic') this.#trie.remove(key, binding)
+    const alike = this.#byKey.get(key)
+    alike?.delete(binding)
+    if (alike?.size === 0) this.#byKey.delete(key)
+  }
+
+  #matchHeaders(headers: Headers): Match<Q> {
+    const bindings: Binding<Q>[] = []
+    let cost = 0
+    for (const [binding, matcher] of this.#matchers) {
+      cost += matcher.cost
+      if (matcher.matches(headers)) bindings.push(binding)
+    }
+    return { bindings, cost }
+  }
+}
+
+export class Exchanges<Q extends { readonly name: string }> {
+  readonly #byName = new Map<string, Exchange<Q>>()
+  /** The bindings that lead to each queue and exchange, by their identities. Those without one are absent. */
+  readonly #leadingTo = new Map<Q | Exchange<Q>, Map<string, Binding<Q>>>()
+  #bindings = 0
+  /** Number of headers exchanges that were declared, and of bindings that lead from any. */
+  #headersUses = 0
+
+  constructor() {
+    for (const [name, kind] of Object.entries(standingExchanges)) this.add(new Exchange(name, { kind }))
+  }
+
+  get size(): number {
+    return this.#byName.size
+  }
+
+  /** Number of bindings of all exchanges. */
+  get bindings(): number {
+    return this.#bindings
+  }
+
+  /** Whether a message may come to a headers exchange, now or after the next binding. */
+  get useHeaders(): boolean {
+    return this.#headersUses > 0
+  }
+
+  /** In the order in which they were made. */
+  [Symbol.iterator](): IterableIterator<Exchange<Q>> {
+    return this.#byName.values()
+  }
+
+  get(name: string): Exchange<Q> | undefined {
+    return this.#byName.get(name)
+  }
+
+  add(exchange: Exchange<Q>): void {
+    this.#byName.set(exchange.name, exchange)
+    if (isDeclaredForHeaders(exchange)) this.#headersUses++
+  }
+
+  /** The bindings that lead to the queue or exchange, in the order in which they were made. */
+  leadingTo(target: Q | Exchange<Q>): Iterable<Binding<Q>> {
+    return this.#leadingTo.get(target)?.values() ?? []
+  }
+
+  /** How many bindings lead to the queue or exchange. */
+  countTo(target: Q | Exchange<Q>): number {
+    return this.#leadingTo.get(target)?.size ?? 0
+  }
+
+  /** Whether there is such a binding. */
+  has(binding: Binding<Q>): boolean {
+    return this.#leadingTo.get(binding.to)?.has(identityOf(binding)) === true
+  }
+
+  /** Adds a binding that is not there yet. */
+  bind(binding: Binding<Q>): void {
+    const known = this.#leadingTo.get(binding.to) ?? new Map<string, Binding<Q>>()
+    this.#leadingTo.set(binding.to, known.set(identityOf(binding), binding))
+    binding.from.add(binding)
+    this.#bindings++
+    if (binding.from.kind === 'headers') this.#headersUses++
+  }
+
+  /** Takes the binding away. An exchange that deletes itself goes with its last one. Has no effect if there is none. */
+  unbind(binding: Binding<Q>): void {
+    if (this.#remove(binding)) this.delete(binding.from)
+  }
+
+  /** Deletes the exchange with all bindings from it and to it, and other exchanges that delete themselves then. */
+  delete(exchange: Exchange<Q>): void {
+    // A chain of exchanges may be long, so this is no recursion. The loop comes to those that it adds.
+    const gone = [exchange]
+    for (const each of gone) {
+      if (this.#byName.get(each.name) !== each) continue
+      this.#byName.delete(each.name)
+      if (isDeclaredForHeaders(each)) this.#headersUses--
+      for (const binding of each.bindings) this.#remove(binding)
+      for (const binding of this.leadingTo(each)) if (this.#remove(binding)) gone.push(binding.from)
+    }
+  }
+
+  /** The queue is deleted, so the bindings to it go. */
+  forget(queue: Q): void {
+    for (const binding of this.leadingTo(queue)) this.unbind(binding)
+  }
+
+  /** Returns whether the exchange of the binding deletes itself now. */
+  #remove(binding: Binding<Q>): boolean {
+    const known = this.#leadingTo.get(binding.to)
+    const identity = identityOf(binding)
+    const found = known?.get(identity)
+    if (known === undefined || found === undefined) return false
+    known.delete(identity)
+    if (known.size === 0) this.#leadingTo.delete(binding.to)
+    found.from.remove(found)
+    this.#bindings--
+    if (found.from.kind === 'headers') this.#headersUses--
+    return found.from.autoDelete && found.from.bindings.size === 0
+  }
+}
+
+function isDeclaredForHeaders<Q>({ name, kind }: Exchange<Q>): boolean {
+  return kind === 'headers' && !Object.hasOwn(standingExchanges, name)
+}
+
+/** What tells the binding from others to the same queue or exchange. Neither names nor keys have the character NUL. */
+function identityOf<Q>({ from, key, arguments: values }: Binding<Q>): string {
+  return `${from.name}\0${key}\0${values === NO_HEADERS ? '' : values}`
+}

@@ -1,0 +1,95 @@
+/**
+ * Compares the arguments of a binding with the headers of a message, both in the text that wire/message/header-text.ts defines.
+ * The argument `x-match` says how many must be equal: `all` (the default) or `any`. Those whose names begin with `x-` do
+ * not count, unless `x-match` is `all-with-x` or `any-with-x`.
+ */
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+
+/** A value that can be compared by `===`, but for the array of values that JSON lacks, which has one text. */
+type HeaderValue = null | boolean | number | string | readonly string[]
+
+/** The headers of one message. They are read when a headers exchange needs them. */
+export class Headers {
+  readonly #text: string
+  #values: ReadonlyMap<string, HeaderValue> | undefined
+
+  constructor(text: string) {
+    this.#text = text
+  }
+
+  get values(): ReadonlyMap<string, HeaderValue> {
+    this.#values ??= readValues(this.#text) ?? new Map()
+    return this.#values
+  }
+}
+
+const ways = ['all', 'any', 'all-with-x', 'any-with-x']
+
+/** Says why a binding cannot have these arguments. Undefined if it can. */
+export function argumentsProblem(text: string): string | undefined {
+  const values = readValues(text)
+  if (values === undefined) return 'the arguments of the binding are not in the form of headers'
+  for (const value of values.values()) {
+    if (Array.isArray(value) && value.length === 0) return 'an argument of the binding is too long to be compared'
+  }
+  return undefined
+}
+
+/** Says why a headers exchange cannot compare these arguments. Undefined if it can. */
+export function matchProblem(text: string): string | undefined {
+  const way = readValues(text)?.get('x-match')
+  if (way === undefined || ways.includes(way as string)) return undefined
+  return `the argument x-match is none of ${ways.join(', ')}`
+}
+
+type Wanted = readonly [name: string, value: HeaderValue]
+
+export class HeaderMatcher {
+  readonly #isAny: boolean
+  readonly #wanted: readonly Wanted[]
+
+  constructor(text: string) {
+    const values = readValues(text) ?? new Map<string, HeaderValue>()
+    const way = String(values.get('x-match') ?? 'all')
+    const hasX = way.endsWith('-with-x')
+    this.#isAny = way.startsWith('any')
+    this.#wanted = [...values].filter(([name]) => name !== 'x-match' && (hasX || !name.startsWith('x-')))
+  }
+
+  /** The number of comparisons that a message takes at most, and one for the binding. */
+  get cost(): number {
+    return this.#wanted.length + 1
+  }
+
+  matches({ values }: Headers): boolean {
+    const isEqual = ([name, value]: Wanted): boolean => {
+      const given = values.get(name)
+      // A binding without a value wants the header to be there.
+      return given !== undefined && (value === null || isSame(given, value))
+    }
+    return this.#isAny ? this.#wanted.some(isEqual) : this.#wanted.every(isEqual)
+  }
+}
+
+function isSame(a: HeaderValue, b: HeaderValue): boolean {
+  return Array.isArray(a) && Array.isArray(b) ? a.length > 0 && a[0] === b[0] : a === b
+}
+
+/** Undefined if the text has another form. */
+function readValues(text: string): ReadonlyMap<string, HeaderValue> | undefined {
+  if (text === NO_HEADERS) return new Map()
+  let values: unknown
+  try {
+    values = JSON.parse(text)
+  } catch {
+    return undefined
+  }
+  if (typeof values !== 'object' || values === null || Array.isArray(values)) return undefined
+  const fields = Object.entries(values)
+  return fields.every(([, value]) => isHeaderValue(value)) ? new Map(fields) : undefined
+}
+
+function isHeaderValue(value: unknown): value is HeaderValue {
+  if (Array.isArray(value)) return value.length === 0 || (value.length === 1 && typeof value[0] === 'string')
+  return typeof value !== 'object' || value === null
+}

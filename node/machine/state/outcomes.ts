@@ -1,0 +1,66 @@
+/**
+ * The outcomes of a session's sequenced messages and commands: rejections and results. The state keeps each of them
+ * until the client has seen it. A message without an outcome has simply succeeded.
+ *
+ * A session keeps at most `limits.outcomesPerSessionMax` outcomes, and only a few when all sessions together keep
+ * `limits.outcomesMax`. Above that, no outcome is forgotten. Instead, messages that may need an outcome are not judged.
+ * To their sender this looks like a gap, and the sender repeats them. There is room again when a frame's `seen` says
+ * which outcomes the client knows. Every frame has this field, even an empty settle frame.
+ */
+import type { ErrorCode } from '../../../wire/errors.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import { limits } from '../../../wire/limits.ts'
+import { OUTCOMES_RESERVED } from '../base/constants.ts'
+import type { Step } from './apply-context.ts'
+import type { Attachment } from './effect.ts'
+import type { Session, State } from './state.ts'
+
+/** The reason why something was refused. It is the same on every replica, like everything that is applied. */
+export interface Rejection {
+  readonly code: ErrorCode
+  readonly message: string
+}
+
+export function isSequence(value: number): boolean {
+  return Number.isSafeInteger(value) && value >= 1
+}
+
+/** The client knows all outcomes up to `seen`, so they are forgotten. */
+export function forgetSeen(state: State, session: Session, seen: number): void {
+  if (!isSequence(seen) || seen <= session.seen) return
+  session.seen = Math.min(seen, session.lastSequence)
+  for (const sequence of session.outcomes.keys()) {
+    if (sequence > session.seen) break
+    session.outcomes.delete(sequence)
+    state.outcomes--
+  }
+}
+
+/**
+ * Whether the session may keep one more outcome, or `count` more together. A few are always allowed, whatever the other
+ * sessions keep, so that no client can stop another one. A session that keeps none may keep any number together.
+ */
+export function hasRoom(state: State, session: Session, count = 1): boolean {
+  const isFull = state.outcomes >= limits.outcomesMax
+  const { size } = session.outcomes
+  return size === 0 || size + count <= (isFull ? OUTCOMES_RESERVED : limits.outcomesPerSessionMax)
+}
+
+/** Keeps the outcome of the sequence that was just judged, and sends it to the client. */
+export function keep(step: Step, session: Session, to: Attachment, outcome: OutcomeNotice): void {
+  session.outcomes.set(outcome.sequence, outcome)
+  step.state.outcomes++
+  tell(step, to, outcome)
+}
+
+export function tell(step: Step, to: Attachment, outcome: OutcomeNotice): void {
+  step.effects.push({ type: 'outcome', to, outcome })
+}
+
+/**
+ * Refuses a frame that cannot be read. The frame has no effect, so its sequence is still free. The client gets sequence
+ * 0 if the frame has no valid one.
+ */
+export function refuseFrame(step: Step, to: Attachment, sequence: number, message: string): void {
+  tell(step, to, { sequence: isSequence(sequence) ? sequence : 0, code: 'Protocol', message })
+}

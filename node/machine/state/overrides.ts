@@ -1,0 +1,120 @@
+/**
+ * Settings that an operator gives to queues, by name or by pattern. They win over the settings that programs declare,
+ * until the operator takes them back.
+ *
+ * If several of them match a queue, each setting comes from the most specific one: a name comes before a pattern, a
+ * pattern with more fixed words before one with fewer, and otherwise the one that was set last wins.
+ */
+import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
+import { TopicTrie } from './topic-trie.ts'
+
+export interface Override {
+  /** Matches the names of queues. */
+  readonly pattern: string
+  readonly settings: ChangeableSettings
+  /** True: its `deadLetter` does not apply to exclusive queues, since whoever set it may not read their messages. */
+  readonly sparesExclusive: boolean
+}
+
+/** A queue. */
+interface Named {
+  readonly name: string
+  /** Undefined unless the queue is exclusive. */
+  readonly owner?: unknown
+}
+
+export class Overrides {
+  /** In the order in which they were set. */
+  readonly #byPattern = new Map<string, Override>()
+  readonly #trie = new TopicTrie<Override>()
+  /** Rises with each call of `set`. */
+  readonly #numbers = new WeakMap<Override, number>()
+  #last = 0
+  /** What applies to a queue, as far as somebody has asked. This is a cache, and not part of the state. */
+  #found = new WeakMap<Named, ChangeableSettings>()
+  /** The queues that `deadLetter` names, and whether there is a `maxBytes`. Undefined until somebody asks. */
+  #summary: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
+
+  /** Whether one of the overrides has `maxBytes`. */
+  get limitsBytes(): boolean {
+    return this.#summarized().limitsBytes
+  }
+
+  /** Whether an override sends the dead letters of other queues to this one. */
+  namesDeadLetterQueue(name: string): boolean {
+    return this.#summarized().deadLetterQueues.has(name)
+  }
+
+  #summarized() {
+    this.#summary ??= {
+      deadLetterQueues: new Set(
+        [...this].map(({ pattern, settings }) => settings.deadLetter !== pattern && settings.deadLetter),
+      ),
+      limitsBytes: [...this].some(({ settings }) => settings.maxBytes !== undefined),
+    }
+    return this.#summary
+  }
+
+  get size(): number {
+    return this.#byPattern.size
+  }
+
+  [Symbol.iterator](): IterableIterator<Override> {
+    return this.#byPattern.values()
+  }
+
+  get(pattern: string): Override | undefined {
+    return this.#byPattern.get(pattern)
+  }
+
+  /** Replaces the settings for the pattern. From now on they are the ones that were set last. */
+  set(override: Override): void {
+    this.delete(override.pattern)
+    this.#byPattern.set(override.pattern, override)
+    this.#trie.add(override.pattern, override)
+    this.#numbers.set(override, ++this.#last)
+  }
+
+  replaceAll(all: readonly Override[]): void {
+    for (const pattern of [...this.#byPattern.keys()]) this.delete(pattern)
+    for (const each of all) this.set(each)
+  }
+
+  delete(pattern: string): void {
+    this.#found = new WeakMap()
+    this.#summary = undefined
+    const former = this.#byPattern.get(pattern)
+    if (former === undefined) return
+    this.#byPattern.delete(pattern)
+    this.#trie.remove(pattern, former)
+  }
+
+  /** Returns the settings of the queue that an operator has set. */
+  of(queue: Named): ChangeableSettings {
+    const known = this.#found.get(queue)
+    if (known !== undefined) return known
+    const age = (each: Override) => this.#numbers.get(each)!
+    // A later one replaces the settings of those before.
+    const ranked = [...this.#trie.match(queue.name)].sort((a, b) => difference(rankOf(a), rankOf(b)) || age(a) - age(b))
+    const found: ChangeableSettings = Object.assign({}, ...ranked.map((each) => settingsFor(queue, each)))
+    this.#found.set(queue, found)
+    return found
+  }
+}
+
+function settingsFor({ owner }: Named, { settings, sparesExclusive }: Override): ChangeableSettings {
+  if (!sparesExclusive || owner === undefined) return settings
+  const { deadLetter: _, ...others } = settings
+  return others
+}
+
+/** Infinity minus itself is no number. */
+function difference(a: number, b: number): number {
+  return a === b ? 0 : a - b
+}
+
+function rankOf({ pattern }: Override): number {
+  const words = pattern.split('.')
+  const fixed = words.filter((word) => word !== '*' && word !== '#').length
+  return fixed === words.length ? Number.POSITIVE_INFINITY : fixed
+}

@@ -1,0 +1,40 @@
+/**
+ * Remembers the queues or listeners of each topic. This is a cache and not part of the state, so no result may depend
+ * on its contents. When it has too many topics, or too many queues and listeners in all, it forgets everything at once.
+ */
+import { ROUTE_ITEMS_CACHED_MAX, ROUTES_CACHED_MAX } from '../base/constants.ts'
+
+export class TopicCache<T> {
+  readonly #values = new Map<string, T>()
+  #items = 0
+
+  /** Number of topics that are remembered. */
+  get size(): number {
+    return this.#values.size
+  }
+
+  get(topic: string): T | undefined {
+    return this.#values.get(topic)
+  }
+
+  /**
+   * `items` is the number of queues or listeners in the value. The limits of the cluster keep it below the limit of the
+   * cache.
+   */
+  set(topic: string, value: T, items: number): void {
+    if (this.#values.size >= ROUTES_CACHED_MAX || this.#items + items > ROUTE_ITEMS_CACHED_MAX) this.clear()
+    this.#values.set(topic, value)
+    this.#items += items
+  }
+
+  /** Each topic with its value. */
+  [Symbol.iterator](): IterableIterator<[topic: string, value: T]> {
+    return this.#values.entries()
+  }
+
+  clear(): void {
+    if (this.#values.size === 0) return
+    this.#values.clear()
+    this.#items = 0
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Matches topics with patterns. The patterns are a trie of words. A topic is matched word by word, with the set of trie
+ * nodes that are reachable so far. Each node is in the set at most once per word. So the work depends only on the
+ * patterns that share a prefix with the topic, and a pattern full of `#` cannot make it explode.
+ *
+ * wire/model/names.ts checks which names are allowed.
+ */
+interface TrieNode<T> {
+  readonly parent: TrieNode<T> | undefined
+  /** The word that leads here. A `#` node stays matched whatever word comes next. */
+  readonly word: string
+  readonly children: Map<string, TrieNode<T>>
+  readonly values: Set<T>
+  /** The last step of a match that reached this node. */
+  reachedIn: number
+}
+
+/** An empty pattern or topic has no word. Only exchanges have such ones. */
+function wordsOf(name: string): readonly string[] {
+  return name === '' ? [] : name.split('.')
+}
+
+function trieNode<T>(parent: TrieNode<T> | undefined, word: string): TrieNode<T> {
+  return { parent, word, children: new Map(), values: new Set(), reachedIn: 0 }
+}
+
+export class TopicTrie<T> {
+  readonly #root = trieNode<T>(undefined, '')
+  /** Numbers the steps of all matches, so that no node is reached twice in one step. */
+  #step = 0
+  #visits = 0
+  #size = 0
+
+  /** Number of pairs of a pattern and a value. */
+  get size(): number {
+    return this.#size
+  }
+
+  /**
+   * Number of trie nodes that all matches so far have reached. This is the cost of the matches, without their results.
+   */
+  get visits(): number {
+    return this.#visits
+  }
+
+  /** Has no effect if the value is bound to the pattern already. */
+  add(pattern: string, value: T): void {
+    let node = this.#root
+    for (const word of wordsOf(pattern)) {
+      let child = node.children.get(word)
+      if (child === undefined) {
+        child = trieNode(node, word)
+        node.children.set(word, child)
+      }
+      node = child
+    }
+    if (node.values.has(value)) return
+    node.values.add(value)
+    this.#size++
+  }
+
+  /** Has no effect if the value is not bound to the pattern. */
+  remove(pattern: string, value: T): void {
+    let node: TrieNode<T> | undefined = this.#root
+    for (const word of wordsOf(pattern)) {
+      node = node.children.get(word)
+      if (node === undefined) return
+    }
+    if (!node.values.delete(value)) return
+    this.#size--
+    while (node.parent !== undefined && node.values.size === 0 && node.children.size === 0) {
+      node.parent.children.delete(node.word)
+      node = node.parent
+    }
+  }
+
+  /** Returns the values whose patterns match the topic, each once, in no particular order. */
+  match(topic: string): Set<T> {
+    const values = new Set<T>()
+    for (const node of this.#reachedBy(topic)) for (const value of node.values) values.add(value)
+    return values
+  }
+
+  /** Returns the same values, each with its patterns that match. */
+  matchPatterns(topic: string): Map<T, string[]> {
+    const patterns = new Map<T, string[]>()
+    for (const node of this.#reachedBy(topic)) {
+      if (node.values.size === 0) continue
+      const pattern = patternOf(node)
+      for (const value of node.values) {
+        const known = patterns.get(value)
+        if (known === undefined) patterns.set(value, [pattern])
+        else known.push(pattern)
+      }
+    }
+    return patterns
+  }
+
+  /** Returns the trie nodes at which a pattern that matches the topic may end. */
+  #reachedBy(topic: string): readonly TrieNode<T>[] {
+    let reached: TrieNode<T>[] = []
+    this.#step++
+    this.#reach(this.#root, reached)
+    for (const word of wordsOf(topic)) {
+      const next: TrieNode<T>[] = []
+      this.#step++
+      for (const node of reached) {
+        if (node.word === '#') this.#reach(node, next)
+        this.#reach(node.children.get(word), next)
+        this.#reach(node.children.get('*'), next)
+      }
+      reached = next
+    }
+    return reached
+  }
+
+  /** Adds a node, and the `#` node behind it, since `#` can stand for no word at all. */
+  #reach(from: TrieNode<T> | undefined, reached: TrieNode<T>[]): void {
+    for (let node = from; node !== undefined && node.reachedIn !== this.#step; node = node.children.get('#')) {
+      node.reachedIn = this.#step
+      this.#visits++
+      reached.push(node)
+    }
+  }
+}
+
+function patternOf<T>(last: TrieNode<T>): string {
+  const words: string[] = []
+  for (let node = last; node.parent !== undefined; node = node.parent) words.unshift(node.word)
+  return words.join('.')
+}

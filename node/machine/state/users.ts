@@ -1,0 +1,144 @@
+/**
+ * The users of the cluster. A user logs in with a password or a token, of which the state has only hashes. Each session
+ * belongs to its user, or to nobody if its client logged in with a token of the configuration.
+ */
+import type { UserQuotas } from '../../../wire/model/quotas.ts'
+import {
+  type DeniedPatterns,
+  isAllowed,
+  isPlainRight,
+  patternRights,
+  plainRights,
+  type Right,
+  type UserRights,
+} from '../../../wire/model/rights.ts'
+import { ROUTES_CACHED_MAX } from '../base/constants.ts'
+import { Tally } from '../base/tally.ts'
+
+const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)] as readonly Right[]
+
+/** Rights that are not given are absent, and the others are in one order, so that equal rights look alike. */
+function normalized(rights: UserRights): UserRights {
+  const given = RIGHTS.filter((right) => (isPlainRight(right) ? rights[right] === true : rights[right]?.length))
+  return Object.fromEntries(given.map((right) => [right, rights[right]]))
+}
+
+export function countPatterns(rights: UserRights): number {
+  return Object.values(rights).reduce<number>((sum, value) => sum + (Array.isArray(value) ? value.length : 0), 0)
+}
+
+export class StoredUser {
+  readonly name: string
+  /** A hash; empty if the user has no password. */
+  password = ''
+  /** Digests by the names of the tokens. Only `Users` writes them. */
+  readonly tokens = new Map<string, string>()
+  quotas: UserQuotas = {}
+  #rights: UserRights = {}
+  #denied: DeniedPatterns = {}
+  /** Whether the user may publish, by topic. This is a cache, and not part of the state. */
+  readonly #publishes = new Map<string, boolean>()
+
+  constructor(name: string) {
+    this.name = name
+  }
+
+  get rights(): UserRights {
+    return this.#rights
+  }
+
+  get denied(): DeniedPatterns {
+    return this.#denied
+  }
+
+  /** Only `Users` calls it. */
+  setRights(rights: UserRights, denied: DeniedPatterns): void {
+    this.#rights = normalized(rights)
+    this.#denied = normalized(denied)
+    this.#publishes.clear()
+  }
+
+  /** Number of patterns in all rights, denied ones included. */
+  get patterns(): number {
+    return countPatterns(this.#rights) + countPatterns(this.#denied)
+  }
+
+  /** Can change users, and can log in. */
+  get isAdmin(): boolean {
+    return this.#rights.admin === true && (this.password !== '' || this.tokens.size > 0)
+  }
+
+  mayPublish(topic: string): boolean {
+    const known = this.#publishes.get(topic)
+    if (known !== undefined) return known
+    const may = isAllowed(this, 'publish', topic)
+    if (this.#publishes.size >= ROUTES_CACHED_MAX) this.#publishes.clear()
+    this.#publishes.set(topic, may)
+    return may
+  }
+}
+
+export class Users {
+  readonly #byName = new Map<string, StoredUser>()
+  readonly #byToken = new Map<string, StoredUser>()
+  #patterns = 0
+  /** Queues by the names of those who made them. They outlast their user, as sessions do. */
+  readonly queues = new Tally()
+  /** Attached sessions by the names of their users. */
+  readonly connections = new Tally()
+
+  get size(): number {
+    return this.#byName.size
+  }
+
+  /** Digests of all tokens. */
+  get tokens(): ReadonlyMap<string, StoredUser> {
+    return this.#byToken
+  }
+
+  /** Number of patterns in the rights of all users. */
+  get patterns(): number {
+    return this.#patterns
+  }
+
+  /** In the order in which they were made. */
+  [Symbol.iterator](): IterableIterator<StoredUser> {
+    return this.#byName.values()
+  }
+
+  get(name: string): StoredUser | undefined {
+    return this.#byName.get(name)
+  }
+
+  withToken(digest: string): StoredUser | undefined {
+    return this.#byToken.get(digest)
+  }
+
+  add(name: string): StoredUser {
+    const user = new StoredUser(name)
+    this.#byName.set(name, user)
+    return user
+  }
+
+  delete(user: StoredUser): void {
+    this.setRights(user, {}, {})
+    for (const name of [...user.tokens.keys()]) this.setToken(user, name, undefined)
+    this.#byName.delete(user.name)
+  }
+
+  setRights(user: StoredUser, rights: UserRights, denied: DeniedPatterns): void {
+    this.#patterns -= user.patterns
+    user.setRights(rights, denied)
+    this.#patterns += user.patterns
+  }
+
+  /** Without a digest the token is deleted. */
+  setToken(user: StoredUser, name: string, digest: string | undefined): void {
+    const former = user.tokens.get(name)
+    if (former !== undefined) this.#byToken.delete(former)
+    user.tokens.delete(name)
+    if (digest === undefined) return
+    user.tokens.set(name, digest)
+    this.#byToken.set(digest, user)
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * Logs what a cluster waits for while it has no leader, and that this machine's clock is wrong.
+ *
+ * The reason why a member cannot be reached is logged where the member is dialled (peers/dialer.ts).
+ */
+import type { Clock, Membership, RoleChange, VoteRequest } from '../../raft/index.ts'
+import { every } from '../base/clock.ts'
+import type { NodeConfig } from '../config/config.ts'
+import { clockWarning } from '../peers/peer-clocks.ts'
+import { lostMajority, type PeerDirectory } from './lost-voters.ts'
+
+const LOOK_MS = 1_000
+/** A cluster may be without a leader for this long before that is logged: an election takes a moment. */
+const LEADERLESS_MS = 5_000
+
+export interface ClusterWatchOptions {
+  readonly clock: Clock
+  readonly config: Pick<NodeConfig, 'id' | 'cluster' | 'logger'>
+  readonly group: { readonly role: Pick<RoleChange, 'leader'>; readonly membership: Membership | undefined }
+  /** The data directory belongs to a cluster, though its membership may not be applied yet. */
+  readonly founded: boolean
+  readonly connected: (member: string) => boolean
+  readonly directoriesOf: (member: string) => readonly PeerDirectory[]
+  /** The newest membership in the log, which decides elections. Without a leader it may never be applied. */
+  readonly newestMembership: () => Membership | undefined
+  /** How far this machine's clock is ahead of the others', milliseconds. */
+  readonly clockAheadMs: () => number | undefined
+}
+
+export class ClusterWatch {
+  readonly #options: ClusterWatchOptions
+  #leaderlessSinceMs: number | undefined
+  #end: (() => void) | undefined
+
+  constructor(options: ClusterWatchOptions) {
+    this.#options = options
+  }
+
+  start(): void {
+    this.#end = every(this.#options.clock, LOOK_MS, () => {
+      this.#lookForLeader()
+      this.#lookAtClock()
+    })
+  }
+
+  stop(): void {
+    this.#end?.()
+  }
+
+  /**
+   * Members of a new cluster send their lists of members when they ask for votes. Warns if such a list differs from
+   * this node's.
+   */
+  heard(request: VoteRequest): void {
+    if (request.bootstrap === undefined) return
+    const { cluster, logger } = this.#options.config
+    const own = Object.keys(cluster).sort()
+    const theirs = [...request.bootstrap].sort()
+    if (this.#isFounded || own.join() === theirs.join()) return
+    logger.warn('a member was started with another list of members: no cluster is founded until the lists are equal', {
+      peer: request.from,
+      itsList: theirs.join(' '),
+      listHere: own.join(' '),
+    })
+  }
+
+  get #isFounded(): boolean {
+    return this.#options.founded || this.#options.group.membership !== undefined
+  }
+
+  #lookForLeader(): void {
+    const { clock, config, connected, directoriesOf, group, newestMembership } = this.#options
+    if (group.role.leader !== undefined) {
+      this.#leaderlessSinceMs = undefined
+      return
+    }
+    this.#leaderlessSinceMs ??= clock.now()
+    if (clock.now() - this.#leaderlessSinceMs < LEADERLESS_MS) return
+    const lost = lostMajority(newestMembership(), directoriesOf)
+    if (lost !== undefined) return config.logger.error(lost)
+    const haveData = Object.keys(config.cluster).filter((id) => directoriesOf(id).some(({ clusterId }) => clusterId))
+    if (!this.#isFounded && haveData.length > 0) {
+      return config.logger.warn(
+        'this node has an empty data directory, and waits for a leader to take it in. If half of the voters or more have lost ' +
+          'their data, no leader can be elected: see the log of a node that has data',
+        { haveData: haveData.join(' ') },
+      )
+    }
+    const missing = Object.keys(config.cluster).filter((id) => id !== config.id && !connected(id))
+    const waitsFor = missing.join(' ') || 'an election'
+    config.logger.warn(
+      this.#isFounded
+        ? 'no leader is known: a majority of the members must be running and connected'
+        : 'there is no cluster yet: a new one needs all of its members',
+      { waitsFor },
+    )
+  }
+
+  #lookAtClock(): void {
+    const warning = clockWarning(this.#options.clockAheadMs())
+    if (warning !== undefined) this.#options.config.logger.warn(warning)
+  }
+}

@@ -1,0 +1,211 @@
+/**
+ * Takes care of members whose directory was emptied. Such a node comes back under its id with another incarnation,
+ * whose votes and acknowledgements do not count (trap 19). The leader adds it as a learner. When it has caught up, it
+ * takes the place of its former self.
+ *
+ * The leader does this only if the node answers at the address that the leader has for the member, and also dials the
+ * leader itself. A command line that was copied to another machine does only the second. A stranger behind a mistyped
+ * address does only the first.
+ *
+ * A directory that was a member once, and that another one has replaced, is not taken in again: it is an old disk
+ * beside the node that has its place now. The leader tells it so, and it stops itself. A directory that merely holds
+ * some of the log was never a member: that log may come from a leader that did not live to commit its addition.
+ *
+ * A node whose id is not in the membership is never added automatically, however often it connects (trap 18): adding is
+ * an operator's decision. The keeper begins one change at a time, and tries again later what the core refuses now. On
+ * every node it also logs the members that this node cannot dial.
+ */
+import type {
+  ChangeRefusal,
+  Clock,
+  LogIndex,
+  Member,
+  Membership,
+  MembershipChange,
+  RaftStatus,
+} from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { every } from '../base/clock.ts'
+import type { Logger } from '../logging/logger.ts'
+import type { Standing } from '../peers/duplicate-id.ts'
+import type { PeerIdentity } from '../peers/handshake.ts'
+import type { MemberRegister } from '../peers/ports.ts'
+import type { Replacement } from '../peers/replaced-codec.ts'
+
+const LOOK_MS = 500
+
+/**
+ * How often in a row an incarnation must be seen before it replaces another. Two processes with one id are no reason
+ * for a replacement.
+ */
+const LOOKS_MIN = 3
+
+export interface MembershipKeeperOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  /** This node's id. */
+  readonly own: string
+  /** Ids for which this node has an address. */
+  readonly configured: readonly string[]
+  readonly driver: {
+    status(): Pick<RaftStatus, 'role' | 'established' | 'membership'>
+    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRefusal
+  }
+  /** The newest membership that is applied here, and the index of its entry. */
+  readonly applied: { readonly membership: Membership | undefined; readonly membershipIndex: LogIndex }
+  readonly mesh: {
+    /** The identities at the other ends of the open links to that node. The one that counts comes first. */
+    identities(id: string): readonly PeerIdentity[]
+    sendReplaced(to: Member, notice: Replacement): void
+  }
+  /** Another directory has the place of this one, so this node cannot go on. */
+  readonly onFatal: (error: Error) => void
+}
+
+/**
+ * The directory that has replaced this one; undefined if this one was never a member of that membership, or still is
+ * one.
+ */
+export function successorOf({ node, incarnation, joined }: PeerIdentity, membership: Membership): Member | undefined {
+  const listed = membersOf(membership).filter(({ id }) => id === node)
+  return joined && !listed.some((member) => member.incarnation === incarnation) ? listed.at(-1) : undefined
+}
+
+/** Members for which this node has no address. The other nodes know them, but this one cannot dial them. */
+export function unaddressed(membership: Membership | undefined, configured: readonly string[]): string[] {
+  const ids = new Set(membersOf(membership).map(({ id }) => id))
+  return [...ids].filter((id) => !configured.includes(id))
+}
+
+function membersOf(membership: Membership | undefined): readonly Member[] {
+  const { voters = [], votersOutgoing = [], learners = [] } = membership ?? {}
+  return [...voters, ...votersOutgoing, ...learners]
+}
+
+export class MembershipKeeper implements MemberRegister {
+  readonly #options: MembershipKeeperOptions
+  /** How often in a row each unlisted incarnation was seen, by id. */
+  readonly #seen = new Map<string, { readonly incarnation: string; looks: number }>()
+  /** By id: the boot of the replaced directory that operators were told of last. */
+  readonly #turnedAway = new Map<string, number>()
+  #unaddressed: readonly string[] = []
+  #end: (() => void) | undefined
+
+  constructor(options: MembershipKeeperOptions) {
+    this.#options = options
+  }
+
+  start(): void {
+    this.#end = every(this.#options.clock, LOOK_MS, () => this.#look())
+  }
+
+  stop(): void {
+    this.#end?.()
+  }
+
+  standing({ node, incarnation }: PeerIdentity): Standing {
+    const listed = membersOf(this.#options.applied.membership).filter(({ id }) => id === node)
+    if (listed.length === 0) return 'unknown'
+    return listed.some((member) => member.incarnation === incarnation) ? 'listed' : 'unlisted'
+  }
+
+  onReplaced({ index, by }: Replacement): void {
+    const { applied, onFatal, own } = this.#options
+    // A former leader may say so. This node's log may hold a later membership than that leader knew.
+    if (index < applied.membershipIndex) return
+    const what = `this data directory was replaced: node '${own}' is the directory ${by} now`
+    onFatal(new MeshError('Precondition', `${what}; remove or empty this one to have it taken in anew`))
+  }
+
+  #look(): void {
+    const { driver, logger } = this.#options
+    const { role, established, membership } = driver.status()
+    this.#tellUnaddressed(membership)
+    if (role !== 'leader' || !established || membership === undefined) return this.#seen.clear()
+    const listed = membersOf(membership)
+    this.#tellReplaced()
+    const change = this.#addition(listed) ?? this.#replacement(membership.voters, membership.learners)
+    if (change === undefined) return
+    const done = driver.changeMembership(change)
+    if (typeof done === 'string') logger.debug('a change of members has to wait', { change: change.type, why: done })
+    else logger.info('a member comes back with another directory', { change: change.type, index: done.index })
+  }
+
+  /** Adds a learner for a member that is connected with a fresh directory, which is not listed. */
+  #addition(listed: readonly Member[]): MembershipChange | undefined {
+    for (const id of new Set(listed.map((member) => member.id))) {
+      const peer = this.#peer(id)
+      const isListed = listed.some((each) => each.id === id && each.incarnation === peer?.incarnation)
+      if (peer === undefined || peer.joined || isListed || !this.#isLinkedBothWays(peer)) {
+        this.#seen.delete(id)
+        continue
+      }
+      const { incarnation } = peer
+      const seen = this.#seen.get(id)
+      if (seen?.incarnation !== incarnation) this.#seen.set(id, { incarnation, looks: 1 })
+      else if (++seen.looks >= LOOKS_MIN) return { type: 'addLearner', member: { id, incarnation } }
+    }
+    return undefined
+  }
+
+  /** Promotes a learner that is to replace a voter of the same id. Other learners wait for an operator. */
+  #replacement(voters: readonly Member[], learners: readonly Member[]): MembershipChange | undefined {
+    for (const { id, incarnation } of learners) {
+      const replaces = voters.some((voter) => voter.id === id)
+      if (replaces && this.#peer(id)?.incarnation === incarnation) return { type: 'promote', id }
+    }
+    return undefined
+  }
+
+  #isLinkedBothWays({ node, incarnation }: PeerIdentity): boolean {
+    const links = this.#options.mesh.identities(node)
+    return links.length > 1 && links.every((link) => link.incarnation === incarnation)
+  }
+
+  #peer(id: string): PeerIdentity | undefined {
+    const { mesh, own } = this.#options
+    return id === own ? undefined : mesh.identities(id)[0]
+  }
+
+  /** Sent at every look, because a notice may be lost. */
+  #tellReplaced(): void {
+    const { applied, mesh, own } = this.#options
+    for (const id of new Set(membersOf(applied.membership).map((member) => member.id))) {
+      if (id === own) continue
+      for (const peer of mesh.identities(id)) {
+        const notice = this.turnAway(peer)
+        if (notice !== undefined) mesh.sendReplaced({ id, incarnation: peer.incarnation }, notice)
+      }
+    }
+  }
+
+  /**
+   * The notice for a directory that another one has replaced; undefined if it was not replaced, or if this node does
+   * not lead. Operators are told once for each start of such a node.
+   */
+  turnAway(peer: PeerIdentity): Replacement | undefined {
+    const { applied, driver, logger } = this.#options
+    const { membership, membershipIndex: index } = applied
+    const { role, established, membership: inForce } = driver.status()
+    if (role !== 'leader' || !established || membership === undefined || inForce === undefined) return undefined
+    // Both memberships must say so. The one in force may not be committed and still be taken back; the committed one
+    // may be about to change.
+    const successor = successorOf(peer, membership)
+    if (successor === undefined || successorOf(peer, inForce) === undefined) return undefined
+    const { bootId, incarnation, node, place } = peer
+    if (this.#turnedAway.get(node) !== bootId) {
+      this.#turnedAway.set(node, bootId)
+      const fields = { peer: node, incarnation, place, replacedBy: successor.incarnation }
+      logger.warn('a directory that was replaced comes back, and is turned away', fields)
+    }
+    return { index, by: successor.incarnation }
+  }
+
+  #tellUnaddressed(membership: Membership | undefined): void {
+    const { configured, logger } = this.#options
+    const ids = unaddressed(membership, configured)
+    const news = ids.filter((id) => !this.#unaddressed.includes(id))
+    this.#unaddressed = ids
+    if (news.length > 0) logger.warn('members have no address in the --cluster of this node', { members: news })
+  }
+}

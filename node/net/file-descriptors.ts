@@ -1,0 +1,143 @@
+/**
+ * Counts the file descriptors of the process: how many are allowed, how many are open, and whether there are enough for
+ * another client. Every client takes one. The log, the store, the sockets of other nodes and probes need some too, and
+ * without them a node can confirm nothing. So clients are sent to other nodes while there is still a reserve.
+ *
+ * The count covers the whole process, so it is right for a node within a service too.
+ */
+import { readFileSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
+import type { Clock } from '../../raft/index.ts'
+import { atMostEvery } from '../base/clock.ts'
+import type { Logger } from '../logging/logger.ts'
+
+/**
+ * Descriptors that clients do not get. The log, its readers and LevelDB open some twenty files at a time, and each peer
+ * takes four sockets.
+ */
+const RESERVE = 64
+/** Where the limit is low the reserve is this part of it. */
+const RESERVE_SHARE = 1 / 4
+/** Assumed number of other open descriptors, where the system does not report them. */
+const OTHERS_UNKNOWN = 48
+/** How long a count is valid, milliseconds. Sockets are counted one by one in between. */
+const COUNT_MS = 1_000
+const TELL_MS = 60_000
+
+/** The most descriptors that this process may have open; undefined when no limit is known. */
+export function descriptorLimit(): number | undefined {
+  try {
+    const limits = readFileSync('/proc/self/limits', 'utf8')
+    return toLimit(/^Max open files +(\S+)/m.exec(limits)?.[1])
+  } catch {
+    // Not Linux, or no /proc.
+    return limitOfReport()
+  }
+}
+
+/** Node's diagnostic report knows the limit on every Unix. */
+function limitOfReport(): number | undefined {
+  const { report } = process
+  // Only later versions of Node have this field in their types. Without it, the report looks up the names of all
+  // connected hosts, and waits for them.
+  const settings = report as typeof report & { excludeNetwork?: boolean }
+  const { excludeNetwork } = settings
+  try {
+    settings.excludeNetwork = true
+    const { userLimits } = report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }
+    return toLimit(userLimits?.open_files?.soft)
+  } finally {
+    if (excludeNetwork !== undefined) settings.excludeNetwork = excludeNetwork
+  }
+}
+
+function toLimit(value: unknown): number | undefined {
+  const limit = Number(value)
+  return Number.isSafeInteger(limit) && limit > 0 ? limit : undefined
+}
+
+/** Undefined where the system does not report them, or has no descriptor left for the question. */
+export async function openDescriptors(): Promise<number | undefined> {
+  const directory = process.platform === 'linux' ? '/proc/self/fd' : '/dev/fd'
+  try {
+    // One of them belongs to the directory itself.
+    return (await readdir(directory)).length - 1
+  } catch {
+    return undefined
+  }
+}
+
+export interface DescriptorsOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly connectionsMax: number
+  /** See `descriptorLimit`. */
+  readonly limit: number | undefined
+  /** See `openDescriptors`. */
+  readonly count: () => Promise<number | undefined>
+  /** Sockets that this node's server has accepted and that are open. */
+  readonly sockets: () => number
+  /** Called after each count with the number of those sockets that may be open. */
+  readonly onCounted: (socketsMax: number) => void
+}
+
+export class Descriptors {
+  readonly #options: DescriptorsOptions
+  readonly #reserve: number
+  /** Open descriptors that do not belong to accepted sockets. */
+  #others = OTHERS_UNKNOWN
+  #countedMs = Number.NEGATIVE_INFINITY
+  #isCounting = false
+  readonly #tellFull: () => void
+
+  constructor(options: DescriptorsOptions) {
+    this.#options = options
+    const { clock, limit, logger, sockets } = options
+    this.#tellFull = atMostEvery(clock, TELL_MS, () =>
+      logger.warn('clients are sent elsewhere: the limit of open files is near', { limit, sockets: sockets() }),
+    )
+    this.#reserve = Math.min(RESERVE, Math.floor((options.limit ?? Number.POSITIVE_INFINITY) * RESERVE_SHARE))
+  }
+
+  /** How many sockets may be open before clients are turned away. */
+  get #room(): number {
+    const { limit } = this.#options
+    return limit === undefined ? Number.POSITIVE_INFINITY : Math.max(0, limit - this.#others - this.#reserve)
+  }
+
+  /** Logs a warning if the limit does not allow as many clients as `connectionsMax`. */
+  async start(): Promise<void> {
+    await this.#count()
+    const { connectionsMax, limit, logger } = this.#options
+    if (this.#room >= connectionsMax) return
+    const advice = 'raise the limit (ulimit -n, LimitNOFILE of systemd) or lower connectionsMax'
+    logger.warn(`the limit of open files allows fewer clients than connectionsMax: ${advice}`, {
+      limit,
+      connectionsMax,
+      clientsMax: this.#room,
+    })
+  }
+
+  /** Whether one more client may stay. Its socket is open already. */
+  hasRoom(): boolean {
+    const { clock, limit, sockets } = this.#options
+    if (limit === undefined) return true
+    if (clock.now() - this.#countedMs >= COUNT_MS) void this.#count()
+    if (sockets() <= this.#room) return true
+    this.#tellFull()
+    return false
+  }
+
+  async #count(): Promise<void> {
+    if (this.#isCounting) return
+    this.#isCounting = true
+    const { clock, count, onCounted, sockets } = this.#options
+    const open = await count()
+    this.#isCounting = false
+    this.#countedMs = clock.now()
+    if (open !== undefined) this.#others = Math.max(0, open - sockets())
+    // Half of the reserve is for peers, probes and clients that are being sent to other nodes. The other half is for
+    // files.
+    onCounted(this.#room + Math.ceil(this.#reserve / 2))
+  }
+}

@@ -1,0 +1,201 @@
+/**
+ * The WebSockets of a node, to clients and to peers. All frames of one turn of the event loop leave in one write. A
+ * socket whose other end is dead is closed. An error closes only its own socket.
+ */
+import { randomBytes } from 'node:crypto'
+import type { Socket as NetSocket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { RawData, WebSocket } from 'ws'
+import { readInTurns } from '../../client/ws/direct-read.ts'
+import { FrameWriter } from '../../client/ws/frame-writer.ts'
+import { readSmallFrames } from '../../client/ws/read-small-frames.ts'
+import { isInvariantError } from '../../raft/index.ts'
+
+/** The time that the other end has to answer a close, milliseconds. */
+const CLOSE_MS = 1_000
+/** RFC 6455 §5.5: a control frame carries 125 bytes, two of them the code. */
+const CLOSE_REASON_BYTES_MAX = 123
+
+/** How fast a slow line takes what waits for it. */
+const SLOW_BYTES_PER_SECOND = 1024 * 1024
+/** The longest time that an end may be silent while it still has to take in what was sent, milliseconds. */
+const SENDING_MS_MAX = 30_000
+
+/** A client's first frame lists the deliveries that it holds. */
+const FIRST_FRAME_BYTES_MAX = 1024 * 1024 + 128 * 1024
+/** WebSocket's code for a message that is too large (RFC 6455 §7.4.1). */
+const TOO_LARGE = 1009
+
+/** One end of a message socket, over TCP or within the process (node/listeners/in-process-socket.ts). */
+export interface FrameSocket {
+  readonly open: boolean
+  /** The IP address of the other end. Undefined within the process. */
+  readonly address?: string | undefined
+  /** True if the other end is in this process. */
+  readonly isLocal?: boolean
+  /** Bytes that wait in this process for the other end. */
+  readonly bufferedBytes: number
+  /**
+   * Gets binary frames. `fail` is called if this function throws, or if a text frame comes. Each step of a handshake
+   * sets the function for the next step.
+   */
+  receive: (frame: Uint8Array) => void
+  /** Called for bad bytes from the other end. A broken invariant does not come here; it ends the process. */
+  fail: (error: unknown) => void
+  /** Drops the frame when the socket is not open. The close is an event of its own. The bytes must not change afterwards. */
+  send(frame: Uint8Array): void
+  onClose(handler: () => void): void
+  /** Buffered bytes have left. */
+  onDrain(handler: () => void): void
+  pause(): void
+  resume(): void
+  /** Closes in good order: frames that were sent still leave. */
+  close(code: number, reason: string): void
+  /** Closes at once. */
+  terminate(): void
+  /** Ends the socket when it stays silent, a WebSocket ping included, for a whole interval. */
+  watch(intervalMs: number): void
+}
+
+/** A ws socket over its TCP socket. */
+export class WebFrameSocket implements FrameSocket {
+  readonly #socket: WebSocket
+  readonly #net: NetSocket
+  readonly #writer: FrameWriter
+
+  receive: (frame: Uint8Array) => void = () => {}
+  fail: (error: unknown) => void = () => this.terminate()
+
+  /** `isAccepted`: the other end has dialed. Otherwise this end is a client of WebSocket, which masks its frames. */
+  constructor(socket: WebSocket, net: NetSocket, isAccepted: boolean) {
+    this.#socket = socket
+    this.#net = net
+    this.#writer = new FrameWriter(socket, net, isAccepted)
+    if (isAccepted) readSmallFrames(socket, net, true)
+    else socket.once('open', () => readSmallFrames(socket, net, false))
+    readInTurns(net)
+    net.setNoDelay(true)
+    // An error of ws (a bad or oversized frame, a reset) is always followed by a close. Without a listener it would end
+    // the process.
+    socket.on('error', () => {})
+    socket.on('message', (data: RawData, isBinary: boolean) => {
+      try {
+        if (!isBinary || !(data instanceof Uint8Array)) throw new RangeError('not a binary frame')
+        this.receive(data)
+      } catch (error) {
+        if (isInvariantError(error)) throw error
+        this.#failSafely(error)
+      }
+    })
+  }
+
+  /** Ends the socket if its first frame is too long. Until that frame is read, a stranger fills the memory with it. */
+  limitFirstFrame(): void {
+    const net = this.#net
+    const end = net.bytesRead + FIRST_FRAME_BYTES_MAX
+    const look = () => {
+      if (net.bytesRead <= end) return
+      stop()
+      this.pause()
+      this.close(TOO_LARGE, 'the first frame is too long')
+    }
+    const stop = () => void net.off('data', look)
+    net.on('data', look)
+    this.#socket.once('message', stop)
+  }
+
+  /** Bad bytes end this socket, even when `fail` throws too. */
+  #failSafely(error: unknown): void {
+    try {
+      this.fail(error)
+    } catch {
+      this.terminate()
+    }
+  }
+
+  get open(): boolean {
+    return this.#socket.readyState === this.#socket.OPEN
+  }
+
+  get address(): string | undefined {
+    return this.#net.remoteAddress
+  }
+
+  get bufferedBytes(): number {
+    return this.#socket.bufferedAmount
+  }
+
+  send(frame: Uint8Array): void {
+    this.#writer.send(frame)
+  }
+
+  onClose(handler: (why?: string) => void): void {
+    this.#socket.once('close', (_code, reason) => handler(reason.toString()))
+  }
+
+  onDrain(handler: () => void): void {
+    this.#net.on('drain', handler)
+  }
+
+  pause(): void {
+    this.#socket.pause()
+  }
+
+  resume(): void {
+    this.#socket.resume()
+  }
+
+  close(code: number, reason: string): void {
+    // The reason may quote text from the other end. A close frame has room for 123 bytes, so the text is cut, and
+    // characters of more than one byte are replaced.
+    this.#writer.close(code, reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_BYTES_MAX))
+    // An end that does not answer the close gets no more time than this.
+    setTimeout(() => this.terminate(), CLOSE_MS).unref()
+  }
+
+  terminate(): void {
+    this.#socket.terminate()
+  }
+
+  answers(timeoutMs: number, done: (isAlive: boolean) => void): void {
+    const question = randomBytes(8)
+    const end = (isAlive: boolean) => {
+      clearTimeout(timer)
+      this.#socket.off('pong', heard).off('close', closed)
+      done(isAlive)
+    }
+    // Answers to the pings of `watch` may have waited here since before the other process ended, so they prove nothing.
+    const heard = (answer: Buffer) => {
+      if (answer.equals(question)) end(true)
+    }
+    const closed = () => end(false)
+    const timer = setTimeout(closed, timeoutMs)
+    this.#socket.on('pong', heard).once('close', closed)
+    if (this.open) this.#socket.ping(question)
+  }
+
+  watch(intervalMs: number): void {
+    // Bytes are counted and not frames, since a large frame may take longer than an interval.
+    let readBytes = -1
+    let silentLooks = 0
+    const look = () => {
+      const { bytesRead } = this.#net
+      // While the socket is paused, no answer is read.
+      silentLooks = bytesRead === readBytes && !this.#socket.isPaused ? silentLooks + 1 : 0
+      // The other end gets a ping only behind everything that waits for it, and answers then.
+      const sendingMs = Math.min(SENDING_MS_MAX, (1_000 * this.bufferedBytes) / SLOW_BYTES_PER_SECOND)
+      if (silentLooks > sendingMs / intervalMs) return this.terminate()
+      readBytes = bytesRead
+      if (this.open) this.#socket.ping()
+    }
+    // After a stall of this process, answers are already waiting. They are read before the look.
+    const timer = setInterval(() => setImmediate(look), intervalMs)
+    this.#socket.once('close', () => clearInterval(timer))
+  }
+}
+
+/** Answers an upgrade with an HTTP error. The socket is then destroyed, since nobody else would close it. */
+export function refuseUpgrade(socket: Duplex, status: string): void {
+  socket.once('finish', () => socket.destroy())
+  socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`)
+}

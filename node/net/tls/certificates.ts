@@ -1,0 +1,155 @@
+/**
+ * The certificate that a node uses. Its files are read again and again, so that it can be renewed while the node runs.
+ * Connections that are open keep the old one.
+ *
+ * A renewal writes several files one after the other. New files are used when they fit together, and pass every check
+ * that the files in use pass (handshake-checks.ts). Until then the node keeps the old certificate.
+ */
+import type { Clock } from '../../../raft/index.ts'
+import type { TlsConfig } from '../../config/config.ts'
+import type { Logger } from '../../logging/logger.ts'
+import { type CheckedCredentials, type Credentials, checkCredentials, readCredentials } from './credentials.ts'
+import { checkAsClient, findRegression } from './handshake-checks.ts'
+
+/** How often the files are read, milliseconds. */
+const LOOK_MS = 1_000
+const DAY_MS = 24 * 3_600_000
+/** The node begins to warn so many days before the certificate ends. */
+const WARN_DAYS = 14
+
+export interface CertificatesOptions {
+  readonly clock: Clock
+  readonly wallNow: () => number
+  readonly logger: Logger
+  /** The URL under which members and clients reach this node. Absent: host names are not checked. */
+  readonly url?: string | undefined
+  /** Whether the node dials other members, and so shows its certificate as a client. */
+  readonly hasPeers?: boolean
+}
+
+/** Files that the node uses. */
+interface InUse extends CheckedCredentials {
+  /** The contents of the files. */
+  readonly read: Credentials
+  /** Why other members refuse this certificate when the node dials them. */
+  readonly clientProblem: string | undefined
+}
+
+export class Certificates {
+  readonly #files: TlsConfig
+  readonly #options: CertificatesOptions
+  #inUse: InUse
+  /** Why the last look found no files that can be used. */
+  #fault: string | undefined
+  /** The same, once it has lasted for two looks. */
+  #lastingFault: string | undefined
+  #cancelTimer = () => {}
+  #isStopped = false
+
+  readonly #onChange: (() => void)[] = []
+
+  /** Rejects with MeshError `Validation` when the files cannot be used. */
+  static async open(files: TlsConfig, options: CertificatesOptions): Promise<Certificates> {
+    const read = await readCredentials(files)
+    return new Certificates(files, options, await prepare(read, checkCredentials(files, read), options))
+  }
+
+  private constructor(files: TlsConfig, options: CertificatesOptions, inUse: InUse) {
+    this.#files = files
+    this.#options = options
+    this.#inUse = inUse
+  }
+
+  get current(): Credentials {
+    return this.#inUse.credentials
+  }
+
+  /** When the first certificate of the chain expires, its CAs included. */
+  get ends(): Date {
+    return new Date(Math.min(...this.#inUse.expiries.map(({ date }) => date.getTime())))
+  }
+
+  /** Whether connections without TLS are taken and made, too. */
+  get plain(): TlsConfig['plain'] {
+    return this.#files.plain
+  }
+
+  /** Calls back whenever there is a new certificate. */
+  onChange(callback: () => void): void {
+    this.#onChange.push(callback)
+  }
+
+  /** Begins to watch the files. */
+  start(): void {
+    this.#cancelTimer = this.#options.clock.setTimer(LOOK_MS, () => void this.#look())
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#cancelTimer()
+  }
+
+  /** What an operator should do something about. */
+  warnings(): string[] {
+    const warnings: string[] = []
+    const { clientProblem, expiries } = this.#inUse
+    for (const { what, date } of expiries) {
+      const days = Math.floor((date.getTime() - this.#options.wallNow()) / DAY_MS)
+      if (days >= WARN_DAYS) continue
+      const when = days < 0 ? 'has ended' : `ends in ${days} days`
+      warnings.push(`${what} ${when} (${date.toISOString().slice(0, 10)}): renew it`)
+    }
+    if (clientProblem !== undefined) warnings.push(`the certificate in ${this.#files.cert} ${clientProblem}`)
+    if (this.#lastingFault !== undefined) {
+      warnings.push(`the new certificate cannot be used, and the old one stays in use: ${this.#lastingFault}`)
+    }
+    return warnings
+  }
+
+  async #look(): Promise<void> {
+    let fault: string | undefined
+    try {
+      const found = await readCredentials(this.#files)
+      if (!isSame(found, this.#inUse.read)) await this.#replace(found)
+    } catch (error) {
+      fault = (error as Error).message
+    }
+    if (this.#isStopped) return
+    this.#judge(fault)
+    this.start()
+  }
+
+  async #replace(found: Credentials): Promise<void> {
+    const { logger, url } = this.#options
+    const renewed = checkCredentials(this.#files, found)
+    const problem = await findRegression(this.#inUse, renewed, url)
+    if (problem !== undefined) throw new Error(`the certificate in ${this.#files.cert} ${problem}`)
+    this.#inUse = await prepare(found, renewed, this.#options)
+    logger.info('the node uses a new certificate', { file: this.#files.cert, ends: this.ends })
+    for (const callback of this.#onChange) callback()
+  }
+
+  /** A fault that is gone at the next look came from files that were just being replaced. */
+  #judge(fault: string | undefined): void {
+    const lasts = fault === this.#fault ? fault : undefined
+    if (lasts !== undefined && lasts !== this.#lastingFault) {
+      this.#options.logger.error('the new certificate cannot be used, and the old one stays in use', { why: lasts })
+    }
+    this.#fault = fault
+    this.#lastingFault = lasts
+  }
+}
+
+async function prepare(
+  read: Credentials,
+  checked: CheckedCredentials,
+  { hasPeers }: CertificatesOptions,
+): Promise<InUse> {
+  const problem = hasPeers ? await checkAsClient(checked) : undefined
+  // Problems with dates pass by themselves, or have a warning of their own.
+  return { ...checked, read, clientProblem: problem?.isOfDates ? undefined : problem?.text }
+}
+
+function isSame(one: Credentials, other: Credentials): boolean {
+  return one.cert === other.cert && one.key === other.key && one.ca === other.ca
+}

@@ -1,0 +1,146 @@
+/** Reads the certificate of a node with its key and its CAs, and checks whether they fit together. */
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { MeshError } from '../../../wire/errors.ts'
+import type { TlsConfig } from '../../config/config.ts'
+
+/** What Node's TLS functions take, in PEM. */
+export interface Credentials {
+  readonly cert: string
+  readonly key: string
+  /** Absent: the CAs that Node trusts. */
+  readonly ca?: string
+}
+
+/** When a certificate expires. `what` names the certificate and its file, for operators. */
+export interface Expiry {
+  readonly what: string
+  readonly date: Date
+}
+
+/** Files that fit together. */
+export interface CheckedCredentials {
+  /** Every certificate in `ca` is a trust anchor here, also an intermediate CA. */
+  readonly credentials: Credentials
+  /** The node's own certificate. */
+  readonly leaf: X509Certificate
+  /** The last certificate on the path from the leaf to its root that the files contain. */
+  readonly top: X509Certificate
+  /** Of all certificates that the node depends on. */
+  readonly expiries: readonly Expiry[]
+}
+
+/** OpenSSL's trust settings in DER: `SEQUENCE { SEQUENCE { serverAuth, clientAuth } }`. */
+const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
+
+/** Rejects with MeshError `Validation`, which names the option whose file cannot be read. */
+export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Credentials> {
+  const read = async (option: string, file: string) => {
+    try {
+      return await readFile(file, 'utf8')
+    } catch (cause) {
+      throw new MeshError('Validation', `${option}: ${(cause as Error).message}`, { cause })
+    }
+  }
+  return {
+    cert: await read('tls.cert', cert),
+    key: await read('tls.key', key),
+    ...(ca !== undefined && { ca: await read('tls.ca', ca) }),
+  }
+}
+
+/** Throws MeshError `Validation` when the files do not fit together. */
+export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credentials): CheckedCredentials {
+  const chain = certificatesIn('tls.cert', files.cert, cert)
+  const leaf = chain[0]!
+  if (!leaf.checkPrivateKey(keyIn(files.key, key))) {
+    throw new MeshError('Validation', `tls.key: the key in ${files.key} does not belong to ${files.cert}`)
+  }
+  const cas = ca === undefined ? [] : certificatesIn('tls.ca', files.ca!, ca)
+  const path = pathOf(leaf, cas, chain.slice(1))
+  const anchors = path.filter((each) => cas.includes(each))
+  if (ca !== undefined && anchors.length === 0) {
+    throw new MeshError('Validation', `tls.ca: no authority in ${files.ca} has signed the certificate in ${files.cert}`)
+  }
+  const ofCa = (file: string) => (each: X509Certificate) => ({
+    what: `the CA certificate '${subjectOf(each)}' in ${file}`,
+    date: expiryOf(each),
+  })
+  // Of two copies of a certificate OpenSSL keeps the first.
+  const trusted = [...cas.filter((each) => !isRoot(each)).map(asTrustAnchor), ca].join('')
+  return {
+    credentials: { cert, key, ...(ca !== undefined && { ca: trusted }) },
+    leaf,
+    top: path.at(-1)!,
+    expiries: [
+      { what: `the certificate in ${files.cert}`, date: expiryOf(leaf) },
+      ...chain.slice(1).map(ofCa(files.cert)),
+      ...anchors.filter(({ raw }) => !raw.equals(leaf.raw)).map(ofCa(files.ca!)),
+    ],
+  }
+}
+
+function certificatesIn(option: string, file: string, pem: string): X509Certificate[] {
+  const blocks = pem.match(/-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs) ?? []
+  try {
+    if (blocks.length > 0) return blocks.map((block) => new X509Certificate(block))
+  } catch {
+    // The text below says the same.
+  }
+  throw new MeshError('Validation', `${option}: ${file} holds no certificate in PEM`)
+}
+
+function keyIn(file: string, pem: string): KeyObject {
+  try {
+    return createPrivateKey(pem)
+  } catch (cause) {
+    throw new MeshError('Validation', `tls.key: ${file} holds no private key in PEM, or one with a password`, { cause })
+  }
+}
+
+/**
+ * Returns the leaf and its issuers, as far as they are known. As in OpenSSL, trusted CAs come before intermediates, and
+ * a renewed CA before its older certificate.
+ */
+function pathOf(
+  leaf: X509Certificate,
+  cas: readonly X509Certificate[],
+  intermediates: readonly X509Certificate[],
+): X509Certificate[] {
+  const newestFirst = [...cas].sort((one, other) => expiryOf(other).getTime() - expiryOf(one).getTime())
+  // CAs may have signed each other, so each certificate is used once.
+  const unused = new Set([...newestFirst, ...intermediates.filter((each) => !isRoot(each))])
+  const path = [leaf]
+  for (;;) {
+    const last = path.at(-1)!
+    const issuer = [...unused].find((each) => last.checkIssued(each) && last.verify(each.publicKey))
+    if (issuer === undefined) return path
+    path.push(issuer)
+    if (isRoot(issuer)) return path
+    unused.delete(issuer)
+  }
+}
+
+/**
+ * OpenSSL ends a chain only at a root, or at a certificate with trust settings. The option `allowPartialTrustChain` would
+ * have the same effect, but Node's TLS servers ignore it.
+ */
+function asTrustAnchor(ca: X509Certificate): string {
+  const lines = Buffer.concat([ca.raw, TRUSTED_FOR_TLS])
+    .toString('base64')
+    .replace(/.{64}(?=.)/g, '$&\n')
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}\n-----END TRUSTED CERTIFICATE-----\n`
+}
+
+function isRoot(certificate: X509Certificate): boolean {
+  return certificate.checkIssued(certificate)
+}
+
+function expiryOf({ validTo }: X509Certificate): Date {
+  return new Date(validTo)
+}
+
+function subjectOf({ subject }: X509Certificate): string {
+  // The subject is undefined if it is empty.
+  return (subject ?? '').replaceAll('\n', ', ')
+}

@@ -1,0 +1,108 @@
+/**
+ * Tries a certificate before the node uses it. The node shakes hands with itself, in memory, so OpenSSL applies all of
+ * its rules: dates, key usage, key size, name constraints.
+ *
+ * The checks are separate, because the certificate in use may fail one for a good reason. For example, a node without
+ * `ca` does not know the private CA that its clients trust. That must not let an expired renewal pass.
+ */
+import { duplexPair } from 'node:stream'
+import { type ConnectionOptions, checkServerIdentity, connect, createServer, type TLSSocket } from 'node:tls'
+import { hostOf } from '../../config/address.ts'
+import type { CheckedCredentials, Credentials } from './credentials.ts'
+
+export interface Problem {
+  /** Continues the sentence "the certificate …". */
+  readonly text: string
+  /** The certificate has expired, or is not valid yet. */
+  readonly isOfDates: boolean
+}
+
+type Check = (checked: CheckedCredentials) => Promise<Problem | undefined> | Problem | undefined
+
+const DATE_ERRORS = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']
+
+/** Returns the problem of the first check that `renewed` fails and `current` passes. `url` is the node's own. */
+export async function findRegression(
+  current: CheckedCredentials,
+  renewed: CheckedCredentials,
+  url: string | undefined,
+): Promise<string | undefined> {
+  const checks: Check[] = [checkHandshake, checkValidity, checkTrust, (each) => checkHost(each, url), checkAsClient]
+  for (const check of checks) {
+    const problem = await check(renewed)
+    if (problem !== undefined && (await check(current)) === undefined) return problem.text
+  }
+  return undefined
+}
+
+/** With a client that verifies nothing. */
+async function checkHandshake({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
+  return problemOf('fails a TLS handshake', (await shakeHands(credentials, {})).failure)
+}
+
+/** With a client that trusts whoever has signed the certificate. */
+async function checkValidity({ credentials, top }: CheckedCredentials): Promise<Problem | undefined> {
+  const { ofServer } = await shakeHands(credentials, { ca: top.toString(), allowPartialTrustChain: true })
+  return problemOf('would be refused by clients', ofServer)
+}
+
+/** With a client that trusts what the node trusts. */
+async function checkTrust({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
+  const { ofServer } = await shakeHands(credentials, credentials)
+  return problemOf('would not be trusted by clients and members', ofServer)
+}
+
+function checkHost({ leaf }: CheckedCredentials, url: string | undefined): Problem | undefined {
+  if (url === undefined) return undefined
+  const host = hostOf(url)
+  return problemOf(`is not for the host ${host}`, checkServerIdentity(host, leaf.toLegacyObject())?.message)
+}
+
+/** With `ca`, members verify the certificate of a node that dials them. */
+export async function checkAsClient({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
+  if (credentials.ca === undefined) return undefined
+  const { ofClient } = await shakeHands(credentials, credentials)
+  const hint = ofClient === 'INVALID_PURPOSE' ? ', since its extended key usage lacks clientAuth' : ''
+  return problemOf(`is refused by the members that this node dials${hint}`, ofClient)
+}
+
+function problemOf(what: string, why: string | undefined): Problem | undefined {
+  return why === undefined ? undefined : { text: `${what} (${why})`, isOfDates: DATE_ERRORS.includes(why) }
+}
+
+/** Why the handshake has failed, and why each side's certificate was not verified. */
+interface Outcome {
+  readonly failure?: string
+  readonly ofServer: string | undefined
+  readonly ofClient: string | undefined
+}
+
+async function shakeHands(server: Credentials, client: ConnectionOptions): Promise<Outcome> {
+  const [serverEnd, clientEnd] = duplexPair()
+  try {
+    const [accepted, dialed] = await Promise.all([
+      new Promise<TLSSocket>((resolve, reject) => {
+        createServer({ ...server, requestCert: true, rejectUnauthorized: false }, resolve)
+          .on('tlsClientError', reject)
+          .emit('connection', serverEnd)
+      }),
+      new Promise<TLSSocket>((resolve, reject) => {
+        const options = { ...client, rejectUnauthorized: false, checkServerIdentity: () => undefined }
+        const socket = connect({ ...options, socket: clientEnd }, () => resolve(socket)).on('error', reject)
+      }),
+    ])
+    return { ofServer: verificationError(dialed), ofClient: verificationError(accepted) }
+  } catch (error) {
+    // The message of an error of OpenSSL has an address in memory, which would make one problem look like many.
+    const { reason, message } = error as Error & { reason?: string }
+    const failure = reason ?? message
+    return { failure, ofServer: failure, ofClient: failure }
+  } finally {
+    serverEnd.destroy()
+    clientEnd.destroy()
+  }
+}
+
+function verificationError({ authorized, authorizationError }: TLSSocket): string | undefined {
+  return authorized ? undefined : String(authorizationError)
+}

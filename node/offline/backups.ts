@@ -1,0 +1,76 @@
+/** Verifies backups, and makes one from the data directory of a node that does not run, on the real disk. */
+import { InvariantError } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { readContents } from '../backup/contents.ts'
+import { backupOfStorage } from '../backup/stopped-node.ts'
+import { systemClock } from '../base/clock.ts'
+import { packageVersion } from '../base/version.ts'
+import { GROUP } from '../core/core.ts'
+import { IdentityError } from '../storage/errors.ts'
+import { nodeFiles } from '../storage/files/node-files.ts'
+import { makePrivateCopy, type PrivateCopy } from '../storage/files/private-copy.ts'
+import { checkDataDirectory, type NodeStorage, openStorage, storagePlaces } from '../storage/open-storage.ts'
+import { readLogIdentity } from '../storage/start/log-identity.ts'
+import { LevelStore } from '../storage/store/level-store.ts'
+
+export interface BackupVerification {
+  /** False if the cluster runs a later release. Then only the checksums were verified. */
+  readonly isStateVerified: boolean
+  /** Number of log entries that messages refer to, and that the backup lacks. */
+  readonly missingEntries: number
+}
+
+/** Reads a backup as a restore would, and writes nothing. Rejects if a restore would refuse it. Errors call it `name`. */
+export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {
+  const { state } = await readContents({ name, parts }, GROUP.id)
+  return { isStateVerified: state !== undefined, missingEntries: state?.missingEntries ?? 0 }
+}
+
+/**
+ * Gives the bytes of a backup of all that a stopped node has. The other nodes may have confirmed newer messages. The
+ * directory is not changed. A directory with a damaged log is refused, unless `acceptLoss` is set.
+ */
+export async function* backupNode(dataDir: string, { acceptLoss = false } = {}): AsyncGenerator<Uint8Array, void> {
+  await checkDataDirectory(nodeFiles, dataDir)
+  const copy = await makePrivateCopy(dataDir, openStore)
+  try {
+    const storage = await openCopy(copy, dataDir)
+    try {
+      const [damage] = storage.report.damages
+      if (damage !== undefined && !acceptLoss) {
+        const place = `${damage.file.replace(copy.dataDir, dataDir)}, offset ${damage.offset}`
+        const advice = 'take the directory of another node, or back up the rest with --accept-loss'
+        throw new MeshError('Precondition', `the log is damaged (${place}: ${damage.what}): ${advice}`)
+      }
+      yield* backupOfStorage({ storage, dataDir, group: GROUP, release: packageVersion(), wallNow: Date.now })
+    } finally {
+      await storage.close()
+    }
+  } finally {
+    await copy.close()
+  }
+}
+
+function openStore(directory: string): Promise<LevelStore> {
+  return LevelStore.open({ files: nodeFiles, directory })
+}
+
+async function openCopy({ dataDir, files }: PrivateCopy, original: string): Promise<NodeStorage> {
+  const hasLog = (await files.list(dataDir)).includes('wal')
+  const identity = hasLog ? await readLogIdentity(files, storagePlaces(dataDir).log) : undefined
+  if (identity === undefined) throw new IdentityError('IdentityMissing', `${original} has no log that can be read`)
+  return openStorage({
+    files,
+    dataDir,
+    nodeId: identity.nodeId,
+    mintIncarnation() {
+      throw new InvariantError('a directory with a log has an incarnation')
+    },
+    openStore,
+    group: GROUP,
+    alone: false,
+    acceptLoss: true,
+    clock: systemClock,
+    wallNow: Date.now,
+  })
+}

@@ -1,0 +1,22 @@
+/** Inspects or repairs the data directory of a node that does not run, on the real disk. */
+
+import { systemClock } from '../base/clock.ts'
+import { whyUnreadable } from '../checkpointing/read-checkpoint.ts'
+import { GROUP } from '../core/core.ts'
+import { nodeFiles } from '../storage/files/node-files.ts'
+import { type RepairReport, repair } from '../storage/repair.ts'
+import { LevelStore } from '../storage/store/level-store.ts'
+
+/** Without `acceptLoss` it only reports. Throws the storage's errors, such as `DirectoryInUse` while a node runs on the directory. */
+export function repairNode(dataDir: string, { acceptLoss = false } = {}): Promise<RepairReport> {
+  return repair({
+    files: nodeFiles,
+    dataDir,
+    openStore: (directory) => LevelStore.open({ files: nodeFiles, directory }),
+    group: GROUP,
+    clock: systemClock,
+    wallNow: Date.now,
+    acceptLoss,
+    whyUnreadable,
+  })
+}

@@ -1,0 +1,35 @@
+/** Makes the data directory of a member of a new cluster from a backup, on the real disk. */
+import { type RestoreReport, restore } from '../backup/restore.ts'
+import { systemClock } from '../base/clock.ts'
+import { GROUP } from '../core/core.ts'
+import { nodeFiles } from '../storage/files/node-files.ts'
+import { LevelStore } from '../storage/store/level-store.ts'
+
+export interface RestoreNodeOptions {
+  /** The file that `meshmq backup` or `client.admin.backup` has made: its path, or a stream of its bytes. */
+  readonly file: string | AsyncIterable<Uint8Array>
+  /** The member whose directory is made, one of `cluster`. */
+  readonly id: string
+  /** All members of the new cluster with their addresses, alike for each of them. */
+  readonly cluster: Readonly<Record<string, string>>
+  /** Must be missing or empty. It may be a mount point or a link, and keeps its owner and mode. */
+  readonly dataDir: string
+}
+
+/**
+ * Call it once for each member, on its machine. The nodes then start from their directories as usual. Rejects if the file is
+ * damaged; the directory is as before then.
+ */
+export function restoreNode({ file, id, cluster, dataDir }: RestoreNodeOptions): Promise<RestoreReport> {
+  return restore({
+    file,
+    id,
+    cluster,
+    dataDir,
+    files: nodeFiles,
+    openStore: (directory) => LevelStore.open({ files: nodeFiles, directory }),
+    group: GROUP,
+    clock: systemClock,
+    wallNow: Date.now,
+  })
+}

@@ -1,0 +1,188 @@
+/** Encodes volatile requests, replies and notes between nodes. Those of one turn go into one parcel, as a MessagePack array. */
+import { type ErrorCode, isErrorCode } from '../../wire/errors.ts'
+import { encodeRows, isRows } from '../../wire/frames/rows.ts'
+import { readThrownFacts, type ThrownFacts } from '../../wire/frames/session.ts'
+import { readValue } from '../../wire/values/value-reader.ts'
+
+/** A request on its way to a responder's node. */
+export interface VolatileRequest {
+  readonly asker: number
+  readonly request: number
+  /** The reply must bring the same nonce, or it is ignored. */
+  readonly nonce: number
+  readonly responder: number
+  /** Epoch of the responder's attachment, as far as the sender knew it. It shows which of the two nodes is behind. */
+  readonly epoch: number
+  /** The node that waits for the reply, if another one has sent the request on; '' otherwise. */
+  readonly origin: string
+  readonly topic: string
+  readonly message: Uint8Array
+}
+
+export interface VolatileReply {
+  readonly asker: number
+  readonly request: number
+  /** The nonce that came with the request. */
+  readonly nonce: number
+  readonly message: Uint8Array | null
+  /** What went wrong, if the message is null. */
+  readonly code?: ErrorCode
+  readonly error?: string
+  /** Only with the code `Remote`. */
+  readonly thrown?: ThrownFacts
+  /** No responder has seen the request, so another one may be tried. */
+  readonly unseen?: boolean
+  /** The node that waited for the reply has checked it, and sends it on because the asker has moved. */
+  readonly checked?: boolean
+  /** Epoch of the asker's attachment to which the reply was sent on. Absent when the reply goes where the request came from. */
+  readonly epoch?: number
+}
+
+/** What nodes tell each other. Notes stay in order with requests and replies. */
+export type VolatileNote =
+  /** The asker has moved to the receiver of this note. That node waits for the reply from now on. */
+  | {
+      readonly type: 'waits'
+      readonly asker: number
+      readonly request: number
+      readonly nonce: number
+      readonly topic: string
+      /** Null when the request has been sent for the last time. */
+      readonly message: Uint8Array | null
+      readonly remainingMs: number
+      readonly attempts: number
+      readonly responder: number
+      /** The node where the responder is or was; '' while none was picked. */
+      readonly node: string
+    }
+  /** The sender is about to stop: no more requests (1), no more replies (2). */
+  | { readonly type: 'parting'; readonly stage: PartingStage }
+  /** Confirms `parting`, after all that was sent before. */
+  | { readonly type: 'partingSeen'; readonly stage: PartingStage }
+  /** The sender's disk is nearly full, or has room again. The note is repeated while the disk is nearly full. */
+  | { readonly type: 'disk'; readonly isFull: boolean }
+
+export type PartingStage = 1 | 2
+
+export function encodeRequests(requests: readonly VolatileRequest[]): Uint8Array {
+  return encodeRows(
+    requests.map((r) => [r.asker, r.request, r.nonce, r.responder, r.topic, r.message, r.epoch, r.origin]),
+  )
+}
+
+/** Throws RangeError or a MessagePack error. */
+export function decodeRequests(payload: Uint8Array): VolatileRequest[] {
+  return rows(payload).map(([asker, request, nonce, responder, topic, message, epoch, origin]) => {
+    if (!(message instanceof Uint8Array)) throw new RangeError('a request without a message')
+    return {
+      asker: count(asker),
+      request: count(request),
+      nonce: count(nonce),
+      responder: count(responder),
+      topic: text(topic),
+      message,
+      epoch: count(epoch),
+      origin: text(origin),
+    }
+  })
+}
+
+export function encodeReplies(replies: readonly VolatileReply[]): Uint8Array {
+  return encodeRows(
+    replies.map((r) => [
+      r.asker,
+      r.request,
+      r.nonce,
+      r.message,
+      r.code ?? null,
+      r.error ?? null,
+      !!r.unseen,
+      !!r.checked,
+      r.epoch ?? 0,
+      // A node that does not know this column ignores it.
+      ...(r.thrown === undefined ? [] : [r.thrown]),
+    ]),
+  )
+}
+
+/** Throws RangeError or a MessagePack error. */
+export function decodeReplies(payload: Uint8Array): VolatileReply[] {
+  return rows(payload).map(([asker, request, nonce, message, code, error, unseen, checked, epoch, thrown]) => ({
+    asker: count(asker),
+    request: count(request),
+    nonce: count(nonce),
+    message: message instanceof Uint8Array ? message : null,
+    code: isErrorCode(code) ? code : undefined,
+    error: typeof error === 'string' ? error : undefined,
+    unseen: unseen === true,
+    checked: checked === true,
+    epoch: count(epoch) === 0 ? undefined : count(epoch),
+    thrown: thrown === undefined ? undefined : readThrownFacts(thrown),
+  }))
+}
+
+export function encodeNotes(notes: readonly VolatileNote[]): Uint8Array {
+  return encodeRows(
+    notes.map((note) =>
+      note.type === 'waits'
+        ? [
+            note.type,
+            note.asker,
+            note.request,
+            note.nonce,
+            note.topic,
+            note.message,
+            Math.ceil(note.remainingMs),
+            note.attempts,
+            note.responder,
+            note.node,
+          ]
+        : note.type === 'disk'
+          ? [note.type, note.isFull]
+          : [note.type, note.stage],
+    ),
+  )
+}
+
+/** Throws RangeError or a MessagePack error. */
+export function decodeNotes(payload: Uint8Array): VolatileNote[] {
+  return rows(payload).map((row) => {
+    const [type] = row
+    if (type === 'parting' || type === 'partingSeen') {
+      const [, stage] = row
+      if (stage !== 1 && stage !== 2) throw new RangeError('a parting has two stages')
+      return { type, stage }
+    }
+    if (type === 'disk') return { type, isFull: row[1] === true }
+    if (type !== 'waits') throw new RangeError('a note of unknown type')
+    const [, asker, request, nonce, topic, message, remainingMs, attempts, responder, node] = row
+    return {
+      type,
+      asker: count(asker),
+      request: count(request),
+      nonce: count(nonce),
+      topic: text(topic),
+      message: message instanceof Uint8Array ? message : null,
+      remainingMs: count(remainingMs),
+      attempts: count(attempts),
+      responder: count(responder),
+      node: text(node),
+    }
+  })
+}
+
+function rows(payload: Uint8Array): unknown[][] {
+  const value = readValue(payload)
+  if (!isRows(value)) throw new RangeError('not a list of rows')
+  return value
+}
+
+function count(value: unknown): number {
+  if (!Number.isSafeInteger(value) || (value as number) < 0) throw new RangeError('not a non-negative integer')
+  return value as number
+}
+
+function text(value: unknown): string {
+  if (typeof value !== 'string') throw new RangeError('not a text')
+  return value
+}

@@ -1,0 +1,47 @@
+/**
+ * Requests that no responder takes at the moment, although there was one until just now. Each is tried again at short
+ * intervals. They are some of the requests that wait for a reply, and bounded with them. How long a request is held,
+ * and what the asker hears, is decided in requests.ts.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { every } from '../base/clock.ts'
+import type { Waiting } from './waiting-requests.ts'
+
+/** Between two attempts, milliseconds. */
+const LOOK_MS = 20
+
+export class HeldRequests {
+  readonly #clock: Clock
+  /** Returns true when the request need not be held any longer. */
+  readonly #retry: (asker: number, request: number, waiting: Waiting) => boolean
+  readonly #held = new Map<Waiting, readonly [asker: number, request: number]>()
+  #endLooks: (() => void) | undefined
+
+  constructor(clock: Clock, retry: (asker: number, request: number, waiting: Waiting) => boolean) {
+    this.#clock = clock
+    this.#retry = retry
+  }
+
+  hold(asker: number, request: number, waiting: Waiting): void {
+    this.#held.set(waiting, [asker, request])
+    this.#endLooks ??= every(this.#clock, LOOK_MS, () => this.#look())
+  }
+
+  stop(): void {
+    this.#held.clear()
+    this.#rest()
+  }
+
+  #look(): void {
+    for (const [waiting, [asker, request]] of this.#held) {
+      if (this.#retry(asker, request, waiting)) this.#held.delete(waiting)
+    }
+    this.#rest()
+  }
+
+  #rest(): void {
+    if (this.#held.size > 0) return
+    this.#endLooks?.()
+    this.#endLooks = undefined
+  }
+}

@@ -1,0 +1,21 @@
+/**
+ * Checks conditions that must always hold. A broken invariant means that this program, or the data that it trusts, is
+ * wrong. Going on could destroy more data, so the process ends, and no code handles the error.
+ *
+ * Bad input and failures of disk or network are not broken invariants. They are return values or rejections.
+ */
+
+/** An invariant does not hold. Code may catch this error only to stop the process. */
+export class InvariantError extends Error {
+  override readonly name = 'InvariantError'
+}
+
+/** Whether the error is a broken invariant, of raft/ or of node/machine/. Each has a class of its own, so the name decides. */
+export function isInvariantError(error: unknown): boolean {
+  return error instanceof Error && error.name === 'InvariantError'
+}
+
+/** Throws InvariantError unless `condition` holds. Pass a function if the text is expensive to build. */
+export function invariant(condition: unknown, message: string | (() => string)): asserts condition {
+  if (!condition) throw new InvariantError(typeof message === 'string' ? message : message())
+}

@@ -1,0 +1,210 @@
+/**
+ * The members of the cluster: the value, its bytes in a log entry, and the history of memberships in the log (§6).
+ * raft/roles/membership-change.ts makes the changes.
+ *
+ * A member is a pair (id, incarnation). An emptied directory under a known id is a different member, so nobody relies
+ * on the promises that it has forgotten (trap 19). The newest membership of the log is in force as soon as it is held,
+ * committed or not. If the log is cut before it, the former membership is in force again (trap 18).
+ */
+import { invariant } from './invariant.ts'
+import type { Electorate } from './quorum.ts'
+import type { Entry, Incarnation, LogIndex, NodeId } from './types.ts'
+import { EntryType } from './types.ts'
+
+export interface Member {
+  readonly id: NodeId
+  readonly incarnation: Incarnation
+}
+
+export interface Membership extends Electorate<Member> {
+  /** Created once, by the leader that wrote entry 1. */
+  readonly clusterId: string
+  /** Learners get the log and answer vote requests (trap 17). They never count and never campaign. */
+  readonly learners: readonly Member[]
+  /** The version of the rules by which the state machine applies the entries after this one. Absent: the first version. */
+  readonly machineVersion?: number
+}
+
+/** All members that get the log. An id that is both voter and outgoing voter appears twice. */
+export function allMembers(membership: Membership): readonly Member[] {
+  return [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
+}
+
+export function isSameMember(one: Member, other: Member): boolean {
+  return one.id === other.id && one.incarnation === other.incarnation
+}
+
+export function isAmong(members: readonly Member[], member: Member): boolean {
+  return members.some((other) => isSameMember(member, other))
+}
+
+/** Whether exactly this incarnation counts in elections and commits. */
+export function isVoter(membership: Membership, member: Member): boolean {
+  return isAmong(membership.voters, member) || isAmong(membership.votersOutgoing, member)
+}
+
+/** Whether this id is listed, but only under other incarnations (trap 19). */
+export function isImpostor(membership: Membership, { id, incarnation }: Member): boolean {
+  const known = allMembers(membership).filter((member) => member.id === id)
+  return known.length > 0 && !known.some((member) => member.incarnation === incarnation)
+}
+
+/**
+ * The format without a machine version. Programs that know only this format stop at any other, before they apply
+ * anything.
+ */
+const FIRST_FORMAT_VERSION = 1
+/** The newest format. It is on disk and on the wire: keep a reader for the former formats when you change it. */
+const FORMAT_VERSION = 2
+
+/**
+ * Format version u8; machine version u16, from format 2 on; cluster id; then three lists, each a u16 count followed by
+ * id and incarnation of each member. A text is a u16 length followed by UTF-8.
+ */
+export function encodeMembership(membership: Membership): Uint8Array {
+  const lists = [membership.voters, membership.votersOutgoing, membership.learners]
+  const { machineVersion } = membership
+  const bytes: number[] = [machineVersion === undefined ? FIRST_FORMAT_VERSION : FORMAT_VERSION]
+  if (machineVersion !== undefined) putUint16(bytes, machineVersion)
+  putText(bytes, membership.clusterId)
+  for (const list of lists) {
+    putUint16(bytes, list.length)
+    for (const member of list) {
+      putText(bytes, member.id)
+      putText(bytes, member.incarnation)
+    }
+  }
+  return Uint8Array.from(bytes)
+}
+
+function putUint16(bytes: number[], value: number): void {
+  invariant(value <= 0xffff, () => `membership: ${value} does not fit in 16 bits`)
+  bytes.push(value & 0xff, value >> 8)
+}
+
+function putText(bytes: number[], text: string): void {
+  const encoded = new TextEncoder().encode(text)
+  putUint16(bytes, encoded.length)
+  for (const byte of encoded) bytes.push(byte)
+}
+
+/**
+ * Throws InvariantError if the bytes have another version or shape. The log is checksummed, so such bytes are not
+ * damaged but were written this way.
+ */
+export function decodeMembership(data: Uint8Array): Membership {
+  const reader = new Reader(data)
+  const version = reader.uint8()
+  const isKnown = version === FIRST_FORMAT_VERSION || version === FORMAT_VERSION
+  invariant(isKnown, () => `membership: format ${version} is unknown to this program`)
+  const raised = version === FORMAT_VERSION && { machineVersion: reader.uint16() }
+  const clusterId = reader.text()
+  const voters = reader.members()
+  const votersOutgoing = reader.members()
+  const learners = reader.members()
+  reader.end()
+  invariant(voters.length > 0, 'membership: without voters')
+  return { clusterId, voters, votersOutgoing, learners, ...raised }
+}
+
+class Reader {
+  readonly #data: Uint8Array
+  #at = 0
+
+  constructor(data: Uint8Array) {
+    this.#data = data
+  }
+
+  #take(length: number): Uint8Array {
+    const start = this.#at
+    this.#at += length
+    invariant(this.#at <= this.#data.length, 'membership: ends too early')
+    return this.#data.subarray(start, this.#at)
+  }
+
+  uint8(): number {
+    return this.#take(1)[0]!
+  }
+
+  uint16(): number {
+    const bytes = this.#take(2)
+    return bytes[0]! | (bytes[1]! << 8)
+  }
+
+  text(): string {
+    return new TextDecoder().decode(this.#take(this.uint16()))
+  }
+
+  members(): Member[] {
+    const members: Member[] = []
+    for (let left = this.uint16(); left > 0; left--) members.push({ id: this.text(), incarnation: this.text() })
+    return members
+  }
+
+  end(): void {
+    invariant(this.#at === this.#data.length, 'membership: bytes are left over')
+  }
+}
+
+/**
+ * The memberships that the log holds, newest last, and the one that was in force at its base.
+ *
+ * Invariants:
+ * 1. Indexes rise.
+ * 2. Each of these entries is of type membership.
+ */
+export class MembershipHistory {
+  readonly #held: { readonly entry: Entry; readonly membership: Membership }[] = []
+
+  /** Undefined until entry 1 is held. */
+  get current(): Membership | undefined {
+    return this.#held.at(-1)?.membership
+  }
+
+  /** The membership before the current one, if the log still holds it. */
+  get former(): Membership | undefined {
+    return this.#held.at(-2)?.membership
+  }
+
+  /** Index of the current membership; 0 until entry 1 is held. */
+  get currentIndex(): LogIndex {
+    return this.#held.at(-1)?.entry.index ?? 0
+  }
+
+  adopt(entry: Entry): void {
+    const newest = this.currentIndex
+    invariant(entry.index > newest, () => `invariant 1: membership ${entry.index} after ${newest}`)
+    invariant(entry.type === EntryType.membership, () => `invariant 2: entry ${entry.index} is not a membership`)
+    this.#held.push({ entry, membership: decodeMembership(entry.data) })
+  }
+
+  /** The entry of the membership that was in force when the log ended at `index`. */
+  entryAt(index: LogIndex): Entry | undefined {
+    return this.#held.findLast(({ entry }) => entry.index <= index)?.entry
+  }
+
+  /**
+   * The log has forgotten everything up to `index`. Of its memberships up to there, only the one that was in force
+   * stays.
+   */
+  compact(index: LogIndex): void {
+    const inForce = this.#held.findLastIndex(({ entry }) => entry.index <= index)
+    if (inForce > 0) this.#held.splice(0, inForce)
+  }
+
+  /** The log continues after a checkpoint. `entry` is the membership that was in force there. */
+  reset(entry: Entry): void {
+    this.#held.length = 0
+    this.adopt(entry)
+  }
+
+  /**
+   * The log was cut at `index`, so its memberships from there on are no longer valid (trap 18). Returns true if there
+   * were any.
+   */
+  truncateFrom(index: LogIndex): boolean {
+    const before = this.#held.length
+    while (this.currentIndex >= index) this.#held.pop()
+    return this.#held.length < before
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * The options of one member, and the numbers that tune it. Times are in ticks; the driver decides how long a tick is.
+ */
+import type { RecoveredLog, SnapshotMark } from './ports.ts'
+import type { Incarnation, NodeId } from './types.ts'
+
+export interface RaftTuning {
+  /** A follower campaigns after this many ticks without a leader, or up to twice as many, at random. */
+  readonly electionTicks: number
+  readonly heartbeatTicks: number
+  /** The most data in one append. A single entry that is larger is sent alone (trap 45). */
+  readonly appendBytesMax: number
+  /** The most unanswered data per peer. Beyond it the leader waits for answers (trap 13). */
+  readonly inflightBytesMax: number
+  /** Entries kept in memory for slow peers and readers. Entries that are not applied yet may take up to twice as much. */
+  readonly cacheBytesMax: number
+  /**
+   * How long a leader may wait for the next append to carry a new commit index. Then it tells the index alone. A peer
+   * that awaits the index is told at once (Raft.awaited).
+   */
+  readonly commitNoticeTicks: number
+  /** The most data in a leader's uncommitted entries. Beyond it the leader refuses proposals (trap 44). */
+  readonly uncommittedBytesMax: number
+}
+
+/** For a tick of 10 ms: heartbeat 100 ms, election 600–1200 ms. */
+export const RAFT_DEFAULTS: RaftTuning = {
+  electionTicks: 60,
+  heartbeatTicks: 10,
+  appendBytesMax: 256 * 1024,
+  inflightBytesMax: 4 * 1024 * 1024,
+  cacheBytesMax: 64 * 1024 * 1024,
+  commitNoticeTicks: 0,
+  uncommittedBytesMax: 32 * 1024 * 1024,
+}
+
+export interface RaftOptions {
+  readonly id: NodeId
+  /** The incarnation of this node's data directory. */
+  readonly incarnation: Incarnation
+  /** The ids of all configured members, this one included, in any order. Used only until the log names the members. */
+  readonly memberIds: readonly NodeId[]
+  readonly recovered: RecoveredLog
+  /** The checkpoint from which the state machine was restored. The log must reach it, and commits continue after it. */
+  readonly checkpoint?: SnapshotMark
+  /** Not 0 if this node may have forgotten promises that it had synced. The number identifies the loss (raft/roles/doubt.ts). */
+  readonly doubt?: number
+  /**
+   * True if the data directory has belonged to a cluster. If the log is empty all the same, it was lost, and this node
+   * must not found a new cluster.
+   */
+  readonly founded?: boolean
+  /** Returns a random number, uniform in [0, 1). */
+  readonly random: () => number
+  /** Called once in a cluster's life, by the leader that wins the first election. */
+  readonly mintClusterId: () => string
+  /**
+   * Returns the machine version of a new cluster. Called together with `mintClusterId`. Without this function, or if it
+   * returns undefined, the cluster begins with the first version.
+   */
+  readonly foundingMachineVersion?: () => number | undefined
+  readonly tuning?: Partial<RaftTuning>
+}

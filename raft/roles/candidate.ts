@@ -1,0 +1,145 @@
+/**
+ * How a member becomes leader: the pre-vote, the vote, and the one election that founds a cluster (§5.2;
+ * dissertation §9.6).
+ *
+ * The vote of a member in doubt counts only if all voters grant their votes (doubt.ts). When a leader hands over its
+ * leadership, the new candidate skips the pre-vote, since the leader's request is better evidence (dissertation §3.10).
+ *
+ * The first election of a cluster must be unanimous: every configured member must answer, with an empty log and the
+ * same list of members. So two halves of the members cannot found two clusters, and the winner knows the incarnation of
+ * every member for entry 1.
+ *
+ * The functions return true if the election is won. raft.ts then makes this node the leader.
+ */
+
+import { isSameMember, isVoter, type Member } from '../base/membership.ts'
+import type { VoteResponse } from '../base/message.ts'
+import { type VoteResult, voteResult } from '../base/quorum.ts'
+import type { RaftState, Vote } from '../state/state.ts'
+import { countedVote } from './doubt.ts'
+import { senderOf } from './follower.ts'
+
+/** Starts a campaign, because the election timer has run out. */
+export function campaign(state: RaftState): void {
+  if (!state.mayCampaign) {
+    // This node cannot replace the leader, but it must stop following it, since the others need this node's vote.
+    state.becomeFollower(state.term)
+    state.timer.calm()
+    return
+  }
+  state.becomePreCandidate()
+  // A pre-vote promises nothing, so this node counts its own at once, without a sync.
+  voteForSelf(state)
+  requestVotes(state, { isPre: true })
+  concludePreVote(state)
+}
+
+/**
+ * The leader hands over its leadership to this member, which asks for votes at once. Nothing happens if this member
+ * could not win, or no longer follows that leader.
+ */
+export function takeOver(state: RaftState, leader: Member): void {
+  const { doubt, mayCampaign, role } = state
+  if (role !== 'follower' || !mayCampaign || doubt !== 0 || state.leader !== leader.id) return
+  state.becomePreCandidate()
+  state.becomeCandidate()
+  requestVotes(state, { isTransfer: true })
+}
+
+/**
+ * Handles a vote or a refusal of the current term, or an answer to the pre-vote that is under way. An answer to a
+ * request from before this node's doubt does not count (doubt.ts). Returns true if the answer wins the election.
+ */
+export function handleVoteResponse(state: RaftState, message: VoteResponse): boolean {
+  if (state.role !== (message.pre ? 'preCandidate' : 'candidate')) return false
+  // The vote may have been given to a longer log, part of which this node has lost since.
+  if (message.asked !== state.doubt) return false
+  const isOfFormerRound = message.pre && message.granted && message.term !== state.term + 1
+  if (isOfFormerRound) return false
+  const { granted, doubt } = message
+  recordVote(state, { voter: senderOf(message), granted, doubt })
+  if (!message.pre) return isElected(state)
+  concludePreVote(state)
+  return false
+}
+
+/**
+ * This node's vote for itself is synced, so it counts now (trap 4 holds for votes too). Returns true if it wins the
+ * election.
+ */
+export function countOwnVote(state: RaftState): boolean {
+  voteForSelf(state)
+  return isElected(state)
+}
+
+function voteForSelf(state: RaftState): void {
+  recordVote(state, { voter: state.self, granted: true, doubt: state.doubt })
+}
+
+/**
+ * A later answer of a voter replaces its earlier one. Answers of members that are not voters are ignored. In a
+ * cluster's first election the id alone identifies a voter.
+ */
+function recordVote(state: RaftState, vote: Vote): void {
+  const { membership } = state
+  if (membership !== undefined && !isVoter(membership, vote.voter)) return
+  const isOfOther = ({ voter }: Vote) =>
+    membership === undefined ? voter.id !== vote.voter.id : !isSameMember(voter, vote.voter)
+  state.votes = [...state.votes.filter(isOfOther), vote]
+}
+
+function concludePreVote(state: RaftState): void {
+  const result = tally(state)
+  if (result === 'lost') state.becomeFollower(state.term)
+  if (result !== 'won') return
+  state.becomeCandidate()
+  requestVotes(state, {})
+}
+
+function isElected(state: RaftState): boolean {
+  const result = tally(state)
+  if (result === 'lost') {
+    state.becomeFollower(state.term)
+    state.timer.lose()
+  }
+  return result === 'won'
+}
+
+function tally(state: RaftState): VoteResult {
+  const { votes, membership } = state
+  if (membership !== undefined) {
+    return voteResult(membership, (member) => countedVote(state, member))
+  }
+  const answers = state.memberIds.map((id) => votes.find(({ voter }) => voter.id === id)?.granted)
+  if (answers.includes(false)) return 'lost'
+  return answers.includes(undefined) ? 'pending' : 'won'
+}
+
+interface Campaign {
+  readonly isPre?: boolean
+  readonly isTransfer?: boolean
+}
+
+function requestVotes(state: RaftState, { isPre = false, isTransfer = false }: Campaign): void {
+  const { membership, log } = state
+  const letter = {
+    type: 'voteRequest',
+    pre: isPre,
+    lastIndex: log.lastIndex,
+    lastTerm: log.lastTerm,
+    doubt: state.doubt,
+    ...(membership === undefined && { bootstrap: state.memberIds }),
+    ...(isTransfer && { transfer: true as const }),
+  } as const
+  // A pre-vote request carries the term that its winner would have.
+  const term = isPre ? state.term + 1 : state.term
+  for (const member of electors(state)) if (!state.isSelf(member)) state.send(member, letter, term)
+}
+
+function electors(state: RaftState): readonly Member[] {
+  const { membership } = state
+  if (membership === undefined) {
+    return state.memberIds.map((id) => (id === state.self.id ? state.self : { id, incarnation: '' }))
+  }
+  return [...membership.voters, ...membership.votersOutgoing]
+}

@@ -1,0 +1,185 @@
+/**
+ * How a member handles the messages of a leader or a candidate: it takes entries, answers heartbeats and gives votes
+ * (§5.2–5.4). Members of every role answer vote requests by the same rules, so these rules stand here too.
+ */
+import { invariant } from '../base/invariant.ts'
+import { isSameMember, type Member } from '../base/membership.ts'
+import type { AppendRequest, Heartbeat, Message, ReadRequest, ReadResponse, VoteRequest } from '../base/message.ts'
+import type { LogIndex, NodeId } from '../base/types.ts'
+import type { RaftLog } from '../state/log.ts'
+import type { RaftState } from '../state/state.ts'
+
+/** The member that sent this message. An answer goes to exactly this incarnation. */
+export function senderOf(message: Message): Member {
+  return { id: message.from, incarnation: message.fromIncarnation }
+}
+
+/** Handles an append of the current term's leader (§5.3). The answer waits until the entries that it confirms are synced. */
+export function handleAppend(state: RaftState, message: AppendRequest): void {
+  const { log } = state
+  const { prevIndex, entries } = message
+  if (!isJoining(log, message)) {
+    refuseAppend(state, message)
+    return
+  }
+  if (!takeEntries(state, message)) return
+  const last = Math.max(prevIndex + entries.length, log.baseIndex)
+  // After `last` the two logs may still differ (figure 2, AppendEntries rule 5).
+  log.commitTo(Math.min(message.commit, last))
+  tellHeld(state, senderOf(message), last)
+}
+
+/**
+ * Whether the new entries follow the entries that this log holds. Everything before the base was committed, so the
+ * leader's log has the same entries there, and no terms need to be compared (trap 29). If the leader has another entry
+ * at the base itself, it was elected before the base was committed, and its append is refused.
+ */
+function isJoining(log: RaftLog, { prevIndex, prevTerm, entries }: AppendRequest): boolean {
+  if (prevIndex >= log.baseIndex) return log.termAt(prevIndex) === prevTerm
+  const base = entries[log.baseIndex - prevIndex - 1]
+  return base === undefined || base.term === log.termAt(log.baseIndex)
+}
+
+/**
+ * Tells a leader that this log equals the leader's up to `index`. The answer waits until everything in this log is
+ * synced.
+ */
+export function tellHeld(state: RaftState, leader: Member, index: LogIndex): void {
+  state.send(leader, { type: 'appendResponse', success: true, index, hintIndex: 0, hintTerm: 0, doubt: state.doubt })
+}
+
+/**
+ * Appends the entries that this log does not hold yet. The log is cut only at a real conflict, so that a late, shorter
+ * append cannot shorten it. Returns false if the conflict is with an entry that this node had confirmed: then the log
+ * is an older copy of itself.
+ */
+function takeEntries(state: RaftState, message: AppendRequest): boolean {
+  const { log } = state
+  const held = log.heldOf(message.entries)
+  const first = message.entries[held]
+  if (first === undefined) return true
+  if (first.index <= log.lastIndex) {
+    if (first.index <= state.confirmedCommit) {
+      state.forget(`this node had confirmed entry ${first.index} to ${message.from}, but holds another entry there`)
+      return false
+    }
+    state.truncateFrom(first.index)
+  }
+  state.append(held === 0 ? message.entries : message.entries.slice(held))
+  return true
+}
+
+/**
+ * Refuses an append. The hint names the greatest index at which the logs could agree, so that the leader skips whole
+ * terms (trap 12).
+ */
+function refuseAppend(state: RaftState, message: AppendRequest): void {
+  const { log } = state
+  const hintIndex = log.lastIndexWithTermAtMost(message.prevIndex, message.prevTerm)
+  state.send(senderOf(message), {
+    type: 'appendResponse',
+    success: false,
+    index: message.prevIndex,
+    hintIndex,
+    hintTerm: log.termAt(hintIndex) ?? 0,
+    doubt: state.doubt,
+  })
+}
+
+/** Handles a heartbeat of the current term's leader. The answer leaves at once, since it promises nothing about the disk. */
+export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
+  if (message.trusted !== 0 && message.trusted === state.doubt) state.endDoubt()
+  // The leader's commit index relies on entries that this node has confirmed. A node in doubt may have lost some of them.
+  if (state.doubt === 0 && !takeCommit(state, message)) return
+  state.send(senderOf(message), { type: 'heartbeatResponse', round: message.round, doubt: state.doubt })
+}
+
+/**
+ * Takes over the commit index of a heartbeat. It covers only entries that this node itself had confirmed to the leader,
+ * perhaps before a restart. Returns false if the log ends before that index: then the log is an older copy of itself.
+ *
+ * If the entry at that index is of an earlier term, an older log may hold another entry there. Such entries are
+ * committed by the appends, which compare the logs.
+ */
+function takeCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
+  const { log, term } = state
+  if (commit > log.lastIndex) {
+    state.forget(`this node had confirmed entry ${commit} to ${from}, but its log ends at ${log.lastIndex}`)
+    return false
+  }
+  state.confirmedCommit = Math.max(state.confirmedCommit, commit)
+  if (log.termAt(commit) === term) log.commitTo(commit)
+  return true
+}
+
+/** Refuses a read request, since only a leader can answer it. */
+export function refuseRead(state: RaftState, message: ReadRequest): void {
+  state.send(senderOf(message), { type: 'readResponse', requestId: message.requestId, index: -1 })
+}
+
+export function handleReadResponse(state: RaftState, message: ReadResponse): void {
+  state.outbox.reads.push({ requestId: message.requestId, index: message.index })
+}
+
+/** Asks the leader for a ReadIndex, or gives up at once if no leader is known. */
+export function askLeader(state: RaftState, requestId: number): void {
+  if (state.leaderMember === undefined) state.outbox.reads.push({ requestId, index: -1 })
+  else state.send(state.leaderMember, { type: 'readRequest', requestId })
+}
+
+/**
+ * Answers a request for a vote or a pre-vote (§5.2, §5.4.1). The request is not stale, and if it binds, its term is
+ * this node's term already.
+ */
+export function handleVoteRequest(state: RaftState, message: VoteRequest): void {
+  const granted = mayGrant(state, message)
+  if (granted && !message.pre) state.grantVote(senderOf(message))
+  const letter = { type: 'voteResponse', pre: message.pre, granted, doubt: state.doubt, asked: message.doubt } as const
+  // A granted pre-vote carries the candidate's next term. All other answers carry this node's own term.
+  state.send(senderOf(message), letter, granted ? message.term : state.term)
+}
+
+function mayGrant(state: RaftState, message: VoteRequest): boolean {
+  if (message.bootstrap !== undefined && !isSameBeginning(state, message.bootstrap)) return false
+  // A candidate that asks again for a vote it already has in this term has lost state. It may have led this term, and
+  // its old messages may still arrive, so it must not win the term again.
+  if (message.pre && message.term === state.term && state.vote === message.from) return false
+  const binds = !message.pre || message.term === state.term
+  if (binds && !isVoteFree(state, message)) return false
+  return state.log.isUpToDate(message.lastIndex, message.lastTerm)
+}
+
+/**
+ * Whether this node can give its vote of the current term to the sender. A repeated request gets the same vote again,
+ * but only if it comes from the very incarnation that got the vote (trap 19). Of a vote that was given before a restart
+ * only the id is known, so that vote is not given again.
+ */
+function isVoteFree(state: RaftState, message: VoteRequest): boolean {
+  if (state.vote === '') return state.leader === undefined
+  return state.votedFor !== undefined && isSameMember(state.votedFor, senderOf(message))
+}
+
+/**
+ * Whether this node takes part in founding a cluster with these members. Its log must be empty, its directory must
+ * never have belonged to a cluster, and it must list the same members.
+ */
+function isSameBeginning(state: RaftState, memberIds: readonly NodeId[]): boolean {
+  if (state.log.lastIndex > 0 || state.founded || memberIds.length !== state.memberIds.length) return false
+  return memberIds.every((id, at) => id === state.memberIds[at])
+}
+
+/** Answers a message of an earlier term, so that its sender learns the newer term and can rejoin (trap 8). */
+export function answerStale(state: RaftState, message: Message): void {
+  invariant(message.term < state.term, 'only messages of an earlier term are stale')
+  const { doubt } = state
+  if (message.type === 'voteRequest') {
+    const { pre, doubt: asked } = message
+    state.send(senderOf(message), { type: 'voteResponse', pre, granted: false, doubt, asked })
+  } else if (message.type === 'appendRequest' || message.type === 'heartbeat' || message.type === 'installRequest') {
+    const isAppend = message.type === 'appendRequest'
+    const index: LogIndex = isAppend ? message.prevIndex : 0
+    const hintIndex = isAppend ? state.log.lastIndexWithTermAtMost(message.prevIndex, message.prevTerm) : 0
+    const hintTerm = state.log.termAt(hintIndex) ?? 0
+    state.send(senderOf(message), { type: 'appendResponse', success: false, index, hintIndex, hintTerm, doubt })
+  }
+}

@@ -1,0 +1,344 @@
+/**
+ * What a leader does: it replicates entries, counts copies, commits, keeps its lease and answers ReadIndex (§5.3, §5.4;
+ * dissertation §6.2, §6.4, §10.2.1).
+ *
+ * A leader sends entries without waiting for its own disk (trap 4). It commits by counting copies only of entries of
+ * its own term (trap 3). It never tells a peer to commit entries that this peer may not hold (trap 6).
+ */
+
+import { invariant } from '../base/invariant.ts'
+import type { Member, Membership } from '../base/membership.ts'
+import type { AppendResponse, HeartbeatResponse, ReadRequest } from '../base/message.ts'
+import { reachedByQuorum } from '../base/quorum.ts'
+import type { LoadRequest } from '../base/ready.ts'
+import type { Entry, LogIndex } from '../base/types.ts'
+import { EntryType } from '../base/types.ts'
+import { entryBytes } from '../state/log.ts'
+import type { Progress } from '../state/progress.ts'
+import type { RaftState } from '../state/state.ts'
+import { hearDoubt, rememberDoubts, settleDoubt, settleOwnDoubt } from './doubt.ts'
+import { senderOf } from './follower.ts'
+import { offerCheckpoint } from './install.ts'
+import {
+  appendMembership,
+  concludeChange,
+  endFarewells,
+  enlist,
+  farewellsEndTick,
+  isDismissed,
+} from './membership-change.ts'
+import { beginTransfer, expireTransfer, pursueTransfer } from './transfer.ts'
+
+const NO_DATA = new Uint8Array(0)
+
+/**
+ * The election is won: appends the first entry of the new term. This is a no-op or, in a new cluster, entry 1 (§8,
+ * trap 3).
+ */
+export function lead(state: RaftState): void {
+  const founding = state.membership === undefined ? foundingMembership(state) : undefined
+  state.becomeLeader()
+  state.heartbeatElapsedTicks = 0
+  state.uncommittedBytes = 0
+  state.leadIndex = state.log.lastIndex + 1
+  if (founding === undefined) {
+    state.appendOwn(EntryType.noop, NO_DATA)
+    enlist(state)
+  } else appendMembership(state, founding)
+  rememberDoubts(state)
+}
+
+/**
+ * The membership that entry 1 records: the voters of the unanimous first election, with the incarnations that they
+ * answered with.
+ */
+function foundingMembership(state: RaftState): Membership {
+  const voters = state.memberIds.map((id) => state.votes.find(({ voter }) => voter.id === id)!.voter)
+  const machineVersion = state.foundingMachineVersion?.()
+  const founding = { clusterId: state.mintClusterId(), voters, votersOutgoing: [], learners: [] }
+  return machineVersion === undefined ? founding : { ...founding, machineVersion }
+}
+
+/**
+ * Counts ticks: checks the lease and sends heartbeats. A leader that was removed hands leadership over, or steps down if
+ * that is not possible (trap 20).
+ */
+export function tickLeader(state: RaftState, ticks: number): void {
+  // CheckQuorum (trap 8): a leader that no quorum answers steps down. A follower takes no proposals, so those end too
+  // (trap 9).
+  const heard = heardTick(state)
+  if (state.ticks - heard > state.tuning.electionTicks) {
+    state.becomeFollower(state.term)
+    return
+  }
+  const isTransferOver = expireTransfer(state)
+  if (isDismissed(state) && (isTransferOver || !beginTransfer(state))) {
+    state.becomeFollower(state.term)
+    return
+  }
+  endFarewells(state)
+  if (state.ticks >= noticeTick(state)) state.replicationDue = true
+  state.heartbeatElapsedTicks += ticks
+  if (state.heartbeatElapsedTicks >= state.tuning.heartbeatTicks) sendHeartbeats(state)
+}
+
+/** The number of ticks until `tickLeader` has something to do. */
+export function leaderDueTicks(state: RaftState): number {
+  const { progress, ticks, transfer, tuning } = state
+  if (transfer === undefined && isDismissed(state)) return 1
+  if (progress.length === 0) return Number.POSITIVE_INFINITY
+  return Math.min(
+    tuning.heartbeatTicks - state.heartbeatElapsedTicks,
+    heardTick(state) + tuning.electionTicks + 1 - ticks,
+    (transfer?.deadlineTick ?? Number.POSITIVE_INFINITY) - ticks,
+    farewellsEndTick(state) - ticks,
+    noticeTick(state) - ticks,
+  )
+}
+
+/** The next tick at which a peer is told a commit index. */
+function noticeTick(state: RaftState): number {
+  let first = Number.POSITIVE_INFINITY
+  for (const progress of state.progress) if (progress.noticeTick < first) first = progress.noticeTick
+  return first
+}
+
+/** The last tick at which a quorum had been heard. */
+function heardTick(state: RaftState): number {
+  return quorumOf(state, state.ticks, (progress) => progress.heardTick)
+}
+
+function sendHeartbeats(state: RaftState): void {
+  state.heartbeatElapsedTicks = 0
+  const { commitIndex } = state.log
+  for (const progress of state.progress) {
+    const commit = Math.min(progress.confirmedIndex, commitIndex)
+    progress.commitTold = Math.max(progress.commitTold, commit)
+    const trusted = settleDoubt(state, progress)
+    state.send(progress.member, { type: 'heartbeat', commit, round: state.reads.lastRound, trusted })
+  }
+}
+
+/**
+ * The greatest value that a quorum has reached. `own` is this node's value, and counts if this node is a voter. A peer
+ * in doubt has reached nothing.
+ */
+function quorumOf(state: RaftState, own: number, reachedBy: (progress: Progress) => number): number {
+  return reachedByQuorum(state.electorate, (progress) => {
+    if (progress === undefined) return own
+    return progress.counts ? reachedBy(progress) : Number.NEGATIVE_INFINITY
+  })
+}
+
+// ---- proposals and commits
+
+/**
+ * Appends a command and returns its index. Returns undefined while leadership is handed over, when too much data is
+ * uncommitted, or when this node's disk is so far behind the others that unsynced entries fill the memory (trap 44). If
+ * nothing else is uncommitted, an entry of any size is accepted.
+ */
+export function proposeCommand(state: RaftState, data: Uint8Array): LogIndex | undefined {
+  return takesCommand(state, data.length) ? state.appendOwn(EntryType.command, data) : undefined
+}
+
+/** Whether `proposeCommand` would append so many bytes now. */
+export function takesCommand(state: RaftState, bytes: number): boolean {
+  const { uncommittedBytes, log } = state
+  const { uncommittedBytesMax, cacheBytesMax } = state.tuning
+  if (state.transfer !== undefined) return false
+  if (uncommittedBytes > 0 && uncommittedBytes + bytes > uncommittedBytesMax) return false
+  return log.memoryBytes <= 2 * cacheBytesMax + uncommittedBytesMax
+}
+
+/**
+ * Commits the entries that a quorum holds. This node's log counts only as far as it is synced (trap 4). Entries of
+ * older terms are committed only together with an entry of this term (trap 3).
+ */
+function advanceCommit(state: RaftState): void {
+  const { log } = state
+  const index = quorumOf(state, log.persistedIndex, (progress) => progress.matchIndex)
+  if (index <= log.commitIndex || index < state.leadIndex) return
+  const firstOwn = Math.max(log.commitIndex + 1, state.leadIndex)
+  for (let at = firstOwn; at <= index; at++) state.uncommittedBytes -= entryBytes(log.entry(at)!)
+  log.commitTo(index)
+  state.replicationDue = true
+  settleOwnDoubt(state)
+  concludeChange(state)
+}
+
+/**
+ * More of this node's log is synced. The others may already have committed the entry that ends this node's doubt, so
+ * the doubt is checked even if nothing new is committed.
+ */
+export function noticeSynced(state: RaftState): void {
+  advanceCommit(state)
+  settleOwnDoubt(state)
+}
+
+// ---- replication
+
+/** Sends each peer what it may get now. Called once per turn, so that the entries of one turn share an append. */
+export function replicate(state: RaftState): void {
+  state.replicationDue = false
+  for (const progress of state.progress) replicateTo(state, progress)
+}
+
+/** The clients of this peer wait for what was committed last. */
+export function noticeAwaited(state: RaftState, peer: Member['id']): void {
+  for (const progress of state.progress) {
+    if (progress.member.id !== peer || progress.commitTold >= state.log.commitIndex) continue
+    progress.noticeTick = state.ticks
+    state.replicationDue = true
+  }
+}
+
+function replicateTo(state: RaftState, progress: Progress): void {
+  const { log, tuning } = state
+  const isNoticeDue = tuning.commitNoticeTicks === 0 || state.ticks >= progress.noticeTick
+  if (isNoticeDue) progress.noticeTick = Number.POSITIVE_INFINITY
+  if (progress.nextIndex <= Math.max(log.baseIndex, progress.unreadableIndex)) {
+    offerCheckpoint(state, progress)
+    return
+  }
+  while (progress.maySend && progress.nextIndex <= log.lastIndex) {
+    const entries = log.entriesFrom(progress.nextIndex, tuning.appendBytesMax)
+    if (entries !== undefined) sendAppend(state, progress, entries)
+    else if (progress.mode === 'probe') sendAppend(state, progress, [])
+    else requestLoad(state, progress)
+  }
+  if (progress.mode === 'probe') {
+    if (progress.maySend) sendAppend(state, progress, [])
+  } else if (Math.min(log.commitIndex, progress.nextIndex - 1) > progress.commitTold) {
+    // No append has carried the new commit index. To tell it alone costs both nodes a turn of their event loops, and
+    // the next append may be on its way.
+    if (isNoticeDue) sendAppend(state, progress, [])
+    else progress.noticeTick = Math.min(progress.noticeTick, state.ticks + tuning.commitNoticeTicks)
+  }
+}
+
+function requestLoad(state: RaftState, progress: Progress): void {
+  progress.loading = true
+  state.outbox.loads.push({
+    peer: progress.member,
+    term: state.term,
+    from: progress.nextIndex,
+    bytesMax: state.tuning.appendBytesMax,
+  })
+}
+
+/** The driver has read the entries that requestLoad() asked for. */
+export function handleLoaded(state: RaftState, request: LoadRequest, entries: readonly Entry[]): void {
+  const progress = state.progressOf(request.peer)
+  if (progress === undefined || state.term !== request.term) return
+  progress.loading = false
+  state.replicationDue = true
+  // The peer may have been restarted or heard meanwhile. Then the next turn begins where the peer stands now. Or the
+  // log has forgotten these entries, and with them the term that an append would have to name.
+  if (progress.nextIndex !== request.from || !progress.maySend || request.from <= state.log.baseIndex) return
+  // If a checkpoint reflects the unreadable entry, the peer gets a checkpoint, and the damage is no reason to stop.
+  // Storage itself reports damage to entries that no checkpoint reflects (trap 22).
+  if (entries.length === 0 && request.from <= state.checkpointIndex) {
+    progress.lack(request.from)
+    return
+  }
+  invariant(entries[0]?.index === request.from, () => `storage read ${entries[0]?.index} for ${request.from}`)
+  sendAppend(state, progress, entries)
+}
+
+function sendAppend(state: RaftState, progress: Progress, entries: readonly Entry[]): void {
+  const { log } = state
+  const prevIndex = progress.nextIndex - 1
+  const prevTerm = log.termAt(prevIndex)
+  invariant(
+    prevTerm !== undefined,
+    () => `next is ${progress.nextIndex}, the log has ${log.baseIndex} to ${log.lastIndex}`,
+  )
+  const commit = log.commitIndex
+  let bytes = 0
+  for (const entry of entries) bytes += entryBytes(entry)
+  progress.sent(prevIndex + entries.length, bytes)
+  progress.commitTold = commit
+  progress.noticeTick = Number.POSITIVE_INFINITY
+  state.send(progress.member, { type: 'appendRequest', prevIndex, prevTerm, entries, commit })
+}
+
+/**
+ * Takes note of a peer's answer. Any answer of the current term proves the peer alive. Returns undefined if the sender
+ * is no member, has another incarnation (trap 19), or sent the answer before its disk lost data (doubt.ts).
+ */
+function hear(state: RaftState, message: AppendResponse | HeartbeatResponse): Progress | undefined {
+  const progress = state.progressOf(senderOf(message))
+  if (progress === undefined || !hearDoubt(state, progress, message.doubt)) return undefined
+  progress.heardTick = state.ticks
+  return progress
+}
+
+export function handleAppendResponse(state: RaftState, message: AppendResponse): void {
+  const progress = hear(state, message)
+  if (progress === undefined) return
+  state.replicationDue = true
+  if (message.success) {
+    invariant(
+      message.index <= state.log.lastIndex,
+      () => `${message.from} holds ${message.index} of this leader's term`,
+    )
+    if (!progress.accepted(message.index, state.log.baseIndex)) return
+    settleDoubt(state, progress)
+    advanceCommit(state)
+    pursueTransfer(state)
+  } else {
+    const next = state.log.lastIndexWithTermAtMost(message.hintIndex, message.hintTerm) + 1
+    progress.refused(message.index, next, state.log.baseIndex)
+  }
+}
+
+export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResponse): void {
+  const progress = hear(state, message)
+  if (progress === undefined) return
+  state.replicationDue = true
+  progress.probeSent = false
+  // If all appends of the window were lost, no answer would ever come. An empty append at the window's end finds that
+  // out (trap 14).
+  const isEndKnown = progress.nextIndex > state.log.baseIndex
+  const isWaiting = progress.mode === 'replicate' && progress.matchIndex < progress.nextIndex - 1
+  if (isWaiting && isEndKnown) sendAppend(state, progress, [])
+  progress.confirmedRound = Math.max(progress.confirmedRound, message.round)
+  confirmReads(state)
+  pursueTransfer(state)
+}
+
+/** The link to a peer was lost or is new, so messages under way may not have arrived. */
+export function restartPeer(state: RaftState, peer: Member['id']): void {
+  for (const progress of state.progress) if (progress.member.id === peer) progress.restart()
+  if (state.transfer?.to.id === peer) state.transfer = undefined
+  state.replicationDue = true
+}
+
+// ---- ReadIndex
+
+export function handleReadRequest(state: RaftState, message: ReadRequest): void {
+  askRead(state, message.requestId, senderOf(message))
+}
+
+/** Asks for a ReadIndex. `from` is undefined if this node itself asks. */
+export function askRead(state: RaftState, requestId: number, from: Member | undefined): void {
+  const ask = { requestId, from }
+  if (!state.reads.ask(ask)) state.answerRead(ask, -1)
+}
+
+/** Whether a round should begin: a reader waits, and the commit index is known to be current (trap 10). */
+export function isReadRoundDue(state: RaftState): boolean {
+  return state.reads.hasWaiting && state.log.commitIndex >= state.leadIndex
+}
+
+/** Begins one round for all read requests of this turn. Its heartbeats are sent now, not with the next regular ones. */
+export function beginReadRound(state: RaftState): void {
+  state.reads.beginRound(state.log.commitIndex)
+  sendHeartbeats(state)
+  confirmReads(state)
+}
+
+function confirmReads(state: RaftState): void {
+  const round = quorumOf(state, state.reads.lastRound, (progress) => progress.confirmedRound)
+  state.reads.confirm(round, (ask, index) => state.answerRead(ask, index))
+}

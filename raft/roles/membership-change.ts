@@ -1,0 +1,245 @@
+/**
+ * How the members change (§6; dissertation §4.1–4.3). Learners do not count, so one entry adds or removes them. Voters
+ * change through a joint membership, in which a quorum is a majority of the old voters and also a majority of the new
+ * ones.
+ *
+ * This is the paper's variant: a membership is in force on a node as soon as the node's log holds it, committed or not.
+ * So no node can campaign with a membership that is committed but not yet applied (trap 16). The variant is safe
+ * because two memberships that can be in force at the same time are neighbours in the log, and their quorums overlap.
+ * To ensure this, a change begins only when the former membership is committed, and when the leader has committed an
+ * entry of its own term, which shows it all memberships that were committed before (trap 15, Ongaro's raft-dev
+ * erratum).
+ *
+ * A removed member gets the log for a while longer, so that it learns of its removal. A removed leader leads until its
+ * removal is committed, and does not count itself (trap 20).
+ *
+ * A node never becomes a member just because it sends messages (trap 18).
+ */
+
+import { invariant } from '../base/invariant.ts'
+import { allMembers, encodeMembership, isAmong, isVoter, type Member, type Membership } from '../base/membership.ts'
+import type { VoteRequest } from '../base/message.ts'
+import { EntryType, type LogIndex, type NodeId } from '../base/types.ts'
+import { Progress } from '../state/progress.ts'
+import type { RaftState } from '../state/state.ts'
+import { senderOf } from './follower.ts'
+
+export type MembershipChange =
+  /** Starts to send the log to this member. It replaces another learner of the same id. */
+  | { readonly type: 'addLearner'; readonly member: Member }
+  /** Makes a learner a voter. If an older incarnation of its id is a voter, the learner takes its place. */
+  | { readonly type: 'promote'; readonly id: NodeId }
+  /** Removes the voter and the learner that are listed under this id. */
+  | { readonly type: 'remove'; readonly id: NodeId }
+  /** The state machine follows newer rules from this entry on. All members must know these rules. */
+  | { readonly type: 'raise'; readonly machineVersion: number }
+
+/**
+ * Why a change was refused:
+ * - notLeader: this node does not lead. Ask another one.
+ * - changePending: another change or this leader's first entry is not committed yet, or leadership is being handed
+ *   over.
+ * - notCaughtUp: the learner lacks too much of the log, is silent, or is in doubt.
+ * - lastVoter: no voter would be left to decide.
+ * - notNewer: these rules, or newer ones, are in force already.
+ * - quorumAtRisk: too few of the remaining voters are up and follow the log, so nothing could be committed any more.
+ */
+export type ChangeRefusal =
+  | 'notLeader'
+  | 'changePending'
+  | 'notCaughtUp'
+  | 'unknownMember'
+  | 'alreadyMember'
+  | 'lastVoter'
+  | 'notNewer'
+  | 'quorumAtRisk'
+
+/**
+ * A learner may lack this many committed entries and still become a voter: it will hold them before they could be
+ * missed.
+ */
+const PROMOTION_LAG_ENTRIES_MAX = 100
+
+/** How long a removed member still gets the log, in election timeouts. It learns of its removal this way. */
+const FAREWELL_ELECTIONS = 10
+
+/** The most removed members that get the log at the same time. */
+const FAREWELLS_MAX = 16
+
+// ---- changes
+
+/**
+ * Begins a change and returns the index of its first entry. The change holds once that entry is committed. If the
+ * change is joint, the leader then ends the joint membership.
+ */
+export function changeMembership(state: RaftState, change: MembershipChange): LogIndex | ChangeRefusal {
+  if (state.role !== 'leader') return 'notLeader'
+  if (state.transfer !== undefined) return 'changePending'
+  const current = membershipOf(state)
+  if (!isSettled(state) || current.votersOutgoing.length > 0) return 'changePending'
+  const next = nextMembership(state, current, change)
+  if (typeof next === 'string') return next
+  if (next.votersOutgoing.length > 0 && !isViable(state, next.voters)) return 'quorumAtRisk'
+  return appendMembership(state, next)
+}
+
+function nextMembership(state: RaftState, current: Membership, change: MembershipChange): Membership | ChangeRefusal {
+  switch (change.type) {
+    case 'addLearner':
+      return withLearner(current, change.member)
+    case 'promote':
+      return withPromoted(state, current, change.id)
+    case 'remove':
+      return without(current, change.id)
+    case 'raise': {
+      const { machineVersion } = change
+      return machineVersion > (current.machineVersion ?? 0) ? { ...current, machineVersion } : 'notNewer'
+    }
+  }
+}
+
+function withLearner(current: Membership, member: Member): Membership | ChangeRefusal {
+  if (isAmong(allMembers(current), member)) return 'alreadyMember'
+  return { ...current, learners: [...current.learners.filter(({ id }) => id !== member.id), member] }
+}
+
+function withPromoted(state: RaftState, current: Membership, id: NodeId): Membership | ChangeRefusal {
+  const learner = current.learners.find((member) => member.id === id)
+  if (learner === undefined) return current.voters.some((voter) => voter.id === id) ? 'alreadyMember' : 'unknownMember'
+  if (!isCaughtUp(state, learner)) return 'notCaughtUp'
+  return {
+    ...current,
+    voters: [...current.voters.filter((voter) => voter.id !== id), learner],
+    votersOutgoing: current.voters,
+    learners: current.learners.filter((member) => member !== learner),
+  }
+}
+
+/** A slow voter could delay every commit that needs it, so a learner catches up before it counts (dissertation §4.2.1). */
+function isCaughtUp(state: RaftState, member: Member): boolean {
+  const progress = state.progressOf(member)
+  if (progress === undefined || !isFollowing(state, progress)) return false
+  return progress.matchIndex >= state.log.commitIndex - PROMOTION_LAG_ENTRIES_MAX
+}
+
+/**
+ * Whether a majority of these voters could commit the next entries. If not, a change to them could not be taken back
+ * either.
+ */
+function isViable(state: RaftState, voters: readonly Member[]): boolean {
+  const following = voters.filter((voter) => {
+    const progress = state.progressOf(voter)
+    return state.isSelf(voter) || (progress !== undefined && isFollowing(state, progress))
+  })
+  return 2 * following.length > voters.length
+}
+
+/** Whether the peer was heard lately, its log is known to follow the leader's, and it is not in doubt. */
+export function isFollowing(state: RaftState, { counts, mode, heardTick }: Progress): boolean {
+  return counts && mode === 'replicate' && state.ticks - heardTick <= state.tuning.electionTicks
+}
+
+function without(current: Membership, id: NodeId): Membership | ChangeRefusal {
+  const others = (members: readonly Member[]) => members.filter((member) => member.id !== id)
+  const [voters, learners] = [others(current.voters), others(current.learners)]
+  if (voters.length === 0) return 'lastVoter'
+  const isVoterGone = voters.length < current.voters.length
+  if (!isVoterGone && learners.length === current.learners.length) return 'unknownMember'
+  return { ...current, voters, votersOutgoing: isVoterGone ? current.voters : [], learners }
+}
+
+/** Called after a commit: ends a joint change that is committed, whichever leader began it. */
+export function concludeChange(state: RaftState): void {
+  const current = membershipOf(state)
+  if (current.votersOutgoing.length > 0 && isSettled(state)) appendMembership(state, { ...current, votersOutgoing: [] })
+}
+
+/** Whether the membership in force and an entry of this leader's term are committed (trap 15). */
+function isSettled({ memberships, leadIndex, log }: RaftState): boolean {
+  return log.commitIndex >= Math.max(leadIndex, memberships.currentIndex)
+}
+
+export function appendMembership(state: RaftState, membership: Membership): LogIndex {
+  const index = state.appendOwn(EntryType.membership, encodeMembership(membership))
+  enlist(state)
+  return index
+}
+
+function membershipOf({ membership }: RaftState): Membership {
+  invariant(membership !== undefined, 'a leader knows the members')
+  return membership
+}
+
+// ---- members that get the log, and voters
+
+/**
+ * Makes `progress` and `electorate` match the membership in force. Called right after the membership has changed. On a
+ * leader, the membership never goes back to an earlier one.
+ */
+export function enlist(state: RaftState): void {
+  const membership = membershipOf(state)
+  const listed = allMembers(membership).filter((member) => !state.isSelf(member))
+  const stayed = state.progress.filter(({ member }) => isAmong(listed, member))
+  for (const progress of stayed) progress.farewellTick = Number.POSITIVE_INFINITY
+  const farewellTick = state.ticks + FAREWELL_ELECTIONS * state.tuning.electionTicks
+  const gone = state.progress.filter(({ member }) => !isAmong(listed, member))
+  for (const progress of gone) progress.farewellTick = Math.min(progress.farewellTick, farewellTick)
+  state.progress = [...stayed, ...gone.slice(-FAREWELLS_MAX)]
+  for (const member of listed) if (state.progressOf(member) === undefined) follow(state, member)
+  const seat = (member: Member) => (state.isSelf(member) ? undefined : state.progressOf(member))
+  state.electorate = {
+    voters: membership.voters.map(seat),
+    votersOutgoing: membership.votersOutgoing.map(seat),
+  }
+}
+
+/** Starts to send the log to a member. Probing begins at the log's end, since most members hold nearly all of it. */
+function follow(state: RaftState, member: Member): Progress {
+  const progress = new Progress(member, state.log.lastIndex, state.ticks, state.tuning.inflightBytesMax)
+  state.progress = [...state.progress, progress]
+  return progress
+}
+
+// ---- members that leave
+
+/**
+ * A node has asked this leader for a vote. If it is no member, but knows the members from a log, it was removed and has
+ * not learned of it yet; otherwise it would be silent. So it gets the log for a while. A node that asks for a first
+ * election was never a member, and gets nothing (trap 18).
+ */
+export function remind(state: RaftState, request: VoteRequest): void {
+  if (request.bootstrap !== undefined) return
+  const asker = senderOf(request)
+  const known = state.progressOf(asker)
+  if (known === undefined && farewells(state).length >= FAREWELLS_MAX) return
+  if (known !== undefined && known.farewellTick === Number.POSITIVE_INFINITY) return
+  const progress = known ?? follow(state, asker)
+  progress.farewellTick = state.ticks + FAREWELL_ELECTIONS * state.tuning.electionTicks
+  state.replicationDue = true
+}
+
+function farewells(state: RaftState): readonly Progress[] {
+  return state.progress.filter(({ farewellTick }) => farewellTick !== Number.POSITIVE_INFINITY)
+}
+
+/**
+ * Called at each tick: stops sending the log to removed members whose time is over. Nobody is dropped before the
+ * removal is committed.
+ */
+export function endFarewells(state: RaftState): void {
+  const isOver = (progress: Progress) => progress.farewellTick <= state.ticks
+  if (!isSettled(state) || !state.progress.some(isOver)) return
+  state.progress = state.progress.filter((progress) => !isOver(progress))
+}
+
+/** The tick at which `endFarewells` has something to do. */
+export function farewellsEndTick(state: RaftState): number {
+  let first = Number.POSITIVE_INFINITY
+  for (const { farewellTick } of state.progress) first = Math.min(first, farewellTick)
+  return isSettled(state) ? first : Number.POSITIVE_INFINITY
+}
+
+/** Whether the removal of this leader is committed. It must step down then (trap 20). */
+export function isDismissed(state: RaftState): boolean {
+  return isSettled(state) && !isVoter(membershipOf(state), state.self)
+}

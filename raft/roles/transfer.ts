@@ -1,0 +1,53 @@
+/**
+ * Hands leadership over without waiting for an election timeout (dissertation §3.10). The leader takes no more
+ * proposals, brings one voter up to the end of its own log, and tells that voter to campaign at once. The others give
+ * their votes in this election in spite of the leader's lease, since the leader itself asked for it.
+ *
+ * The target must still win an ordinary election. If it does not win within an election timeout, the leader goes on as
+ * before.
+ */
+import { isAmong } from '../base/membership.ts'
+import type { NodeId } from '../base/types.ts'
+import type { Progress } from '../state/progress.ts'
+import type { RaftState } from '../state/state.ts'
+import { isFollowing } from './membership-change.ts'
+
+/**
+ * Begins a transfer to `to`, or to the voter whose log is the most complete. Returns false if there is no suitable
+ * target, or if a transfer to another node is under way. Learners, and peers that are in doubt, silent or far behind,
+ * are not suitable.
+ */
+export function beginTransfer(state: RaftState, to?: NodeId): boolean {
+  if (state.role !== 'leader') return false
+  if (state.transfer !== undefined) return to === undefined || state.transfer.to.id === to
+  const candidates = state.progress.filter((progress) => isSuitable(state, progress))
+  const named = to === undefined ? candidates : candidates.filter(({ member }) => member.id === to)
+  const target = named.toSorted((a, b) => b.matchIndex - a.matchIndex)[0]
+  if (target === undefined) return false
+  const deadlineTick = state.ticks + state.tuning.electionTicks
+  state.transfer = { to: target.member, deadlineTick, toldTick: Number.NEGATIVE_INFINITY }
+  pursueTransfer(state)
+  return true
+}
+
+/** Whether the peer can win the election. During a joint change it must be one of the new voters. */
+function isSuitable(state: RaftState, progress: Progress): boolean {
+  const isVoter = state.membership !== undefined && isAmong(state.membership.voters, progress.member)
+  return isVoter && isFollowing(state, progress)
+}
+
+/** Tells the target to campaign once it holds the whole log. Called each time that the target was heard. */
+export function pursueTransfer(state: RaftState): void {
+  const { transfer, log, ticks } = state
+  if (transfer === undefined || ticks - transfer.toldTick < state.tuning.heartbeatTicks) return
+  if (state.progressOf(transfer.to)?.matchIndex !== log.lastIndex) return
+  state.transfer = { ...transfer, toldTick: ticks }
+  state.send(transfer.to, { type: 'timeoutNow' })
+}
+
+/** Called at each tick: gives up a transfer that has taken an election timeout. Returns true if it does. */
+export function expireTransfer(state: RaftState): boolean {
+  if (state.transfer === undefined || state.ticks < state.transfer.deadlineTick) return false
+  state.transfer = undefined
+  return true
+}

@@ -1,0 +1,329 @@
+/**
+ * The log as the core sees it: the terms of all entries, the newest entries themselves, and how far the log is handed
+ * to storage, persisted, committed and applied (§5.3). The log begins after its base. The entries up to the base are
+ * forgotten, and a checkpoint reflects them (§7).
+ *
+ * The log never reads the disk: the driver loads entries that are no longer in memory. It never copies the data of an
+ * entry.
+ */
+import { invariant } from '../base/invariant.ts'
+import type { RecoveredLog, SnapshotMark } from '../base/ports.ts'
+import type { Entry, LogIndex, Term } from '../base/types.ts'
+
+/** The cost of an entry beside its data. It is counted so that empty entries fill windows and caches too. */
+const ENTRY_OVERHEAD_BYTES = 64
+
+/** Each eviction frees an eighth of the cache, so that many appends share the cost of moving the rest. */
+const EVICT_TO = 7 / 8
+
+export function entryBytes(entry: Entry): number {
+  return entry.data.length + ENTRY_OVERHEAD_BYTES
+}
+
+/** The place of an entry, after which a log continues. */
+export interface LogPosition {
+  readonly index: LogIndex
+  readonly term: Term
+}
+
+/**
+ * Invariants:
+ * 1. Entries in memory are consecutive and end at lastIndex. Some may be below the base, since the cache keeps
+ *    forgotten entries.
+ * 2. Terms never fall along the log.
+ * 3. baseIndex <= appliedIndex <= commitIndex <= lastIndex, and commitIndex never falls.
+ * 4. Entries at or below commitIndex are never cut, unless a checkpoint reflects them.
+ * 5. persistedIndex <= handedIndex <= lastIndex.
+ * 6. Entries that the log holds and that are not in memory are persisted.
+ */
+export class RaftLog {
+  readonly #entries: Entry[] = []
+  /** Index of #entries[0]; lastIndex + 1 if there is none. */
+  #memoryFirst: LogIndex
+  #memoryBytes = 0
+  readonly #memoryBytesMax: number
+  /**
+   * The first index of each run of entries with the same term. The first run begins with the base itself. The list
+   * grows by one per election, not per entry.
+   */
+  #runs: { readonly firstIndex: LogIndex; readonly term: Term }[]
+  #baseIndex: LogIndex
+  /** True while storage has not been told that the log was emptied and continues after the base. */
+  #isResetUnhanded = false
+  #lastIndex: LogIndex
+  #handedIndex: LogIndex
+  #persistedIndex: LogIndex
+  #commitIndex: LogIndex
+  #appliedIndex: LogIndex
+
+  /** The state machine was restored from `checkpoint`. The log must reach it, and hold everything that comes after it. */
+  constructor(recovered: RecoveredLog, memoryBytesMax: number, checkpoint?: SnapshotMark) {
+    const { firstIndex, lastIndex, baseTerm, termRuns, hardState } = recovered
+    const start = checkpoint?.index ?? 0
+    invariant(
+      firstIndex - 1 <= start && start <= lastIndex,
+      () => `a checkpoint at ${start} and a log of ${firstIndex} to ${lastIndex} do not meet`,
+    )
+    this.#memoryBytesMax = memoryBytesMax
+    this.#baseIndex = firstIndex - 1
+    this.#runs = [{ firstIndex: this.#baseIndex, term: baseTerm }, ...termRuns.filter(({ term }) => term > baseTerm)]
+    this.#lastIndex = lastIndex
+    this.#memoryFirst = lastIndex + 1
+    this.#handedIndex = lastIndex
+    this.#persistedIndex = lastIndex
+    // A torn batch may have lost entries that its hard state already counted as committed. The commit index is then
+    // lowered to the log's end.
+    this.#commitIndex = Math.max(Math.min(hardState.commit, lastIndex), start)
+    this.#appliedIndex = start
+    const startTerm = checkpoint?.term ?? 0
+    invariant(
+      this.termAt(start) === startTerm,
+      () => `the checkpoint at ${start} is of term ${startTerm}, the log's entry of ${this.termAt(start)}`,
+    )
+  }
+
+  /**
+   * Index of the entry before the first one. All entries up to it are committed, reflected by a checkpoint, and
+   * forgotten here.
+   */
+  get baseIndex(): LogIndex {
+    return this.#baseIndex
+  }
+
+  get lastIndex(): LogIndex {
+    return this.#lastIndex
+  }
+
+  get lastTerm(): Term {
+    return this.#runs.at(-1)!.term
+  }
+
+  /** Up to here the log was given to storage, but perhaps not synced. */
+  get handedIndex(): LogIndex {
+    return this.#handedIndex
+  }
+
+  /** Up to here the log survives a crash of this node. */
+  get persistedIndex(): LogIndex {
+    return this.#persistedIndex
+  }
+
+  get commitIndex(): LogIndex {
+    return this.#commitIndex
+  }
+
+  get appliedIndex(): LogIndex {
+    return this.#appliedIndex
+  }
+
+  get memoryBytes(): number {
+    return this.#memoryBytes
+  }
+
+  /** The term of an entry. Undefined after the end and before the base. 0 for index 0, if that is the base. */
+  termAt(index: LogIndex): Term | undefined {
+    if (index < this.#baseIndex || index > this.#lastIndex) return undefined
+    return this.#runs[this.#runOf(index)]!.term
+  }
+
+  /**
+   * Position in #runs of the run that contains `index`, which must not be before the base. Nearly always it is the last
+   * run, so that one is tried first.
+   */
+  #runOf(index: LogIndex): number {
+    let high = this.#runs.length - 1
+    if (this.#runs[high]!.firstIndex <= index) return high
+    let low = 0
+    while (low < high) {
+      const middle = (low + high + 1) >> 1
+      if (this.#runs[middle]!.firstIndex <= index) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
+  /**
+   * The greatest index at or below `index` whose term is at most `term`. The search skips whole terms (trap 12). A
+   * result before the base means that this log no longer holds such an entry.
+   */
+  lastIndexWithTermAtMost(index: LogIndex, term: Term): LogIndex {
+    let candidate = Math.min(index, this.#lastIndex)
+    while (candidate >= this.#baseIndex) {
+      const run = this.#runs[this.#runOf(candidate)]!
+      if (run.term <= term) return candidate
+      candidate = run.firstIndex - 1
+    }
+    return candidate
+  }
+
+  /** Whether a log with this end is at least as up-to-date as this log (§5.4.1). */
+  isUpToDate(lastIndex: LogIndex, lastTerm: Term): boolean {
+    return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.#lastIndex)
+  }
+
+  /**
+   * How many of these entries, counted from the first, this log holds with the same terms, or has held and forgotten
+   * (trap 29).
+   */
+  heldOf(entries: readonly Entry[]): number {
+    const differing = entries.findIndex(
+      (entry) => this.termAt(entry.index) !== entry.term && entry.index > this.#baseIndex,
+    )
+    return differing === -1 ? entries.length : differing
+  }
+
+  /** Whether this log holds, or has held, the committed entry (index, term). Committed entries are the same in all logs. */
+  holdsCommitted(index: LogIndex, term: Term): boolean {
+    return index <= this.#commitIndex || this.termAt(index) === term
+  }
+
+  append(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      const { index, term } = entry
+      invariant(index === this.#lastIndex + 1, () => `invariant 1: entry ${index} after ${this.#lastIndex}`)
+      invariant(term >= this.lastTerm, () => `invariant 2: term ${term} after ${this.lastTerm} at ${index}`)
+      if (term > this.lastTerm) this.#runs.push({ firstIndex: index, term })
+      this.#entries.push(entry)
+      this.#memoryBytes += entryBytes(entry)
+      this.#lastIndex = index
+    }
+  }
+
+  /** Removes the entry `index` and all after it. */
+  truncateFrom(index: LogIndex): void {
+    invariant(index > this.#commitIndex, () => `invariant 4: cut at ${index}, committed is ${this.#commitIndex}`)
+    const keep = Math.max(0, index - this.#memoryFirst)
+    for (const entry of this.#entries.splice(keep)) this.#memoryBytes -= entryBytes(entry)
+    this.#memoryFirst = Math.min(this.#memoryFirst, index)
+    while (this.#runs.at(-1)!.firstIndex >= index) this.#runs.pop()
+    this.#lastIndex = index - 1
+    this.#handedIndex = Math.min(this.#handedIndex, this.#lastIndex)
+    this.#persistedIndex = Math.min(this.#persistedIndex, this.#lastIndex)
+  }
+
+  /**
+   * Forgets all entries up to `index`, which a checkpoint must reflect. They stay in the cache, where they can still be
+   * read.
+   */
+  compact(index: LogIndex): void {
+    if (index <= this.#baseIndex) return
+    invariant(
+      index <= this.#appliedIndex && index <= this.#persistedIndex,
+      () => `forgets up to ${index}, applied is ${this.#appliedIndex}, persisted ${this.#persistedIndex}`,
+    )
+    const run = this.#runOf(index)
+    this.#runs.splice(0, run + 1, { firstIndex: index, term: this.#runs[run]!.term })
+    this.#baseIndex = index
+  }
+
+  /**
+   * Empties the log, which then continues after `base`. A durable checkpoint reflects everything up to the base (§7).
+   * Until storage has synced this, a crash brings back the former log, whose committed part is still valid.
+   */
+  reset(base: LogPosition): void {
+    invariant(
+      base.index > this.#commitIndex,
+      () => `invariant 3: reset to ${base.index}, committed is ${this.#commitIndex}`,
+    )
+    this.#persistedIndex = Math.min(this.#persistedIndex, this.#commitIndex)
+    this.#entries.length = 0
+    this.#memoryBytes = 0
+    this.#memoryFirst = base.index + 1
+    this.#runs = [{ firstIndex: base.index, term: base.term }]
+    this.#baseIndex = base.index
+    this.#lastIndex = base.index
+    this.#handedIndex = base.index
+    this.#commitIndex = base.index
+    this.#appliedIndex = base.index
+    this.#isResetUnhanded = true
+  }
+
+  get isResetUnhanded(): boolean {
+    return this.#isResetUnhanded
+  }
+
+  /** Returns the new base if storage has not been told of it yet. It counts as told from now on. */
+  takeReset(): LogPosition | undefined {
+    if (!this.#isResetUnhanded) return undefined
+    this.#isResetUnhanded = false
+    return { index: this.#baseIndex, term: this.#runs[0]!.term }
+  }
+
+  /** Undefined if the entry is not in memory. */
+  entry(index: LogIndex): Entry | undefined {
+    return this.#entries[index - this.#memoryFirst]
+  }
+
+  /**
+   * Returns consecutive entries from memory: at least one, and as many more as fit into `bytesMax`. Undefined if `from`
+   * is not in memory.
+   */
+  entriesFrom(from: LogIndex, bytesMax: number): Entry[] | undefined {
+    const start = from - this.#memoryFirst
+    if (start < 0 || start >= this.#entries.length) return undefined
+    let end = start + 1
+    let bytes = entryBytes(this.#entries[start]!)
+    while (end < this.#entries.length) {
+      bytes += entryBytes(this.#entries[end]!)
+      if (bytes > bytesMax) break
+      end++
+    }
+    return this.#entries.slice(start, end)
+  }
+
+  /** Returns the entries that storage was not given yet. They count as given from now on. */
+  takeUnhanded(): readonly Entry[] {
+    if (this.#handedIndex === this.#lastIndex) return []
+    const unhanded = this.#entries.slice(this.#handedIndex + 1 - this.#memoryFirst)
+    this.#handedIndex = this.#lastIndex
+    return unhanded
+  }
+
+  /**
+   * Storage has synced the log up to (index, term). The call is ignored if another entry has taken that place
+   * meanwhile, since the write of that entry is still to be confirmed (trap 5).
+   */
+  persistedTo(index: LogIndex, term: Term): void {
+    if (index <= this.#persistedIndex || this.termAt(index) !== term) return
+    invariant(index <= this.#handedIndex, () => `invariant 5: ${index} persisted, ${this.#handedIndex} handed over`)
+    this.#persistedIndex = index
+    this.#evict()
+  }
+
+  commitTo(index: LogIndex): void {
+    if (index <= this.#commitIndex) return
+    invariant(
+      index <= this.#lastIndex,
+      () => `invariant 3: commit index ${index}, but the log ends at ${this.#lastIndex}: has it lost its end?`,
+    )
+    this.#commitIndex = index
+  }
+
+  appliedTo(index: LogIndex): void {
+    invariant(
+      index >= this.#appliedIndex && index <= this.#commitIndex,
+      () => `invariant 3: applied ${index} after ${this.#appliedIndex}, committed is ${this.#commitIndex}`,
+    )
+    this.#appliedIndex = index
+    this.#evict()
+  }
+
+  /**
+   * Drops the oldest entries of a full cache. Entries that are not synced or not committed always stay. Committed
+   * entries that are not applied yet stay until the cache has reached twice its limit; then the driver must read them
+   * back.
+   */
+  #evict(): void {
+    if (this.#memoryBytes <= this.#memoryBytesMax) return
+    const wanted = this.#memoryBytes > 2 * this.#memoryBytesMax ? this.#commitIndex : this.#appliedIndex
+    const droppable = Math.min(this.#persistedIndex, wanted) + 1 - this.#memoryFirst
+    let count = 0
+    while (count < droppable && this.#memoryBytes > this.#memoryBytesMax * EVICT_TO) {
+      this.#memoryBytes -= entryBytes(this.#entries[count]!)
+      count++
+    }
+    if (count <= 0) return
+    this.#entries.splice(0, count)
+    this.#memoryFirst += count
+  }
+}

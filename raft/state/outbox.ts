@@ -1,0 +1,63 @@
+/**
+ * Collects what the core wants sent, answered and read, until the next Ready takes it. The outbox decides which
+ * messages wait for the disk. It sends nothing itself.
+ */
+import type { Message } from '../base/message.ts'
+import type { InstallOffer } from '../base/ports.ts'
+import type { LoadRequest, ReadResult } from '../base/ready.ts'
+
+/** A message without its envelope. */
+export type Letter = Unaddressed<Message>
+type Unaddressed<M> = M extends Message ? Omit<M, 'from' | 'to' | 'fromIncarnation' | 'toIncarnation' | 'term'> : never
+
+/**
+ * Whether a message must wait until this node's disk is synced (trap 1).
+ *
+ * Votes, vote requests and answers to appends say what is on the disk. Refusals wait too, since they tell a term. A
+ * vote request tells where the candidate's log ends: if the candidate lost that end in a crash, it could otherwise use
+ * votes that were given to the longer log. All other messages promise nothing, pre-vote requests included. The answer
+ * to a heartbeat, for example, says only that its sender knew of no later term.
+ */
+function promises(message: Message): boolean {
+  if (message.type === 'voteRequest') return !message.pre
+  return message.type === 'voteResponse' || message.type === 'appendResponse'
+}
+
+export class Outbox {
+  messages: Message[] = []
+  messagesAfterSync: Message[] = []
+  reads: ReadResult[] = []
+  loads: LoadRequest[] = []
+  install: InstallOffer | undefined
+  trusted = 0
+  forgotten: string | undefined
+
+  get isEmpty(): boolean {
+    return (
+      this.messages.length === 0 &&
+      this.messagesAfterSync.length === 0 &&
+      this.reads.length === 0 &&
+      this.loads.length === 0 &&
+      this.install === undefined &&
+      this.trusted === 0 &&
+      this.forgotten === undefined
+    )
+  }
+
+  post(message: Message): void {
+    if (promises(message)) this.messagesAfterSync.push(message)
+    else this.messages.push(message)
+  }
+
+  take(): Omit<Outbox, 'isEmpty' | 'post' | 'take'> {
+    const { messages, messagesAfterSync, reads, loads, install, trusted, forgotten } = this
+    this.messages = []
+    this.messagesAfterSync = []
+    this.reads = []
+    this.loads = []
+    this.install = undefined
+    this.trusted = 0
+    this.forgotten = undefined
+    return { messages, messagesAfterSync, reads, loads, install, trusted, forgotten }
+  }
+}

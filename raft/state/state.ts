@@ -1,0 +1,406 @@
+/**
+ * All mutable state of one member (figure 2 of the paper), and the transitions that the roles share. raft.ts decides by
+ * role what to do. Randomness is passed in as a function.
+ */
+
+import { invariant } from '../base/invariant.ts'
+import { isAmong, isSameMember, isVoter, type Member, type Membership, MembershipHistory } from '../base/membership.ts'
+import { RAFT_DEFAULTS, type RaftOptions, type RaftTuning } from '../base/options.ts'
+import type { Role, SnapshotMark } from '../base/ports.ts'
+import type { Electorate } from '../base/quorum.ts'
+import { type Entry, EntryType, type HardState, type LogIndex, type NodeId, type Term } from '../base/types.ts'
+import { ElectionTimer } from './election-timer.ts'
+import { entryBytes, RaftLog } from './log.ts'
+import { type Letter, Outbox } from './outbox.ts'
+import type { Progress } from './progress.ts'
+import { type ReadAsk, ReadBook } from './read-index.ts'
+
+/** A member's answer in the current campaign. */
+export interface Vote {
+  readonly voter: Member
+  readonly granted: boolean
+  /** The doubt that the voter reported; 0 if there is none. */
+  readonly doubt: number
+}
+
+/** A hand-over of leadership that is under way. */
+interface Transfer {
+  readonly to: Member
+  /** The tick at which the leader gives the transfer up. */
+  readonly deadlineTick: number
+  /** The tick at which the target was last told to campaign. It is told again now and then, since messages get lost. */
+  readonly toldTick: number
+}
+
+/**
+ * Invariants:
+ * 1. The term never falls.
+ * 2. A vote, once given, is constant within its term.
+ * 3. This node accepts at most one leader in a term (election safety, §5.2).
+ * 4. Only a leader creates entries, and a leader never cuts its own log (§5.3).
+ */
+export class RaftState {
+  readonly self: Member
+  /** The ids of the configured members, sorted. Used only in the first election of a new cluster. */
+  readonly memberIds: readonly NodeId[]
+  readonly tuning: RaftTuning
+  readonly mintClusterId: () => string
+  readonly foundingMachineVersion: (() => number | undefined) | undefined
+  /** Whether the data directory has belonged to a cluster, even if the log is empty now. */
+  readonly founded: boolean
+  readonly log: RaftLog
+  readonly memberships = new MembershipHistory()
+  readonly timer: ElectionTimer
+  readonly outbox = new Outbox()
+
+  /** Invariant 1. */
+  #term: Term
+  /** The id that got this term's vote; '' if none did. Invariant 2. */
+  #vote: NodeId | ''
+  /** The incarnation that got the vote. Known only if the vote was given since this process began. */
+  #votedFor: Member | undefined
+  #role: Role = 'follower'
+  /** The current leader, as far as this node knows. */
+  #leader: Member | undefined
+  /** The member that was accepted as leader in the current term, whether it is still alive or not. Invariant 3. */
+  #leaderOfTerm: NodeId | undefined
+  /** The newest durable checkpoint of the state machine. Invariant: the log holds every entry after it. */
+  checkpoint: SnapshotMark | undefined
+  /** Not 0 if this node may have forgotten promises that it had synced (raft/roles/doubt.ts). */
+  #doubt: number
+  /**
+   * True while there is proof that this node has forgotten promises, and the mark of the new doubt is not durable yet.
+   * The node sends nothing during that time.
+   */
+  isForgetful = false
+  /**
+   * The highest commit index in this leader's heartbeats. It covers only entries that this node itself had confirmed in
+   * this term, perhaps before a restart.
+   */
+  confirmedCommit: LogIndex = 0
+  /** Ticks since this process began. */
+  ticks = 0
+  /** Elections in which this node was a candidate; pre-votes do not count. For tests and metrics. */
+  elections = 0
+  /** The answers to the current campaign, or to the last one that was won. */
+  votes: readonly Vote[] = []
+
+  /** On a leader: what it knows of each peer that gets the log. Empty on other nodes. */
+  progress: readonly Progress[] = []
+  /**
+   * On a leader: the voters, each with what the leader knows of it; undefined stands for the leader itself. Invariant:
+   * matches the membership.
+   */
+  electorate: Electorate<Progress | undefined> = { voters: [], votersOutgoing: [] }
+  /** On a leader: the hand-over of leadership that is under way. */
+  transfer: Transfer | undefined
+  readonly reads = new ReadBook()
+  /**
+   * On a leader: the index of the first entry of its term. Until that entry is committed, the leader commits no older
+   * entry and answers no read.
+   */
+  leadIndex: LogIndex = 0
+  /** On a leader: the bytes of its own uncommitted entries (trap 44). */
+  uncommittedBytes = 0
+  heartbeatElapsedTicks = 0
+  /** On a leader: there may be appends to send. */
+  replicationDue = false
+
+  constructor(options: RaftOptions) {
+    const { checkpoint } = options
+    const { hardState, memberships } = options.recovered
+    this.self = { id: options.id, incarnation: options.incarnation }
+    this.memberIds = [...options.memberIds].sort()
+    this.tuning = { ...RAFT_DEFAULTS, ...options.tuning }
+    this.mintClusterId = options.mintClusterId
+    this.foundingMachineVersion = options.foundingMachineVersion
+    this.founded = options.founded === true
+    this.timer = new ElectionTimer(this.tuning.electionTicks, options.random)
+    // A node in doubt may hold old versions of entries that were replaced later. The stored commit index may mean the
+    // new versions, so it is not used.
+    this.#doubt = options.doubt ?? 0
+    const commit = this.#doubt === 0 ? hardState.commit : 0
+    const recovered = { ...options.recovered, hardState: { ...hardState, commit } }
+    this.log = new RaftLog(recovered, this.tuning.cacheBytesMax, checkpoint)
+    this.checkpoint = checkpoint
+    // The hard state may lack the newest term. An installed checkpoint lies in another store, and may have been synced
+    // before the hard state that recorded its term. A node in doubt may have lost the record of the term of its last
+    // entries.
+    const termSeen = this.#doubt === 0 ? (checkpoint?.term ?? 0) : this.log.lastTerm
+    this.#term = Math.max(hardState.term, termSeen)
+    this.#vote = termSeen > hardState.term ? '' : hardState.vote
+    if (checkpoint !== undefined) this.memberships.adopt(checkpoint.membership)
+    const known = checkpoint?.membership.index ?? 0
+    for (const entry of memberships) if (entry.index > known) this.memberships.adopt(entry)
+    const { lastIndex, lastTerm } = this.log
+    invariant(
+      lastTerm <= this.#term,
+      () => `the log ends in term ${lastTerm}, the hard state in ${this.#term} (trap 2)`,
+    )
+    invariant(lastIndex === 0 || this.membership !== undefined, 'the recovered log has entries, but no membership')
+    if (this.#isAlone) this.timer.expire()
+  }
+
+  get term(): Term {
+    return this.#term
+  }
+
+  get votedFor(): Member | undefined {
+    return this.#votedFor
+  }
+
+  get vote(): NodeId | '' {
+    return this.#vote
+  }
+
+  get role(): Role {
+    return this.#role
+  }
+
+  get leader(): NodeId | undefined {
+    return this.#leader?.id
+  }
+
+  /** The leader, as its messages name it. The log held here may not list this member yet. */
+  get leaderMember(): Member | undefined {
+    return this.#leader
+  }
+
+  get doubt(): number {
+    return this.#doubt
+  }
+
+  /**
+   * There is proof that this node had promised more than it remembers. For example, its directory is an older copy of
+   * itself. The node is silent until `beginDoubt`.
+   */
+  forget(why: string): void {
+    if (this.isForgetful || this.#doubt !== 0) return
+    this.becomeFollower(this.#term)
+    this.isForgetful = true
+    this.outbox.forgotten = why
+  }
+
+  /** The mark of this doubt is durable. The node sends messages again, and reports the doubt in each answer. */
+  beginDoubt(doubt: number): void {
+    invariant(doubt > this.#doubt, () => `doubt ${doubt} after ${this.#doubt}`)
+    this.#doubt = doubt
+    this.isForgetful = false
+    this.confirmedCommit = 0
+    this.timer.calm()
+  }
+
+  /** Ends the doubt: the promises that this node may have forgotten no longer matter. */
+  endDoubt(): void {
+    this.outbox.trusted = this.#doubt
+    this.#doubt = 0
+  }
+
+  get hardState(): HardState {
+    return { term: this.#term, vote: this.#vote, commit: this.log.commitIndex }
+  }
+
+  /** Undefined until the log holds entry 1. By then the cluster's first election is over, or nearly so. */
+  get membership(): Membership | undefined {
+    return this.memberships.current
+  }
+
+  get checkpointIndex(): LogIndex {
+    return this.checkpoint?.index ?? 0
+  }
+
+  /**
+   * Whether this node may stand for election. A voter may. If no membership is known, every configured member may,
+   * unless its directory has belonged to a cluster: then the log was lost.
+   *
+   * A removed voter may stand too, as long as it does not know that its removal is committed. Its own vote does not
+   * count, but its log may be the only one that can win, while nodes that still use the former membership need its vote
+   * (dissertation §4.2.2).
+   */
+  get mayCampaign(): boolean {
+    const { membership, memberships } = this
+    if (membership === undefined) return !this.founded
+    if (isVoter(membership, this.self)) return true
+    if (isAmong(membership.learners, this.self)) return false
+    const isPending = memberships.currentIndex > this.log.commitIndex && this.#doubt === 0
+    return isPending && memberships.former !== undefined && isVoter(memberships.former, this.self)
+  }
+
+  /**
+   * Whether this node is a leader that has applied an entry of its own term. Its state machine then reflects everything
+   * that was committed before.
+   */
+  get isEstablished(): boolean {
+    return this.#role === 'leader' && this.log.appliedIndex >= this.leadIndex
+  }
+
+  /**
+   * Whether a leader is alive and followed, as far as this node knows. Nobody gets this node's vote then
+   * (dissertation §4.2.3).
+   */
+  get inLease(): boolean {
+    if (this.#role === 'leader') return true
+    return this.#leader !== undefined && this.timer.elapsedTicks < this.tuning.electionTicks
+  }
+
+  /** Whether this node knows of no leader, and of no election that is under way. */
+  get isLeaderless(): boolean {
+    if (this.#role === 'preCandidate') return true
+    return this.#role === 'follower' && this.#leader === undefined && this.#votedFor === undefined
+  }
+
+  /** Whether there is only one voter. An election can disturb nobody else then, so there is nothing to wait for. */
+  get #isAlone(): boolean {
+    const { membership } = this
+    if (membership === undefined) return this.memberIds.length === 1
+    return membership.voters.length === 1 && membership.votersOutgoing.length === 0
+  }
+
+  isSelf(member: Member): boolean {
+    return isSameMember(member, this.self)
+  }
+
+  /** What the leader knows of exactly this incarnation. Answers of another incarnation do not count (trap 19). */
+  progressOf(member: Member): Progress | undefined {
+    return this.progress.find((progress) => isSameMember(progress.member, member))
+  }
+
+  // ---- terms and roles
+
+  /** Makes this node a follower of `term`, without a known leader yet. */
+  becomeFollower(term: Term): void {
+    invariant(term >= this.#term, () => `invariant 1: term ${term} after ${this.#term}`)
+    if (term > this.#term) {
+      this.#term = term
+      this.#vote = ''
+      this.#votedFor = undefined
+      this.#leaderOfTerm = undefined
+      this.confirmedCommit = 0
+    }
+    if (this.#role === 'leader') this.#leaveLeadership()
+    this.#role = 'follower'
+    this.#leader = undefined
+  }
+
+  #leaveLeadership(): void {
+    for (const ask of this.reads.abandon()) this.answerRead(ask, -1)
+    this.progress = []
+    this.electorate = { voters: [], votersOutgoing: [] }
+    this.transfer = undefined
+    this.outbox.loads = []
+    this.replicationDue = false
+    this.timer.calm()
+  }
+
+  /** Follows the leader of the current term, of which a message has arrived. */
+  followLeader(leader: Member): void {
+    const known = this.#leaderOfTerm ?? leader.id
+    invariant(known === leader.id, () => `invariant 3: ${known} and ${leader.id} lead in term ${this.#term}`)
+    this.becomeFollower(this.#term)
+    this.#leaderOfTerm = leader.id
+    this.#leader = leader
+    this.timer.calm()
+  }
+
+  /**
+   * The leader's process is gone. This node no longer waits for the leader's lease to end, and no longer refuses its
+   * vote to others because of it.
+   */
+  forgetLeader(): void {
+    invariant(this.#role !== 'leader', 'a leader does not forget itself')
+    this.#leader = undefined
+    this.timer.hasten()
+  }
+
+  /**
+   * Starts a pre-vote: this node asks whether it could win an election, without disturbing anybody's term
+   * (dissertation §9.6).
+   */
+  becomePreCandidate(): void {
+    invariant(this.#role !== 'leader', 'a leader does not campaign')
+    this.#role = 'preCandidate'
+    this.#leader = undefined
+    this.votes = []
+    this.timer.campaign()
+  }
+
+  /** Starts a new term and votes for itself. The vote counts once it is synced. */
+  becomeCandidate(): void {
+    invariant(this.#role === 'preCandidate', 'only a pre-candidate becomes a candidate')
+    this.#role = 'candidate'
+    this.#term++
+    this.#vote = this.self.id
+    this.#votedFor = this.self
+    this.#leaderOfTerm = undefined
+    this.votes = []
+    this.timer.stand()
+    this.elections++
+  }
+
+  /** Changes only the role. raft/roles/leader.ts sets up the rest. */
+  becomeLeader(): void {
+    const known = this.#leaderOfTerm
+    invariant(this.#role === 'candidate', 'only a candidate becomes the leader')
+    invariant(known === undefined, () => `invariant 3: elected in term ${this.#term}, where ${known} leads`)
+    this.#role = 'leader'
+    this.#leader = this.self
+    this.#leaderOfTerm = this.self.id
+  }
+
+  /**
+   * Gives this term's vote to the candidate. The vote counts once it is synced, so the answer waits for the sync
+   * (trap 1).
+   */
+  grantVote(candidate: Member): void {
+    const given = this.#vote === '' ? candidate.id : this.#vote
+    invariant(given === candidate.id, () => `invariant 2: voted for ${given} and ${candidate.id} in term ${this.#term}`)
+    this.#vote = candidate.id
+    this.#votedFor = candidate
+    this.timer.calm()
+  }
+
+  // ---- log
+
+  append(entries: readonly Entry[]): void {
+    this.log.append(entries)
+    for (const entry of entries) if (entry.type === EntryType.membership) this.memberships.adopt(entry)
+  }
+
+  truncateFrom(index: LogIndex): void {
+    invariant(this.#role !== 'leader', 'invariant 4: a leader never cuts its log')
+    this.log.truncateFrom(index)
+    this.memberships.truncateFrom(index)
+  }
+
+  /** Appends a new entry of this leader and returns its index. */
+  appendOwn(type: EntryType, data: Uint8Array): LogIndex {
+    invariant(this.#role === 'leader', 'invariant 4: only a leader creates entries')
+    const entry: Entry = { index: this.log.lastIndex + 1, term: this.#term, type, data }
+    this.append([entry])
+    this.uncommittedBytes += entryBytes(entry)
+    this.replicationDue = true
+    return entry.index
+  }
+
+  // ---- outbox
+
+  send(to: Member, letter: Letter, term = this.#term): void {
+    const from = this.self
+    // An object that begins with a spread would get a new hidden class for each message.
+    this.outbox.post({
+      from: from.id,
+      to: to.id,
+      fromIncarnation: from.incarnation,
+      toIncarnation: to.incarnation,
+      term,
+      ...letter,
+    })
+  }
+
+  /** Answers a read request. An index of -1 means that this node has no answer. */
+  answerRead(ask: ReadAsk, index: LogIndex): void {
+    const { requestId, from } = ask
+    if (from === undefined) this.outbox.reads.push({ requestId, index })
+    else this.send(from, { type: 'readResponse', requestId, index })
+  }
+}

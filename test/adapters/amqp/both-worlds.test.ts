@@ -1,0 +1,88 @@
+/** RabbitMQ's clients and programs with the SDK share topics and queues: bodies, headers, questions and answers. */
+import type { ConsumeMessage } from 'amqplib'
+import { describe, expect, it } from 'vitest'
+import type { Message } from '../../../client/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { newName, nextOf, openChannel, sdk } from './rabbit.ts'
+
+const json = { contentType: 'application/json' }
+const bytesOf = (value: unknown) => Buffer.from(JSON.stringify(value))
+
+describe('A topic', () => {
+  it('brings JSON of AMQP to handlers as an object, with its headers', async () => {
+    const [client, channel, topic] = [await sdk(), await openChannel(), newName()]
+    const seen: Message[] = []
+    await client.subscribe(topic, (message) => void seen.push(message))
+    const headers = { tenant: 'acme', price: { '!': 'decimal', value: { digits: 1999, places: 2 } } }
+    channel.publish('amq.topic', topic, bytesOf({ id: 1 }), { ...json, headers, correlationId: 'c', messageId: 'm' })
+    await eventually(() => seen.length === 1)
+    expect(seen[0]).toMatchObject({ topic, body: { id: 1 }, correlationId: 'c', ...json })
+    expect(seen[0]!.headers).toEqual({ tenant: 'acme', price: 19.99 })
+  })
+
+  it('brings an object of the SDK to clients of AMQP as JSON, with its headers', async () => {
+    const [client, channel, topic] = [await sdk(), await openChannel(), newName()]
+    const { queue } = await channel.assertQueue('', { exclusive: true })
+    await channel.bindQueue(queue, 'amq.topic', topic)
+    const { id } = await client.publish(topic, { id: 1 }, { headers: { tenant: 'acme', count: 2 }, priority: 7 })
+    const { content, fields, properties } = await nextOf(channel, queue)
+    expect([fields.exchange, fields.routingKey, String(content)]).toEqual(['amq.topic', topic, '{"id":1}'])
+    expect(properties).toMatchObject({ ...json, messageId: id, headers: { tenant: 'acme', count: 2 }, priority: 7 })
+  })
+})
+
+describe('A question', () => {
+  it.each(['a queue of its own', 'direct reply-to'])('of AMQP with %s gets its answer from a handler', async (kind) => {
+    const [client, channel, name] = [await sdk(), await openChannel(), newName()]
+    const work = client.queue(name)
+    await work.declare()
+    await work.consume(async ({ body, replyTo, correlationId }) => {
+      await client.queue(replyTo!).send({ double: 2 * body.n }, { correlationId: correlationId! })
+    })
+    const isDirect = kind === 'direct reply-to'
+    const replyTo = isDirect
+      ? 'amq.rabbitmq.reply-to'
+      : (await channel.assertQueue(`answers to ${name}`, { exclusive: true })).queue
+    const answers: ConsumeMessage[] = []
+    await channel.consume(replyTo, (answer) => void answers.push(answer!), { noAck: true })
+    channel.sendToQueue(name, bytesOf({ n: 4 }), { ...json, replyTo, correlationId: '7' })
+    await eventually(() => answers.length === 1)
+    expect([String(answers[0]!.content), answers[0]!.properties.correlationId]).toEqual(['{"double":8}', '7'])
+  })
+
+  it('of the SDK gets its answer from a server that speaks AMQP', async () => {
+    const [client, channel, name] = [await sdk(), await openChannel(), newName()]
+    await channel.assertQueue(name)
+    await channel.consume(name, (question) => {
+      const { replyTo, correlationId } = question!.properties
+      expect(replyTo).toContain('answers to')
+      const { n } = JSON.parse(String(question!.content))
+      channel.sendToQueue(replyTo, bytesOf(2 * n), { ...json, correlationId })
+      channel.ack(question!)
+    })
+    const answers = client.queue(`answers%20to%20${newName()}`)
+    await answers.declare({ exclusive: true })
+    await client.queue(name).send({ n: 4 }, { replyTo: answers.name, correlationId: '7' })
+    const [answer] = await answers.receive({ waitMs: 10_000 })
+    expect(answer).toMatchObject({ body: 8, correlationId: '7' })
+  })
+})
+
+describe('A headers exchange for dead letters', () => {
+  it('judges the headers that the publisher gave, in either world', async () => {
+    const [client, channel, name] = [await sdk(), await openChannel(), newName()]
+    const [failed, jobs] = [`${name}.failed`, `${name}.jobs`]
+    await channel.assertExchange(failed, 'headers')
+    for (const tenant of ['acme', 'umbrella']) {
+      await channel.assertQueue(`${name}.${tenant}`)
+      await channel.bindQueue(`${name}.${tenant}`, failed, '', { tenant })
+    }
+    await channel.assertQueue(jobs, { deadLetterExchange: failed })
+    channel.sendToQueue(jobs, Buffer.from('of AMQP'), { headers: { tenant: 'acme', 'x-try': [1, { a: 2 }] } })
+    await channel.waitForConfirms()
+    await client.queue(jobs).send('of the SDK', { headers: { tenant: 'umbrella' } })
+    await channel.consume(jobs, (message) => channel.reject(message!, false))
+    expect(String((await nextOf(channel, `${name}.acme`)).content)).toBe('of AMQP')
+    expect(String((await nextOf(channel, `${name}.umbrella`)).content)).toBe('of the SDK')
+  })
+})

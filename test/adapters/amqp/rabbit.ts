@@ -1,0 +1,108 @@
+/** A real node and clients of RabbitMQ, for tests of what channels do. */
+import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type GetMessage } from 'amqplib'
+import { afterAll, beforeAll } from 'vitest'
+import type { Client, ConnectOptions } from '../../../client/index.ts'
+import { TestMesh } from '../../integration/mesh.ts'
+import { metricOf } from '../../support/admin.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { type Introduction, RawClient } from './raw-client.ts'
+
+let mesh: TestMesh
+let names = 0
+let nodeOptions = {}
+
+beforeAll(async () => {
+  mesh = await TestMesh.start({ ...nodeOptions, amqp: { listen: '127.0.0.1:0' } }, 1)
+})
+
+afterAll(() => mesh.close())
+
+/** Gives the node further options. Call it at the top level of the test file. */
+export function configureNode(options: Parameters<typeof TestMesh.start>[0] & object): void {
+  nodeOptions = options
+}
+
+/** A name that no other test of the file uses. */
+export function newName(): string {
+  return `test.${++names}`
+}
+
+export async function connect(): Promise<ChannelModel> {
+  const connection = await amqp.connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)
+  let isOpen = true
+  connection.on('error', () => {}).on('close', () => (isOpen = false))
+  closeAfterTest({ close: async () => void (isOpen && (await connection.close())) })
+  return connection
+}
+
+export async function openChannel(): Promise<ConfirmChannel> {
+  const channel = await (await connect()).createConfirmChannel()
+  return channel.on('error', () => {})
+}
+
+/** A client that says whatever the test wants, with channel 1 open. */
+export async function openRaw(introduction?: Introduction): Promise<RawClient> {
+  const client = closeAfterTest(await RawClient.open(mesh.node('n1').amqpPort!, introduction))
+  await client.openChannel(1)
+  return client
+}
+
+/** The same cluster, as programs with the SDK see it. */
+export function sdk(options?: Partial<ConnectOptions>): Promise<Client> {
+  return mesh.client('n1', options)
+}
+
+/** Whether the node holds messages back because a client does not read. */
+export async function hasSlowClient(): Promise<boolean> {
+  return (await metricOf(mesh.url('n1'), 'meshmq_client_connections{state="slow"}')) === 1
+}
+
+/** Runs the action on a channel of its own. Returns the code with which the node then closes the channel or the connection. */
+export async function codeOf(act: (channel: Channel) => unknown): Promise<number> {
+  return (await refusalOf(act)).code
+}
+
+/** The same with the text behind the code, as clients show it. */
+export async function refusalOf(
+  act: (channel: Channel) => unknown,
+  given?: ChannelModel,
+): Promise<{ readonly code: number; readonly message: string }> {
+  const connection = given ?? (await connect())
+  const channel = await connection.createChannel()
+  const refused = new Promise<Error & { code: number }>((resolve) => {
+    channel.on('error', resolve)
+    connection.on('error', resolve)
+  })
+  // The client rejects the call as well.
+  Promise.resolve(act(channel)).catch(() => {})
+  return await refused
+}
+
+export async function bodyOf(channel: Channel, queue: string): Promise<string | undefined> {
+  const message = await channel.get(queue, { noAck: true })
+  return message ? String(message.content) : undefined
+}
+
+export async function bodiesOf(channel: Channel, queue: string): Promise<string[]> {
+  const bodies: string[] = []
+  for (let body = await bodyOf(channel, queue); body !== undefined; body = await bodyOf(channel, queue))
+    bodies.push(body)
+  return bodies
+}
+
+/** Waits until the queue has a message, and takes it. */
+export async function nextOf(channel: Channel, queue: string): Promise<GetMessage> {
+  let message: GetMessage | false = false
+  await eventually(async () => {
+    message = await channel.get(queue)
+    return message !== false
+  })
+  return message as unknown as GetMessage
+}
+
+/** Publishes to the queue, and waits until the messages are there. */
+export async function fill(channel: ConfirmChannel, queue: string, ...bodies: readonly string[]): Promise<void> {
+  for (const body of bodies) channel.sendToQueue(queue, Buffer.from(body))
+  await channel.waitForConfirms()
+}

@@ -1,0 +1,147 @@
+/** The methods `tx`, which few libraries have, and others that no library sends. */
+import { describe, expect, it } from 'vitest'
+import { noProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
+import type { Method } from '../../../node/adapters/amqp/codec/types.ts'
+import { bodiesOf, fill, newName, openChannel, openRaw } from './rabbit.ts'
+import type { RawClient } from './raw-client.ts'
+
+function publish(client: RawClient, routingKey: string, body: string, more: object = {}): void {
+  const method = {
+    name: 'basic.publish',
+    exchange: '',
+    routingKey,
+    mandatory: false,
+    immediate: false,
+    ...more,
+  } as const
+  client.send(1, method, { properties: noProperties, body: Buffer.from(body) })
+}
+
+async function take(client: RawClient, queue: string): Promise<number> {
+  client.send(1, { name: 'basic.get', queue, noAck: false })
+  return (await client.next('basic.get-ok')).deliveryTag
+}
+
+async function transactional(): Promise<RawClient> {
+  const client = await openRaw()
+  client.send(1, { name: 'tx.select' })
+  await client.next('tx.select-ok')
+  return client
+}
+
+describe('A transaction', () => {
+  it('publishes and acknowledges at its commit, and returns what nobody wants', async () => {
+    const watcher = await openChannel()
+    const [source, target] = [newName(), newName()]
+    for (const queue of [source, target]) await watcher.assertQueue(queue)
+    await fill(watcher, source, 'a')
+    const client = await transactional()
+    const deliveryTag = await take(client, source)
+    publish(client, target, 'b')
+    publish(client, 'missing', 'c')
+    publish(client, 'missing', 'd', { mandatory: true })
+    client.send(1, { name: 'basic.ack', deliveryTag, multiple: false })
+    client.send(1, { name: 'queue.declare', queue: target, passive: true } as Method)
+    expect(await client.next('queue.declare-ok')).toMatchObject({ messageCount: 0 })
+    client.send(1, { name: 'tx.commit' })
+    expect(await client.next('basic.return')).toMatchObject({ replyCode: 312, routingKey: 'missing' })
+    await client.next('tx.commit-ok')
+    await client.close()
+    expect([await bodiesOf(watcher, source), await bodiesOf(watcher, target)]).toEqual([[], ['b']])
+  })
+
+  it('publishes to exchanges that compare headers', async () => {
+    const watcher = await openChannel()
+    const { queue } = await watcher.assertQueue(newName())
+    await watcher.bindQueue(queue, 'amq.headers', '', { queue })
+    const client = await transactional()
+    const method = { name: 'basic.publish', exchange: 'amq.headers', routingKey: '', mandatory: false } as const
+    const properties = writeProperties({ headers: { queue } })
+    client.send(1, { ...method, immediate: false }, { properties, body: Buffer.from('a') })
+    client.send(1, { name: 'tx.commit' })
+    await client.next('tx.commit-ok')
+    expect(await bodiesOf(watcher, queue)).toEqual(['a'])
+  })
+
+  it('gives the deliveries back to the client at a rollback, and forgets its messages', async () => {
+    const watcher = await openChannel()
+    const { queue } = await watcher.assertQueue(newName())
+    await fill(watcher, queue, 'a', 'b')
+    const client = await transactional()
+    const tags = [await take(client, queue), await take(client, queue)]
+    publish(client, queue, 'c')
+    client.send(1, { name: 'basic.ack', deliveryTag: tags[1]!, multiple: true })
+    client.send(1, { name: 'tx.rollback' })
+    await client.next('tx.rollback-ok')
+    client.send(1, { name: 'basic.reject', deliveryTag: tags[0]!, requeue: false })
+    client.send(1, { name: 'basic.nack', deliveryTag: tags[1]!, multiple: false, requeue: true })
+    client.send(1, { name: 'tx.commit' })
+    await client.next('tx.commit-ok')
+    expect(await bodiesOf(watcher, queue)).toEqual(['b'])
+  })
+
+  it('ends with the channel as if it had never begun', async () => {
+    const watcher = await openChannel()
+    const { queue } = await watcher.assertQueue(newName())
+    await fill(watcher, queue, 'a')
+    const client = await transactional()
+    client.send(1, { name: 'basic.ack', deliveryTag: await take(client, queue), multiple: false })
+    client.send(1, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 })
+    await client.next('channel.close-ok')
+    expect(await bodiesOf(watcher, queue)).toEqual(['a'])
+  })
+})
+
+describe('A method', () => {
+  it.each<[string, number, Method]>([
+    ['tx.commit outside of transactions', 406, { name: 'tx.commit' }],
+    ['basic.qos with a size', 540, { name: 'basic.qos', prefetchSize: 1, prefetchCount: 0, global: false }],
+    ['channel.flow that stops deliveries', 540, { name: 'channel.flow', active: false }],
+    ['basic.recover to the same consumer', 540, { name: 'basic.recover', requeue: false }],
+    ['one that only servers send', 503, { name: 'queue.bind-ok' }],
+  ])('%s is refused with %i', async (_, replyCode, method) => {
+    const client = await openRaw()
+    client.send(1, method)
+    const close = replyCode === 406 ? 'channel.close' : 'connection.close'
+    expect(await client.next(close)).toMatchObject({ replyCode })
+  })
+
+  it('cannot make a channel confirm and transactional at once', async () => {
+    const client = await transactional()
+    client.send(1, { name: 'confirm.select', noWait: false })
+    expect(await client.next('channel.close')).toMatchObject({ replyCode: 406 })
+    const other = await openRaw()
+    other.send(1, { name: 'confirm.select', noWait: false })
+    await other.next('confirm.select-ok')
+    other.send(1, { name: 'tx.select' })
+    expect(await other.next('channel.close')).toMatchObject({ replyCode: 406 })
+  })
+
+  it('whose client wants no answer gets none', async () => {
+    const client = await openRaw()
+    client.send(1, { name: 'confirm.select', noWait: true })
+    client.send(1, { name: 'basic.recover-async', requeue: true })
+    client.send(1, { name: 'basic.qos', prefetchSize: 0, prefetchCount: 1, global: false })
+    await client.next('basic.qos-ok')
+    client.send(1, { name: 'basic.recover', requeue: true })
+    await client.next('basic.recover-ok')
+  })
+
+  it('that publishes to a consumer at once is refused with 540', async () => {
+    const client = await openRaw()
+    publish(client, 'x', '', { immediate: true })
+    expect(await client.next('connection.close')).toMatchObject({ replyCode: 540 })
+  })
+})
+
+it('a client that knows no cancel notices gets none', async () => {
+  const watcher = await openChannel()
+  const { queue } = await watcher.assertQueue(newName())
+  const client = await openRaw()
+  const fields = { consumerTag: 'c', noLocal: false, noAck: true, exclusive: false, noWait: false, arguments: {} }
+  client.send(1, { name: 'basic.consume', queue, ...fields })
+  await client.next('basic.consume-ok')
+  await watcher.deleteQueue(queue)
+  client.send(1, { name: 'basic.qos', prefetchSize: 0, prefetchCount: 1, global: false })
+  await client.next('basic.qos-ok')
+})

@@ -1,0 +1,55 @@
+import { expect, it } from 'vitest'
+import { topic } from '../../../client/index.ts'
+import { FrameKind } from '../../../wire/frame.ts'
+import { connected, watched } from '../support/scene.ts'
+
+async function operating() {
+  return await connected({}, (node) => {
+    node.welcomeFields = { machineVersion: 4 }
+  })
+}
+
+it('Operators set settings of queues, take them back and list them', async () => {
+  const { node, clock, client } = await operating()
+  const calls = [
+    client.admin.setQueues('orders.*', { visibilityTimeoutMs: 5_000 }),
+    client.admin.unsetQueues('orders.*', ['visibilityTimeoutMs']),
+    client.admin.unsetQueues('orders.*'),
+  ]
+  await clock.settle()
+  await Promise.all(calls)
+  expect(node.controls.map(({ command }) => command)).toEqual([
+    { type: 'overrideSettings', queues: 'orders.*', settings: { visibilityTimeoutMs: 5_000 } },
+    { type: 'overrideSettings', queues: 'orders.*', settings: { visibilityTimeoutMs: null } },
+    { type: 'overrideSettings', queues: 'orders.*', settings: null },
+  ])
+  const listed = watched(client.admin.queueOverrides())
+  await clock.settle()
+  const value = [{ queues: 'orders.*', settings: { visibilityTimeoutMs: 5_000 } }]
+  node.socket.say(FrameKind.answer, { id: node.queries[0]!.id, value })
+  await clock.settle()
+  expect(listed.value).toEqual(value)
+})
+
+it('Settings that a queue does not have, or that cannot change, are refused by name', async () => {
+  const { node, client } = await operating()
+  const { admin } = client
+  await expect(admin.setQueues('a', { durable: true } as object)).rejects.toThrow("setQueues has no option 'durable'")
+  await expect(admin.setQueues('a', {})).rejects.toThrow('setQueues needs a setting: visibilityTimeoutMs')
+  await expect(admin.setQueues('a', { visibilityTimeoutMs: 0 })).rejects.toThrow('must be a whole number')
+  await expect(admin.unsetQueues('a', ['durable' as never])).rejects.toThrow("unsetQueues knows no setting 'durable'")
+  await expect(admin.setQueues('a..b', { visibilityTimeoutMs: 1 })).rejects.toMatchObject({ code: 'Validation' })
+  expect(node.controls).toEqual([])
+})
+
+it('The route of a topic is asked of a majority, and a pattern is no topic', async () => {
+  const { node, clock, client } = await operating()
+  await expect(client.admin.route('orders.*')).rejects.toThrow('only patterns have wildcards')
+  const asked = watched(client.admin.route(topic('orders.created')))
+  await clock.settle()
+  expect(node.queries).toMatchObject([{ what: 'route', name: 'orders.created', consistent: true }])
+  const value = { queues: [{ queue: 'billing', patterns: ['orders.*'] }], responders: [] }
+  node.socket.say(FrameKind.answer, { id: node.queries[0]!.id, value })
+  await clock.settle()
+  expect(asked.value).toEqual(value)
+})

@@ -1,0 +1,135 @@
+import { describe, expect, it } from 'vitest'
+import { connectWith, type Message, type SubscribeOptions } from '../../../client/index.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { consuming, settlesOf } from '../support/consuming.ts'
+import { Leasing } from '../support/leasing.ts'
+import { ManualClock } from '../support/manual-clock.ts'
+import { connected, watched } from '../support/scene.ts'
+import { ScriptedNode } from '../support/scripted-node.ts'
+
+const { accepted, extended } = SettleOutcome
+const TEN = Array.from({ length: 10 }, (_, i) => i)
+
+/** A subscription whose handler takes `handlerMs` for each message, on a cluster that watches the time. */
+async function working(handlerMs: number, options: SubscribeOptions) {
+  const { node, clock, client } = await connected()
+  const handled: string[] = []
+  const handler = ({ body, attempt }: Message) => {
+    handled.push(`${body} ${attempt}`)
+    return new Promise<void>((resolve) => clock.setTimer(handlerMs, resolve))
+  }
+  const subscribing = client.subscribe('orders.*', handler, { queue: 'q', ...options })
+  await clock.settle()
+  await subscribing
+  return { handled, leasing: new Leasing(node, clock, node.minted, options.visibilityTimeoutMs ?? 30_000) }
+}
+
+describe('messages that nobody extends while they are handled', () => {
+  const options = { visibilityTimeoutMs: 3_000, autoExtend: false, concurrency: 1, prefetch: 100 } as const
+
+  it.each([200, 900, 1_600, 2_700])(
+    'are each handled once, on their first attempt, by a handler that takes %i of 3000 ms',
+    async (ms) => {
+      const { handled, leasing } = await working(ms, options)
+      leasing.deliver(TEN)
+      await leasing.pass(11 * (ms + 100))
+      expect(handled).toEqual(TEN.map((body) => `${body} 1`))
+      expect(leasing.open).toBe(0)
+    },
+  )
+
+  it('come again if their handler takes longer than their time, and the messages behind them go to others', async () => {
+    const { node, clock, held, consumer, client } = await consuming(options)
+    const statuses = client.status()
+    const leasing = new Leasing(node, clock, consumer, 3_000)
+    leasing.deliver(['slow', 'waiting'])
+    await leasing.pass(2_900)
+    expect(held.messages[0]!.signal.aborted).toBe(false)
+    await leasing.pass(200)
+    expect(held.messages[0]!.signal.reason).toMatchObject({ code: 'LeaseLost' })
+    expect((await statuses.next()).value).toMatchObject({ type: 'leaseLost' })
+    await leasing.pass(6_000)
+    held.finish(0)
+    await leasing.pass(100)
+    // Both messages have been delivered again, more than once. Only what the cluster still keeps for this client is
+    // handed out.
+    expect(held.told).toHaveLength(2)
+    expect(held.messages[1]!.attempt).toBeGreaterThan(1)
+  })
+})
+
+describe('an extension', () => {
+  it('by hand is shortened neither by the client’s own extensions nor by a shorter one', async () => {
+    const { node, clock, held, consumer } = await consuming({ visibilityTimeoutMs: 3_000 })
+    const leasing = new Leasing(node, clock, consumer, 3_000)
+    leasing.deliver(['x', 'y'])
+    await leasing.pass(500)
+    const extending = [watched(held.messages[0]!.extend(60_000)), watched(held.messages[0]!.extend(1))]
+    await leasing.pass(40_000)
+    expect(extending).toMatchObject([
+      { isSettled: true, error: undefined },
+      { isSettled: true, error: undefined },
+    ])
+    void held.messages[0]!.extend(10)
+    await leasing.pass(40_000)
+    expect(leasing.shortened).toBe(0)
+    expect(held.told).toEqual(['x 1', 'y 1'])
+  })
+
+  it('and an ack of one turn are applied in their order', async () => {
+    const { node, clock, held, consumer } = await consuming()
+    node.socket.deliver(consumer, 1, ['x'])
+    await clock.settle()
+    void held.messages[0]!.extend(60_000)
+    const ack = held.messages[0]!.ack()
+    await clock.settle()
+    await ack
+    expect(settlesOf(node)).toEqual([
+      [extended, 1, 1],
+      [accepted, 1, 1],
+    ])
+  })
+})
+
+/** Fires timers late, as browsers do in hidden tabs. */
+class SleepyClock extends ManualClock {
+  override setTimer(ms: number, callback: () => void): () => void {
+    const atMs = Math.ceil((this.now() + ms) / 60_000) * 60_000
+    return super.setTimer(atMs - this.now(), callback)
+  }
+}
+
+describe('a client whose timers fire once a minute', () => {
+  it.each([30_000, 12_000])(
+    'keeps its connection, and its messages with a timeout of %i ms',
+    async (visibilityTimeoutMs) => {
+      const node = new ScriptedNode()
+      node.heartbeatMs = 5_000
+      const clock = new SleepyClock()
+      const connecting = connectWith(node.openSocket, { servers: 'ws://a:1' }, clock)
+      await clock.settle()
+      const client = await connecting
+      const handled: string[] = []
+      const handler = ({ body, attempt }: Message) => {
+        handled.push(`${body} ${attempt}`)
+        return new Promise<void>(() => {})
+      }
+      const subscribing = client.subscribe('orders.*', handler, {
+        queue: 'q',
+        concurrency: 2,
+        prefetch: 9,
+        visibilityTimeoutMs,
+      })
+      await clock.settle()
+      await subscribing
+      const leasing = new Leasing(node, clock, node.minted, visibilityTimeoutMs)
+      leasing.deliver(['a', 'b', 'c'])
+      await leasing.pass(300_000, 5_000)
+      expect(handled).toEqual(['a 1', 'b 1'])
+      expect(leasing.open).toBe(3)
+      expect(node.sockets).toHaveLength(1)
+      // A node gives up a client that is silent for three heartbeats.
+      expect(leasing.silenceMs).toBeLessThan(15_000)
+    },
+  )
+})

@@ -1,0 +1,68 @@
+/** Tests consumers of a door while connections and sessions are lost, on a scripted node. */
+import { expect, it } from 'vitest'
+import { accepted } from '../../../client/message/settlement.ts'
+import { Direct } from '../../../client/raw/raw-client.ts'
+import type { DirectDelivery } from '../../../client/raw/raw-delivery.ts'
+import type { MeshError } from '../../../wire/errors.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { settlesOf } from '../support/consuming.ts'
+import { connected, lose, reopen } from '../support/scene.ts'
+
+async function scene() {
+  const all = await connected({}, (node) => {
+    node.welcomeFields = { machineVersion: 4 }
+  })
+  const held: DirectDelivery[] = []
+  const errors: MeshError[] = []
+  const user = {
+    deliver: (each: DirectDelivery) => held.push(each),
+    cancelled: (error: MeshError) => errors.push(error),
+  }
+  const consuming = Direct.of(all.client).consume('q', { prefetch: 10 }, user)
+  await all.clock.settle()
+  const consumer = await consuming
+  await all.clock.settle()
+  const { minted } = all.node
+  all.node.socket.deliver(minted, 1, ['a', 'b'])
+  await all.clock.settle()
+  return { ...all, held, errors, consumer, minted }
+}
+
+it('A door is told that the session of its consumer was lost, with all deliveries', async () => {
+  const all = await scene()
+  const { node, clock, held, errors, consumer } = all
+  await lose(all)
+  await reopen(all)
+  node.socket.fault('SessionLost')
+  await clock.settle()
+  expect(errors).toMatchObject([{ code: 'SessionLost' }])
+  expect(held.map(({ isOpen }) => isOpen)).toEqual([false, false])
+  held[0]!.end(accepted)
+  await expect(held[1]!.settle(accepted)).rejects.toMatchObject({ code: 'SessionLost' })
+  await consumer.close()
+  expect(settlesOf(node)).toEqual([])
+})
+
+it('The deliveries of a door stay with it while its client moves to another node', async () => {
+  const all = await scene()
+  const { node, clock, held, errors, minted } = all
+  await lose(all)
+  await reopen(all)
+  node.socket.welcome({ consumers: [minted], lastSequence: 1 })
+  await clock.settle()
+  expect(errors).toEqual([])
+  held[0]!.end(accepted)
+  await clock.settle()
+  expect(settlesOf(node)).toContainEqual([SettleOutcome.accepted, 1, 1])
+})
+
+it('A message that comes after its consumer was cancelled goes back', async () => {
+  const { node, clock, held, consumer, minted } = await scene()
+  const cancelling = consumer.cancel()
+  await clock.settle()
+  await cancelling
+  node.socket.deliver(minted, 3, ['late'])
+  await clock.settle()
+  expect(held).toHaveLength(2)
+  expect(settlesOf(node)).toEqual([[SettleOutcome.postponed, 3, 1]])
+})

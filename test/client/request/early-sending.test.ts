@@ -1,0 +1,101 @@
+/** Requests and replies that leave before the end of their turn. */
+import { describe, expect, it } from 'vitest'
+import { connectWith, type OpenSocket } from '../../../client/index.ts'
+import { soon } from '../../../client/ws/flush-queue.ts'
+import { FrameKind } from '../../../wire/frame.ts'
+import { decodeRowFrame } from '../../../wire/frames/rows.ts'
+import { encodeMessage } from '../../../wire/message/message.ts'
+import { ManualClock } from '../support/manual-clock.ts'
+import { lose, reopen } from '../support/scene.ts'
+import { ScriptedNode } from '../support/scripted-node.ts'
+
+/** A client whose socket has the methods of the one for Node. A turn of the event loop ends only with `clock.settle`. */
+async function connected() {
+  const node = new ScriptedNode()
+  const clock = new ManualClock()
+  /** The number of rows in each frame of requests or replies, and each flush. */
+  const sent: (number | 'flush')[] = []
+  const openSocket: OpenSocket = (url, handlers) => {
+    const socket = node.openSocket(url, handlers)
+    const send = (frame: Uint8Array) => {
+      if (frame[0] === FrameKind.request || frame[0] === FrameKind.reply)
+        sent.push((decodeRowFrame(frame) as unknown[]).length)
+      socket.send(frame)
+    }
+    return { ...socket, send, soon, flush: () => sent.push('flush') }
+  }
+  const connecting = connectWith(openSocket, { servers: 'ws://a:1', logger: false }, clock)
+  await clock.settle()
+  const client = await connecting
+  const ask = (count: number) => {
+    for (let i = 0; i < count; i++) client.request('a', i).catch(() => {})
+  }
+  return { node, clock, client, sent, ask }
+}
+
+describe('a burst of requests', () => {
+  it('leaves in frames of 16, 32, 64 and so on while it is made, and the next burst begins with 16 again', async () => {
+    const { clock, sent, ask } = await connected()
+    ask(120)
+    expect(sent.splice(0)).toEqual([16, 'flush', 32, 'flush', 64, 'flush'])
+    await clock.settle()
+    expect(sent.splice(0)).toEqual([8])
+    ask(16)
+    expect(sent).toEqual([16, 'flush'])
+  })
+
+  it('does not overtake a publish that was made before it', async () => {
+    const { node, client, ask } = await connected()
+    client.publish('a', 1).catch(() => {})
+    ask(16)
+    expect(node.order.slice(-2)).toEqual(['publish', 'request'])
+  })
+
+  it('waits while there is no connection, and then leaves once', async () => {
+    const { node, clock, ask } = await connected()
+    await lose({ node, clock })
+    ask(100)
+    await reopen({ node, clock })
+    expect(node.requests).toEqual([])
+    node.socket.welcome()
+    await clock.settle()
+    expect(node.requests).toHaveLength(100)
+  })
+})
+
+describe('a request', () => {
+  it('does not wait for other events if no call is under way, and else gathers with theirs', async () => {
+    const { clock, sent, ask } = await connected()
+    for (let event = 0; event < 3; event++) {
+      ask(2)
+      await Promise.resolve()
+    }
+    expect(sent).toEqual([2])
+    await clock.settle()
+    expect(sent).toEqual([2, 4])
+  })
+
+  it('is not sent if the code that made it aborts it', async () => {
+    const { clock, client, sent } = await connected()
+    const controller = new AbortController()
+    const asked = client.request('a', 1, { signal: controller.signal })
+    controller.abort()
+    await expect(asked).rejects.toMatchObject({ outcome: 'not-applied' })
+    await clock.settle()
+    expect(sent).toEqual([])
+  })
+})
+
+it('a reply does not wait for other events, unless another request is being answered', async () => {
+  const { node, clock, client, sent } = await connected()
+  const responding = client.respond('*', ({ topic }) => (topic === 'slow' ? new Promise(() => {}) : 'done'))
+  await clock.settle()
+  await responding
+  for (const [i, topic] of ['quick', 'slow', 'quick', 'quick'].entries()) {
+    node.socket.say(FrameKind.requested, [[`t${i}`, topic, encodeMessage(i, undefined)]])
+    await Promise.resolve()
+  }
+  expect(sent).toEqual([1])
+  await clock.settle()
+  expect(sent).toEqual([1, 2])
+})

@@ -1,0 +1,151 @@
+import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
+import {
+  AggregationTemporality,
+  InMemoryMetricExporter,
+  MeterProvider,
+  PeriodicExportingMetricReader,
+} from '@opentelemetry/sdk-metrics'
+import {
+  InMemorySpanExporter,
+  NodeTracerProvider,
+  type ReadableSpan,
+  SimpleSpanProcessor,
+} from '@opentelemetry/sdk-trace-node'
+import { afterAll, afterEach, beforeEach, expect, it } from 'vitest'
+import { openTelemetry } from '../../../client/opentelemetry.ts'
+import { TestMesh } from '../../../node/testing/index.ts'
+
+const exporter = new InMemorySpanExporter()
+const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+let mesh: TestMesh
+
+beforeEach(async () => {
+  provider.register()
+  mesh = await TestMesh.start()
+})
+afterEach(async () => {
+  await mesh.close()
+  exporter.reset()
+})
+afterAll(() => provider.shutdown())
+
+function spans(): Record<string, ReadableSpan> {
+  return Object.fromEntries(exporter.getFinishedSpans().map((span) => [span.name, span]))
+}
+
+it('has one trace from a publish through its handler to what that publishes and requests', async () => {
+  const client = await mesh.connect({ telemetry: openTelemetry() })
+  await client.respond('stock.reserve', () => 'reserved')
+  const work = trace.getTracer('a service')
+  await client.subscribe(
+    'orders.*',
+    async () => {
+      await client.request('stock.reserve', 1)
+      work.startSpan('write to the database').end()
+      await client.queue('invoices').send({ sum: 7 })
+    },
+    { queue: 'billing' },
+  )
+  await client.queue('invoices').declare()
+  const { id } = await client.publish('orders.created', { order: 1 }, { correlationId: 'basket 3' })
+  await mesh.settled()
+
+  const all = spans()
+  const published = all['publish orders.created']!
+  const processed = all['process orders.created']!
+  expect(new Set(Object.values(all).map((span) => span.spanContext().traceId)).size).toBe(1)
+  expect(published).toMatchObject({
+    kind: SpanKind.PRODUCER,
+    attributes: {
+      'messaging.system': 'meshmq',
+      'messaging.operation.name': 'publish',
+      'messaging.operation.type': 'send',
+      'messaging.destination.name': 'orders.created',
+      'messaging.message.id': id,
+    },
+  })
+  expect(processed).toMatchObject({
+    kind: SpanKind.CONSUMER,
+    parentSpanContext: { spanId: published.spanContext().spanId },
+    links: [{ context: { spanId: published.spanContext().spanId } }],
+    attributes: {
+      'messaging.operation.type': 'process',
+      'messaging.consumer.group.name': 'billing',
+      'messaging.message.id': id,
+      'messaging.message.conversation_id': 'basket 3',
+      'meshmq.message.attempt': 1,
+    },
+  })
+  const parentOf = (name: string) => all[name]!.parentSpanContext?.spanId
+  for (const name of ['request stock.reserve', 'write to the database', 'send invoices']) {
+    expect([name, parentOf(name)]).toEqual([name, processed.spanContext().spanId])
+  }
+  expect(parentOf('process stock.reserve')).toBe(all['request stock.reserve']!.spanContext().spanId)
+  expect(all['ack orders.created']).toMatchObject({
+    kind: SpanKind.CLIENT,
+    attributes: { 'messaging.operation.type': 'settle', 'messaging.message.id': id },
+    links: [{ context: { spanId: published.spanContext().spanId } }],
+  })
+})
+
+it('shows errors of handlers and of publishes', async () => {
+  const client = await mesh.connect({ telemetry: openTelemetry(), logger: false })
+  await client.subscribe('jobs', ({ attempt }) => {
+    if (attempt === 1) throw new RangeError('no such job')
+  })
+  await client.publish('jobs', 1)
+  await client.publish('nowhere', 1, { requireQueue: true }).catch(() => {})
+  await mesh.settled()
+  const failed = exporter.getFinishedSpans().filter(({ status }) => status.code === SpanStatusCode.ERROR)
+  expect(failed.map(({ name, attributes }) => [name, attributes['error.type']])).toEqual([
+    ['process jobs', 'RangeError'],
+    ['publish nowhere', 'Unroutable'],
+  ])
+  expect(failed[0]!.events[0]).toMatchObject({ name: 'exception' })
+  expect(spans()).toHaveProperty('nack jobs')
+})
+
+it('measures handlers and publishes by queue and error', async () => {
+  const reader = new PeriodicExportingMetricReader({
+    exporter: new InMemoryMetricExporter(AggregationTemporality.DELTA),
+  })
+  const meterProvider = new MeterProvider({ readers: [reader] })
+  const client = await mesh.connect({ telemetry: openTelemetry({ meterProvider }), logger: false })
+  await client.subscribe('jobs.*', () => {}, { queue: 'jobs' })
+  await client.publish('jobs.1', 1)
+  await client.publish('nowhere', 1, { requireQueue: true }).catch(() => {})
+  await mesh.settled()
+  const { resourceMetrics } = await reader.collect()
+  const points = resourceMetrics.scopeMetrics.flatMap(({ metrics }) =>
+    metrics.flatMap(({ descriptor, dataPoints }) => dataPoints.map(({ attributes }) => [descriptor.name, attributes])),
+  )
+  expect(points).toContainEqual([
+    'messaging.process.duration',
+    expect.objectContaining({ 'messaging.consumer.group.name': 'jobs' }),
+  ])
+  expect(points).toContainEqual([
+    'messaging.client.sent.messages',
+    expect.objectContaining({ 'messaging.operation.name': 'publish', 'error.type': 'Unroutable' }),
+  ])
+  expect(JSON.stringify(points)).not.toContain('jobs.1')
+  await meterProvider.shutdown()
+})
+
+it('leaves messages as they are while no SDK is registered', async () => {
+  trace.disable()
+  context.disable()
+  propagation.disable()
+  const client = await mesh.connect({ telemetry: openTelemetry() })
+  const seen: unknown[] = []
+  await client.subscribe('t', ({ headers }) => void seen.push(headers))
+  await client.publish('t', 1)
+  await client.publish('t', 1, { headers: { traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01' } })
+  await mesh.settled()
+  expect(seen).toEqual([{}, { traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01' }])
+  expect(exporter.getFinishedSpans()).toEqual([])
+})
+
+it('refuses a value of the option that is no telemetry', async () => {
+  const connecting = mesh.connect({ telemetry: 'otel' as never })
+  await expect(connecting).rejects.toMatchObject({ code: 'Validation', message: expect.stringContaining('telemetry') })
+})

@@ -1,0 +1,63 @@
+import { setImmediate as nextEvent } from 'node:timers/promises'
+import { expect, it } from 'vitest'
+import { atTurnEnd, runTurn, soon } from '../../../client/ws/flush-queue.ts'
+
+function diary() {
+  const events: string[] = []
+  return { events, note: (event: string) => () => void events.push(event) }
+}
+
+it('a turn ends with its callbacks in their order, those of callbacks and of an inner turn included', () => {
+  const { events, note } = diary()
+  runTurn(() => {
+    atTurnEnd(() => atTurnEnd(note('c')))
+    runTurn(() => atTurnEnd(note('a')))
+    soon(note('b'))
+    events.push('work')
+  })
+  expect(events).toEqual(['work', 'a', 'b', 'c'])
+  runTurn(() => {})
+  expect(events).toHaveLength(4)
+})
+
+it.each([atTurnEnd, soon])(
+  'outside of a turn, %o calls back after the running code and before the next event',
+  async (later) => {
+    const { events, note } = diary()
+    setImmediate(note('next event'))
+    later(note('callback'))
+    events.push('running code')
+    await nextEvent()
+    expect(events).toEqual(['running code', 'callback', 'next event'])
+  },
+)
+
+it('a callback of `soon` runs in a turn, so its frames need no tick', async () => {
+  const { events, note } = diary()
+  soon(() => {
+    queueMicrotask(note('microtask'))
+    atTurnEnd(note('write'))
+  })
+  await nextEvent()
+  expect(events).toEqual(['write', 'microtask'])
+})
+
+it.each(['work', 'callback'])(
+  'an error of the %s reaches the caller, and each callback still runs once',
+  async (failing) => {
+    const { events, note } = diary()
+    const happen = (event: string) => {
+      events.push(event)
+      if (event === failing) throw new Error('it broke')
+    }
+    const work = () => {
+      atTurnEnd(() => happen('callback'))
+      atTurnEnd(note('last'))
+      happen('work')
+    }
+    expect(() => runTurn(work)).toThrow('it broke')
+    await nextEvent()
+    runTurn(() => atTurnEnd(note('next turn')))
+    expect(events).toEqual(['work', 'callback', 'last', 'next turn'])
+  },
+)

@@ -1,0 +1,245 @@
+import { describe, expect, it } from 'vitest'
+import { DeliveryPump } from '../../node/gateway/delivery-pump.ts'
+import { Bodies } from '../../node/group/body-reader.ts'
+import { silentLogger } from '../../node/logging/logger.ts'
+import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
+import { cutEntry, Machine } from '../../node/machine/index.ts'
+import type { FrameSocket } from '../../node/net/frame-socket.ts'
+import { type Entry, EntryType } from '../../raft/index.ts'
+import { decodeDeliverFrame } from '../../wire/frames/deliver.ts'
+import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
+import { CLIENT_FRAME_BYTES_MAX, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
+
+const BUFFER_MAX = 1_000
+const MESSAGES_PER_ENTRY = 10
+const to = { session: 1, node: 'n1', bootId: 1, epoch: 1 }
+
+/** A client's socket. The test decides when the other end reads. */
+class SlowSocket implements FrameSocket {
+  readonly open = true
+  readonly sent: Uint8Array[] = []
+  bufferedBytes = 0
+  receive = () => {}
+  fail = () => {}
+  #drained = () => {}
+
+  send(frame: Uint8Array): void {
+    this.sent.push(frame)
+    this.bufferedBytes += frame.length
+  }
+
+  onDrain(handler: () => void): void {
+    this.#drained = handler
+  }
+
+  read(): void {
+    this.bufferedBytes = 0
+    this.#drained()
+  }
+
+  /** Delivery number and first byte of each message that was sent. */
+  get deliveries(): [number, number][] {
+    const all = this.sent.flatMap((frame) => decodeDeliverFrame(frame).deliveries)
+    return all.map(({ delivery, message }) => [delivery, message[0]!])
+  }
+
+  onClose(): void {}
+  pause(): void {}
+  resume(): void {}
+  close(): void {}
+  terminate(): void {}
+  watch(): void {}
+}
+
+/** The messages of entry `index` begin with the bytes index, index + 1, … */
+function entryAt(index: number, bytes: number): Entry {
+  const builder = new PublishFrameBuilder()
+  for (let i = 0; i < MESSAGES_PER_ENTRY; i++) builder.add('a', new Uint8Array(bytes).fill(index + i))
+  const frame = builder.finish({ group: 0, session: 9, epoch: 9, sequence: index, seen: 0 })
+  const data = encodeEntry({ timeMs: 0, wallMs: 0 }, [frame])
+  return { index, term: 1, type: EntryType.command, data }
+}
+
+/** The consumer of each frame that was sent. */
+function consumersOf(socket: SlowSocket): number[] {
+  return socket.sent.map((frame) => decodeDeliverFrame(frame).consumer)
+}
+
+function deliver(index: number, firstDelivery: number, consumer = 5) {
+  const rows = Array.from({ length: MESSAGES_PER_ENTRY }, (_, i) => i)
+  return {
+    type: 'deliver' as const,
+    to,
+    consumer,
+    firstDelivery,
+    indexes: rows.map(() => index),
+    positions: rows.map((i) => messagePosition(0, i)),
+    attempts: rows.map(() => 1),
+  }
+}
+
+/**
+ * Bodies whose reads resolve when the test says so. Entries in `inMemory` need no read, and the messages of those in
+ * `gone` no longer exist.
+ */
+function pumpOf(socket: SlowSocket, inMemory: readonly number[], bytes = 20, gone: readonly number[] = []) {
+  const reads: { from: number; resolve: () => void }[] = []
+  const source = {
+    entry: (index: number) => (inMemory.includes(index) ? entryAt(index, bytes) : undefined),
+    appliedIndex: () => 0,
+    readEntries: (from: number) =>
+      new Promise<Entry[]>((resolve) => {
+        reads.push({ from, resolve: () => resolve(gone.includes(from) ? [] : [entryAt(from, bytes)]) })
+      }),
+    recover: (_: number, done: (isHeld: boolean) => void) => done(false),
+  }
+  const fail = (error: unknown) => expect.fail(String(error))
+  return { pump: new DeliveryPump(socket, pumpOptions(new Bodies(source, fail))), reads }
+}
+
+function pumpOptions(bodies: Bodies, clientFrameBytesMax = CLIENT_FRAME_BYTES_MAX) {
+  return {
+    group: 0,
+    bodies,
+    bindings: new Machine(),
+    logger: silentLogger,
+    bufferBytesMax: BUFFER_MAX,
+    clientFrameBytesMax,
+  }
+}
+
+describe('the delivery pump', () => {
+  it('stops one frame above the limit of a client that does not read, and goes on from there later', () => {
+    const socket = new SlowSocket()
+    const { pump } = pumpOf(socket, [1, 11, 21], 200)
+    pump.push(deliver(1, 1))
+    pump.push(deliver(11, 11))
+    pump.push(deliver(21, 21))
+    expect(socket.sent).toHaveLength(1)
+    socket.read()
+    expect(socket.sent).toHaveLength(2)
+    socket.read()
+    socket.read()
+    expect(socket.deliveries).toEqual(Array.from({ length: 30 }, (_, i) => [i + 1, i + 1]))
+  })
+
+  it('tells the client the fence of the deliveries', () => {
+    const socket = new SlowSocket()
+    pumpOf(socket, [1]).pump.push({ ...deliver(1, 1), fence: 77 })
+    expect(decodeDeliverFrame(socket.sent[0]!).deliveries.map(({ fence }) => fence)).toEqual(Array(10).fill(77))
+  })
+
+  it('keeps the order when some messages are in memory and others must be read back first', async () => {
+    const socket = new SlowSocket()
+    const { pump, reads } = pumpOf(socket, [11])
+    pump.push(deliver(1, 1))
+    pump.push(deliver(11, 11))
+    expect(socket.sent).toHaveLength(0)
+    expect(reads.map(({ from }) => from)).toEqual([1])
+    reads[0]!.resolve()
+    await Promise.resolve().then(() => {})
+    expect(socket.deliveries).toEqual(Array.from({ length: 20 }, (_, i) => [i + 1, i + 1]))
+  })
+
+  it('leaves out messages that are gone from the log, since they are not open any more', async () => {
+    const socket = new SlowSocket()
+    const { pump, reads } = pumpOf(socket, [11], 20, [1])
+    const first = deliver(1, 1)
+    const [one, two] = [first.indexes.slice(0, 2), first.positions.slice(0, 2)]
+    pump.push({ ...first, indexes: [...one, 11, 11], positions: [...two, 0, messagePosition(0, 1)] })
+    pump.push(deliver(11, 5))
+    for (let row = 0; row < 2; row++) {
+      reads[row]!.resolve()
+      await Promise.resolve().then(() => {})
+    }
+    expect(socket.deliveries.map(([delivery]) => delivery)).toEqual([3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14])
+  })
+
+  it('leaves out messages that were cut out of their entries, and sends the others', () => {
+    const socket = new SlowSocket()
+    const whole = entryAt(1, 20)
+    const data = cutEntry(whole.data, [
+      [1, 2],
+      [5, 1],
+    ])
+    const source = {
+      entry: () => ({ ...whole, data }),
+      appliedIndex: () => 0,
+      readEntries: async () => [],
+      recover: () => expect.unreachable('the entry is in memory'),
+    }
+    const pump = new DeliveryPump(socket, pumpOptions(new Bodies(source, () => {})))
+    pump.push(deliver(1, 1))
+    pump.push(deliver(1, 11))
+    expect(socket.deliveries.map(([delivery]) => delivery)).toEqual([2, 3, 6, 12, 13, 16])
+  })
+
+  it('leaves out messages that are too large for a client of the first release, and sends the others', () => {
+    const socket = new SlowSocket()
+    const source = {
+      entry: (index: number) => entryAt(index, index === 1 ? 20 : FIRST_CLIENT_FRAME_BYTES_MAX),
+      appliedIndex: () => 0,
+      readEntries: async () => [],
+      recover: () => expect.unreachable('the entries are in memory'),
+    }
+    const pump = new DeliveryPump(socket, pumpOptions(new Bodies(source, () => {}), FIRST_CLIENT_FRAME_BYTES_MAX))
+    const { indexes, ...rest } = deliver(1, 1)
+    pump.push({ ...rest, indexes: indexes.map((index, row) => (row === 1 || row === 9 ? 2 : index)) })
+    socket.read()
+    expect(socket.deliveries.map(([delivery]) => delivery)).toEqual([1, 3, 4, 5, 6, 7, 8, 9])
+  })
+
+  it('does not let a consumer wait for another one whose messages come from the disk', async () => {
+    const socket = new SlowSocket()
+    const { pump, reads } = pumpOf(socket, [11, 21])
+    socket.bufferedBytes = BUFFER_MAX + 1
+    pump.push(deliver(1, 1, 5))
+    pump.push(deliver(11, 11, 6))
+    socket.read()
+    pump.push(deliver(21, 11, 5))
+    expect(consumersOf(socket)).toEqual([6])
+    pump.push(deliver(21, 21, 6))
+    expect(consumersOf(socket)).toEqual([6, 6])
+    socket.read()
+    reads[0]!.resolve()
+    await Promise.resolve().then(() => {})
+    expect(consumersOf(socket)).toEqual([6, 6, 5, 5])
+  })
+
+  it('lets consumers take turns, a frame each, while the client reads slowly', () => {
+    const socket = new SlowSocket()
+    const { pump } = pumpOf(socket, [1, 11, 21], 200)
+    for (const consumer of [5, 5, 5, 6, 6]) pump.push(deliver(1, 1, consumer))
+    for (let i = 0; i < 4; i++) socket.read()
+    expect(consumersOf(socket)).toEqual([5, 5, 6, 5, 6])
+  })
+
+  it('sends nothing for a consumer that ended while its message was read, and can forget everything', async () => {
+    const socket = new SlowSocket()
+    const { pump, reads } = pumpOf(socket, [])
+    pump.push(deliver(1, 1, 5))
+    pump.cancel(5)
+    pump.push(deliver(11, 1, 6))
+    pump.clear()
+    for (const { resolve } of reads) resolve()
+    await Promise.resolve().then(() => {})
+    expect(socket.sent).toEqual([])
+    pump.push(deliver(11, 1, 6))
+    expect(consumersOf(socket)).toEqual([6])
+  })
+
+  it('sends nothing more for a consumer that has ended, and everything for the others', () => {
+    const socket = new SlowSocket()
+    const { pump } = pumpOf(socket, [1, 11, 21], 200)
+    pump.push(deliver(1, 1))
+    pump.push(deliver(11, 1, 6))
+    pump.push(deliver(21, 11))
+    pump.cancel(6)
+    socket.read()
+    socket.read()
+    expect(socket.deliveries.map(([, byte]) => byte)).toEqual([
+      ...Array.from({ length: 10 }, (_, i) => i + 1),
+      ...Array.from({ length: 10 }, (_, i) => i + 21),
+    ])
+  })
+})

@@ -1,0 +1,109 @@
+/**
+ * A client's session over a socket whose other end is the test. The test sees the frames that the node has sent, and
+ * decides when they count as read.
+ */
+
+import { Access } from '../../node/auth/access.ts'
+import { systemClock } from '../../node/base/clock.ts'
+import { ClientSession, type QueryDesk, type RequestDesk } from '../../node/gateway/client-session.ts'
+import { Traffic } from '../../node/gateway/traffic.ts'
+import { Bodies } from '../../node/group/body-reader.ts'
+import { Router } from '../../node/group/router.ts'
+import { silentLogger } from '../../node/logging/logger.ts'
+import type { Attachment } from '../../node/machine/index.ts'
+import { Machine } from '../../node/machine/index.ts'
+import type { FrameSocket } from '../../node/net/frame-socket.ts'
+import { CLIENT_FRAME_BYTES_MAX, decodeSessionFrame } from '../../wire/frames/session.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+
+export class FakeSocket implements FrameSocket {
+  open = true
+  readonly sent: Uint8Array[] = []
+  readonly failures: unknown[] = []
+  bufferedBytes = 0
+  receive = () => {}
+  #drained = () => {}
+
+  /** Records the error. After that the socket accepts nothing more, as with the gateway. */
+  fail = (error: unknown) => {
+    this.failures.push(error)
+    this.open = false
+  }
+
+  send(frame: Uint8Array): void {
+    if (!this.open) return
+    this.sent.push(frame)
+    this.bufferedBytes += frame.length
+  }
+
+  onDrain(handler: () => void): void {
+    this.#drained = handler
+  }
+
+  /** The client reads everything that waits for it. */
+  read(): void {
+    this.bufferedBytes = 0
+    this.#drained()
+  }
+
+  /** The values of the MessagePack frames of this kind. */
+  values(kind: number): unknown[] {
+    return this.sent.filter((frame) => frame[0] === kind).map((frame) => decodeSessionFrame(frame))
+  }
+
+  onClose(): void {}
+  pause(): void {}
+  resume(): void {}
+  close(): void {}
+  terminate(): void {}
+  watch(): void {}
+}
+
+/** Accepts requests and replies of the client, and does nothing. */
+export const silentDesk: RequestDesk & QueryDesk = { ask: () => {}, answer: () => {}, unseen: () => {} }
+
+export function sessionOn(
+  socket: FakeSocket,
+  {
+    requests,
+    queries,
+    traffic = new Traffic(),
+  }: { readonly requests?: Partial<RequestDesk>; readonly queries?: QueryDesk; readonly traffic?: Traffic } = {},
+  { session = 1, node = 'n1', bufferBytesMax = 1_000_000 }: Partial<Attachment> & { bufferBytesMax?: number } = {},
+): ClientSession {
+  const source = {
+    entry: () => undefined,
+    appliedIndex: () => 0,
+    readEntries: () => Promise.resolve([]),
+    recover: () => {},
+  }
+  const fail = (error: unknown) => {
+    throw error
+  }
+  return new ClientSession({ session, node, bootId: 1, epoch: 1 }, new Access([]).recognise({})!, 0, socket, {
+    access: new Access([]),
+    clock: systemClock,
+    group: 0,
+    bufferBytesMax,
+    router: new Router({
+      own: node,
+      pendingBytesMax: 1_000_000,
+      proposer: { gather: () => {} },
+      mesh: { forward: () => {} },
+      node: { gateway: { throttle: () => {} } },
+    }),
+    bodies: new Bodies(source, fail),
+    requests: { ...silentDesk, ...requests },
+    queries: queries ?? silentDesk,
+    traffic,
+    logger: silentLogger,
+    machineVersion: () => MACHINE_VERSION,
+    bindings: new Machine(),
+    clientFrameBytesMax: CLIENT_FRAME_BYTES_MAX,
+  })
+}
+
+/** Resolves in a later turn, after all code that was deferred to the end of this one. */
+export function turn(): Promise<void> {
+  return new Promise((resolve) => void setImmediate(resolve))
+}

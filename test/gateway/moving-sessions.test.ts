@@ -1,0 +1,692 @@
+import { afterEach, describe, expect, it } from 'vitest'
+import type { ClientSession } from '../../node/gateway/client-session.ts'
+import { Machine } from '../../node/machine/index.ts'
+import {
+  decodeNotes,
+  decodeReplies,
+  decodeRequests,
+  encodeNotes,
+  encodeReplies,
+  encodeRequests,
+  type VolatileNote,
+} from '../../node/peers/request-codec.ts'
+import { Nonces } from '../../node/requests/nonces.ts'
+import { STRAYS_BYTES_MAX, Strays } from '../../node/requests/parked-replies.ts'
+import { readToken, writeToken } from '../../node/requests/request-token.ts'
+import { Requests } from '../../node/requests/requests.ts'
+import { Farewell } from '../../node/requests/shutdown-handover.ts'
+import { FrameKind } from '../../wire/frame.ts'
+import type { RepliedItem, RequestedItem } from '../../wire/frames/session.ts'
+import { ManualClock } from '../client/support/manual-clock.ts'
+import { type Client, World } from '../machine/support/world.ts'
+import { FakeSocket, sessionOn, turn } from './fake-client.ts'
+
+const nonces = new Nonces()
+
+const ids = ['n1', 'n2', 'n3']
+const message = Uint8Array.of(1)
+const answer = Uint8Array.of(9)
+const clusters: Cluster[] = []
+
+afterEach(() => {
+  for (const cluster of clusters.splice(0)) for (const node of cluster.nodes.values()) node.volatile.stop()
+})
+
+/** A node with its own replica. The test decides when this replica applies entries. */
+class TestNode {
+  readonly id: string
+  readonly #cluster: Cluster
+  machine = new Machine()
+  volatile: Requests
+  ready = true
+  #applied = 0
+  readonly #sessions = new Map<number, { readonly session: ClientSession; readonly socket: FakeSocket }>()
+
+  constructor(id: string, cluster: Cluster) {
+    this.id = id
+    this.#cluster = cluster
+    this.volatile = this.#start()
+  }
+
+  #start(): Requests {
+    const { clock } = this.#cluster
+    const peer = (to: string) =>
+      this.#cluster.cut.has(to) || this.#cluster.cut.has(this.id) ? undefined : this.#cluster.on(to)
+    return new Requests({
+      graceMs: 1_000,
+      mintNonce: () => this.#cluster.drawn.shift() ?? nonces.next(),
+      node: this.id,
+      clock,
+      group: this,
+      gateway: { session: (id) => this.#sessions.get(id)?.session },
+      mesh: {
+        connected: (to) => peer(to) !== undefined,
+        sendRequests: (to, rows) => {
+          this.#cluster.sent.push(`requests of ${this.id} to ${to}`)
+          peer(to)?.volatile.onRequests(this.id, decodeRequests(encodeRequests(rows)))
+          return peer(to) !== undefined
+        },
+        sendReplies: (to, rows) => {
+          this.#cluster.sent.push(`replies of ${this.id} to ${to}`)
+          peer(to)?.volatile.onReplies(decodeReplies(encodeReplies(rows)))
+          return peer(to) !== undefined
+        },
+        sendNotes: (to, rows) => {
+          this.#cluster.sent.push(`notes of ${this.id} to ${to}`)
+          peer(to)?.volatile.onNotes(this.id, decodeNotes(encodeNotes(rows)))
+          return peer(to) !== undefined
+        },
+      },
+    })
+  }
+
+  /** Lets the replica catch up with everything that is committed. */
+  async barrier(): Promise<number> {
+    this.#cluster.sent.push(`barrier of ${this.id}`)
+    this.apply(this.#cluster.world.entries.length)
+    return this.#applied
+  }
+
+  /** Starts the node's process again. Its replica is empty then. */
+  restart(): void {
+    this.volatile.stop()
+    this.machine = new Machine()
+    this.#applied = 0
+    this.#sessions.clear()
+    this.ready = false
+    this.volatile = this.#start()
+  }
+
+  apply(through: number): void {
+    for (; this.#applied < through; this.#applied++) {
+      const index = this.#applied + 1
+      for (const effect of this.machine.apply(index, 1, this.#cluster.world.entries[this.#applied]!)) {
+        if (effect.type === 'attached' && effect.to.node === this.id && this.ready) this.#open(effect.to)
+        if (effect.type === 'detached' && effect.to.node === this.id) {
+          this.#sessions.get(effect.to.session)?.session.flush()
+          this.#sessions.delete(effect.to.session)
+        }
+        this.volatile.perform(effect)
+      }
+    }
+  }
+
+  #open(to: { session: number; node: string; bootId: number; epoch: number }): void {
+    const socket = new FakeSocket()
+    const requests = { unseen: (items: readonly RequestedItem[]) => this.volatile.unseen(items) }
+    const session = sessionOn(socket, { requests }, { ...to, bufferBytesMax: 1_000_000 })
+    this.#sessions.set(to.session, { session, socket })
+    this.#cluster.sockets.set(`${to.session} ${this.id}`, socket)
+  }
+
+  session(client: Client): ClientSession {
+    return this.#sessions.get(client.session)!.session
+  }
+}
+
+class Cluster {
+  readonly world = new World()
+  readonly clock = new ManualClock()
+  /** Messages that nodes have sent, and barriers that they have asked for, in order. */
+  readonly sent: string[] = []
+  /** The next nonces. They also decide which responders are picked. After these, nonces are random. */
+  readonly drawn: number[] = []
+  /** Nodes that cannot be reached. */
+  readonly cut = new Set<string>()
+  /** The sockets by session and node, including those of former attachments. */
+  readonly sockets = new Map<string, FakeSocket>()
+  readonly nodes: ReadonlyMap<string, TestNode> = new Map(ids.map((id) => [id, new TestNode(id, this)]))
+
+  constructor() {
+    clusters.push(this)
+  }
+
+  on(id: string): TestNode {
+    return this.nodes.get(id)!
+  }
+
+  /** Lets all nodes except these apply everything. */
+  catchUp(...but: string[]): void {
+    for (const [id, node] of this.nodes) if (!but.includes(id)) node.apply(this.world.entries.length)
+  }
+
+  client(node: string): Client {
+    const client = this.world.open({ node })
+    this.catchUp()
+    return client
+  }
+
+  responder(node: string): Client {
+    const client = this.client(node)
+    client.control({ type: 'listen', pattern: 'a' })
+    this.catchUp()
+    return client
+  }
+
+  move(client: Client, node: string, ...but: string[]): void {
+    client.attach([], { node })
+    this.catchUp(...but)
+  }
+
+  ask(client: Client, node: string, request = 1): void {
+    const { volatile } = this.on(node)
+    volatile.ask(this.on(node).session(client), [[request, 'a', 60_000, message]])
+  }
+
+  async requested(client: Client, node: string): Promise<RequestedItem[]> {
+    return (await this.#rows(client, node, FrameKind.requested)) as RequestedItem[]
+  }
+
+  async replied(client: Client, node: string): Promise<RepliedItem[]> {
+    return (await this.#rows(client, node, FrameKind.replied)) as RepliedItem[]
+  }
+
+  async #rows(client: Client, node: string, kind: number): Promise<unknown[]> {
+    for (let i = 0; i < 6; i++) await turn()
+    return (this.sockets.get(`${client.session} ${node}`)!.values(kind) as unknown[][]).flat()
+  }
+}
+
+describe('a reply to an asker that has moved', () => {
+  async function asked() {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder('n3')
+    cluster.ask(asker, 'n1')
+    const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
+    return { cluster, asker, token }
+  }
+
+  it("reaches the asker's new node through the old one", async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('reaches the asker even if the old node is gone', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    cluster.cut.add('n1')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('waits at the responder’s node until this node knows where the asker is', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2', 'n3')
+    cluster.cut.add('n1')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    cluster.catchUp()
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it("waits at the asker's new node until this node has applied the move", async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2', 'n2')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    for (let i = 0; i < 5; i++) await turn()
+    cluster.catchUp()
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('waits while the asker is attached nowhere, for ten seconds at most', async () => {
+    const { cluster, asker, token } = await asked()
+    asker.detach()
+    cluster.catchUp()
+    cluster.on('n3').volatile.answer([[token, answer]])
+    await cluster.clock.advance(9_900)
+    cluster.move(asker, 'n2')
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(cluster.clock.timers).toBe(3)
+  })
+
+  it('follows an asker that has moved twice, even if its first node was restarted', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n3')
+    cluster.move(asker, 'n2')
+    cluster.on('n1').restart()
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    cluster.catchUp()
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it.each(['n1', 'n3'])('waits at %s if it overtakes its request, which the node in between hands over', async (to) => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    cluster.move(asker, to, 'n2')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, to)).toEqual([])
+    cluster.catchUp()
+    expect(await cluster.replied(asker, to)).toEqual([[1, answer]])
+  })
+
+  it('waits at the first node while the asker has lost the socket to its second one', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    asker.detach()
+    cluster.catchUp()
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    cluster.move(asker, 'n3')
+    expect(await cluster.replied(asker, 'n3')).toEqual([[1, answer]])
+  })
+
+  it("waits for a link to the asker's new node", async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    cluster.cut.add('n2')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    cluster.cut.delete('n2')
+    await cluster.clock.advance(50)
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('finds its request at the new node, since the old one waits for a link to it before it stops', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.cut.add('n2')
+    cluster.move(asker, 'n2')
+    void cluster
+      .on('n1')
+      .volatile.leave(['n3'])
+      .then(() => cluster.cut.add('n1'))
+    await cluster.clock.advance(1_000)
+    cluster.cut.delete('n2')
+    await cluster.clock.advance(50)
+    expect([...cluster.cut]).toEqual(['n1'])
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('does not keep the old node from stopping if that link never comes', async () => {
+    const { cluster, asker } = await asked()
+    cluster.cut.add('n2')
+    cluster.move(asker, 'n2')
+    void cluster
+      .on('n1')
+      .volatile.leave(['n3'])
+      .then(() => cluster.cut.add('n1'))
+    await cluster.clock.advance(1_500)
+    expect([...cluster.cut]).toEqual(['n2', 'n1'])
+  })
+
+  it('finds its request although that was handed to a node which the asker had left already', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2', 'n1')
+    cluster.move(asker, 'n3', 'n1')
+    cluster.catchUp()
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n3')).toEqual([[1, answer]])
+  })
+
+  it('is sent on and confirmed before the old node stops, even if it came at the last moment', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    const { volatile } = cluster.on('n3')
+    const onNotes = volatile.onNotes.bind(volatile)
+    // This reply was on its way when n1 said that it takes no more.
+    volatile.onNotes = (from, notes) => {
+      if (notes.some((note) => note.type === 'parting' && note.stage === 2)) {
+        volatile.answer([[token, answer]])
+        volatile.onNotes = onNotes
+        onNotes(from, [{ type: 'parting', stage: 1 }])
+      }
+      onNotes(from, notes)
+    }
+    await cluster.on('n1').volatile.leave(['n2', 'n3'])
+    cluster.cut.add('n1')
+    expect(cluster.sent.lastIndexOf('notes of n2 to n1')).toBeGreaterThan(cluster.sent.indexOf('replies of n1 to n2'))
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  it('is not held if it comes late for an asker that has been here for long', async () => {
+    const { cluster, asker, token } = await asked()
+    await cluster.clock.advance(62_000)
+    const { timers } = cluster.clock
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n1')).toEqual([])
+    expect(cluster.clock.timers).toBe(timers)
+  })
+
+  it('cannot be forged by a client that was not asked', async () => {
+    const { cluster, asker, token } = await asked()
+    cluster.move(asker, 'n2')
+    const known = readToken(token)!
+    for (const gone of [false, true]) {
+      if (gone) cluster.cut.add('n1')
+      for (const node of ids) {
+        cluster.on('n3').volatile.answer([[writeToken({ ...known, node, nonce: known.nonce + 1 }), Uint8Array.of(66)]])
+      }
+    }
+    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+})
+
+describe('a request to a responder that has moved', () => {
+  it('is sent on by the old node if the asker’s node does not know the move yet, and is answered once', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder('n2')
+    cluster.move(responder, 'n3', 'n1')
+    cluster.ask(asker, 'n1')
+    const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
+    expect(await cluster.requested(responder, 'n2')).toEqual([])
+    expect(cluster.sent).toEqual(['requests of n1 to n2', 'requests of n2 to n3'])
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n1')).toEqual([[1, answer]])
+  })
+
+  it.each(['n1', 'n2'])('waits at the new node until this node has applied the move, when asked at %s', async (at) => {
+    const cluster = new Cluster()
+    const asker = cluster.client(at)
+    const responder = cluster.responder('n2')
+    cluster.move(responder, 'n3', 'n3')
+    cluster.ask(asker, at)
+    for (let i = 0; i < 5; i++) await turn()
+    await cluster.clock.advance(400)
+    cluster.catchUp()
+    expect(await cluster.requested(responder, 'n3')).toHaveLength(1)
+  })
+
+  it('does not reach a client that no longer responds, even if the asker’s node does not know that yet', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const [first, second] = [cluster.responder('n2'), cluster.responder('n3')]
+    const { listener } = cluster.world.machine.listeners('a').find(({ session }) => session === first.session)!
+    first.control({ type: 'unlisten', listener })
+    cluster.catchUp('n1')
+    // This number picks the first responder.
+    cluster.drawn.push(0)
+    cluster.ask(asker, 'n1')
+    expect(await cluster.requested(second, 'n3')).toHaveLength(1)
+    expect(await cluster.requested(first, 'n2')).toEqual([])
+    expect(cluster.sent).toEqual([
+      'requests of n1 to n2',
+      'replies of n2 to n1',
+      'barrier of n1',
+      'requests of n1 to n3',
+    ])
+  })
+
+  it('is refused by a node that does not catch up, and goes to another responder', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder('n2')
+    cluster.move(responder, 'n3', 'n3')
+    const second = cluster.world.open({ node: 'n2' })
+    second.control({ type: 'listen', pattern: 'a' })
+    cluster.catchUp('n3')
+    cluster.ask(asker, 'n1')
+    for (let i = 0; i < 5; i++) await turn()
+    await cluster.clock.advance(600)
+    expect(await cluster.requested(second, 'n2')).toHaveLength(1)
+  })
+
+  it('goes to another responder only if the socket closed before the first one could see it', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responders = [cluster.responder('n2'), cluster.responder('n3')]
+    // These numbers pick the first responder, then the other one, then the first one again in the next round.
+    cluster.drawn.push(0, 0, 1)
+    const first = cluster.sockets.get(`${responders[0]!.session} n2`)!
+    cluster.ask(asker, 'n1', 1)
+    expect(await cluster.requested(responders[0]!, 'n2')).toHaveLength(1)
+    cluster.ask(asker, 'n1', 2)
+    expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(1)
+    cluster.ask(asker, 'n1', 3)
+    // The node has taken the request, but the turn in which it would be sent has not ended.
+    process.nextTick(() => (first.open = false))
+    expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(2)
+    // The first responder has seen this request, so no other one gets it, whatever happens.
+    responders[0]!.detach()
+    cluster.catchUp()
+    expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(2)
+    expect(await cluster.replied(asker, 'n1')).toEqual([])
+  })
+
+  async function lost(leaves: boolean) {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder('n2')
+    cluster.ask(asker, 'n1', 1)
+    cluster.ask(asker, 'n1', 2)
+    const [[token]] = (await cluster.requested(responder, 'n2')) as [RequestedItem]
+    if (leaves) {
+      cluster.move(responder, 'n3')
+      await cluster.on('n2').volatile.leave(['n1', 'n3'])
+    }
+    cluster.cut.add('n2')
+    cluster.on('n1').volatile.onLost('n2')
+    return { cluster, asker, token }
+  }
+
+  it("fails at once when the responder's node is lost without a farewell", async () => {
+    const { cluster, asker } = await lost(false)
+    const failed = [null, 'Connection', expect.stringContaining('n2')]
+    expect(await cluster.replied(asker, 'n1')).toEqual([
+      [1, ...failed],
+      [2, ...failed],
+    ])
+  })
+
+  it("waits for the responder's new node if the old one has said farewell", async () => {
+    const { cluster, asker, token } = await lost(true)
+    expect(await cluster.replied(asker, 'n1')).toEqual([])
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n1')).toEqual([[1, answer]])
+    cluster.cut.add('n3')
+    cluster.on('n1').volatile.onLost('n3')
+    expect((await cluster.replied(asker, 'n1'))[1]).toEqual([2, null, 'Connection', expect.stringContaining('n3')])
+  })
+})
+
+describe('a responder whose socket closes with a request in hand', () => {
+  async function cut(responderNode: string) {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder(responderNode)
+    cluster.ask(asker, 'n1')
+    const [[token]] = (await cluster.requested(responder, responderNode)) as [RequestedItem]
+    responder.detach()
+    cluster.catchUp()
+    return { cluster, asker, responder, token }
+  }
+  const lost = [1, null, 'Connection', expect.stringContaining('lost')]
+
+  it.each(['n1', 'n2'])(
+    'on %s may come back within its grace and answer. Otherwise the asker gets Connection',
+    async (at) => {
+      const { cluster, asker } = await cut(at)
+      await cluster.clock.advance(900)
+      expect(await cluster.replied(asker, 'n1')).toEqual([])
+      await cluster.clock.advance(200)
+      expect(await cluster.replied(asker, 'n1')).toEqual([lost])
+      const back = await cut(at)
+      await back.cluster.clock.advance(900)
+      back.cluster.move(back.responder, 'n3')
+      await back.cluster.clock.advance(5_000)
+      back.cluster.on('n3').volatile.answer([[back.token, answer]])
+      expect(await back.cluster.replied(back.asker, 'n1')).toEqual([[1, answer]])
+    },
+  )
+
+  it('is not expected back when its session has ended', async () => {
+    const { cluster, asker, responder } = await cut('n2')
+    cluster.move(responder, 'n2')
+    responder.control({ type: 'closeSession' })
+    cluster.catchUp()
+    await cluster.clock.advance(100)
+    expect(await cluster.replied(asker, 'n1')).toEqual([lost])
+  })
+
+  it('holds up new requests for three seconds at most, and never longer than their own timeout', async () => {
+    const { cluster, asker, responder } = await cut('n2')
+    cluster.ask(asker, 'n1', 2)
+    await cluster.clock.advance(500)
+    cluster.move(responder, 'n3')
+    await cluster.clock.advance(50)
+    expect(await cluster.requested(responder, 'n3')).toHaveLength(1)
+    responder.detach()
+    cluster.catchUp()
+    cluster.ask(asker, 'n1', 3)
+    await cluster.clock.advance(2_900)
+    const told = async () => (await cluster.replied(asker, 'n1')).filter(([, , code]) => code === 'NoResponders')
+    expect(await told()).toEqual([])
+    await cluster.clock.advance(200)
+    expect(await told()).toEqual([[3, null, 'NoResponders', expect.any(String)]])
+    // The responder was away for too long.
+    cluster.ask(asker, 'n1', 4)
+    expect(await told()).toHaveLength(2)
+  })
+})
+
+describe('an asker that moves before a responder was picked', () => {
+  it('gets a responder from its new node', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.client('n3')
+    responder.control({ type: 'listen', pattern: 'a' })
+    // n1 does not know the responder yet. Before it learns of the responder, the asker has moved.
+    cluster.ask(asker, 'n1')
+    cluster.move(asker, 'n2')
+    const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
+    expect(readToken(token)!.node).toBe('n2')
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+})
+
+describe('a node that says farewell', () => {
+  it('gets no more requests, even from a node that does not know that its responders have moved', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder('n2')
+    cluster.move(responder, 'n3', 'n1')
+    await cluster.on('n2').volatile.leave(['n1', 'n3'])
+    cluster.cut.add('n2')
+    cluster.ask(asker, 'n1')
+    expect(await cluster.requested(responder, 'n3')).toHaveLength(1)
+  })
+
+  it('has got all requests for it before the farewell is confirmed', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder('n2')
+    cluster.ask(asker, 'n1')
+    cluster.on('n1').volatile.onNotes('n2', [{ type: 'parting', stage: 1 }])
+    expect(cluster.sent).toEqual(['requests of n1 to n2', 'notes of n1 to n2'])
+    expect(await cluster.requested(responder, 'n2')).toHaveLength(1)
+  })
+
+  it('gets no more replies, since they go to the new nodes of the askers', async () => {
+    const cluster = new Cluster()
+    const asker = cluster.client('n1')
+    const responder = cluster.responder('n3')
+    cluster.ask(asker, 'n1')
+    const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
+    cluster.move(asker, 'n2')
+    await cluster.on('n1').volatile.leave(['n2', 'n3'])
+    // The node's links are still open, but the node no longer reads from them.
+    cluster.on('n1').volatile.onReplies = () => {
+      throw new Error('a reply to a node that has left')
+    }
+    cluster.on('n3').volatile.answer([[token, answer]])
+    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+  })
+
+  const leaving = () => {
+    const clock = new ManualClock()
+    const sent: string[] = []
+    const reachable = new Set(['n2', 'n3'])
+    const sendNotes = (node: string, notes: readonly VolatileNote[]) => {
+      const steps = notes.flatMap((note) => ('stage' in note ? `${node} ${note.type} ${note.stage}` : []))
+      if (reachable.has(node)) sent.push(...steps)
+      return reachable.has(node)
+    }
+    return { clock, sent, reachable, farewell: new Farewell({ clock, mesh: { sendNotes } }) }
+  }
+  const seen = (stage: 1 | 2) => ({ type: 'partingSeen', stage }) as const
+
+  it('waits for every peer at each of two stages', async () => {
+    const { clock, sent, farewell } = leaving()
+    let isOver = false
+    void farewell.leave(['n2', 'n3']).then(() => (isOver = true))
+    farewell.receive('n2', seen(1), () => {})
+    farewell.receive('n3', seen(2), () => {})
+    await clock.settle()
+    expect(sent).toEqual(['n2 parting 1', 'n3 parting 1'])
+    farewell.receive('n3', seen(1), () => {})
+    await clock.settle()
+    expect(sent.slice(2)).toEqual(['n2 parting 2', 'n3 parting 2'])
+    farewell.receive('n2', seen(2), () => {})
+    await clock.settle()
+    expect(isOver).toBe(false)
+    farewell.receive('n3', seen(2), () => {})
+    await clock.settle()
+    expect(isOver).toBe(true)
+    expect(clock.timers).toBe(0)
+  })
+
+  it('does not wait for peers that cannot be reached, are lost, or are silent for half a second', async () => {
+    const { clock, sent, reachable, farewell } = leaving()
+    reachable.delete('n3')
+    let isOver = false
+    void farewell.leave(['n2', 'n3']).then(() => (isOver = true))
+    farewell.lost('n2')
+    await clock.settle()
+    expect(sent).toEqual(['n2 parting 1', 'n2 parting 2'])
+    await clock.advance(499)
+    expect(isOver).toBe(false)
+    await clock.advance(1)
+    expect(isOver).toBe(true)
+  })
+
+  it('is confirmed after everything that was meant for it, and forgotten when its links are gone', () => {
+    const { sent, farewell } = leaving()
+    farewell.receive('n2', { type: 'parting', stage: 1 }, () => sent.push('flushed'))
+    expect(sent).toEqual(['flushed', 'n2 partingSeen 1'])
+    expect([farewell.stageOf('n2'), farewell.isAnyone]).toEqual([1, true])
+    farewell.lost('n2')
+    expect([farewell.stageOf('n2'), farewell.isAnyone]).toEqual([0, false])
+  })
+})
+
+describe('strays', () => {
+  it('take a limited amount of memory, and none after a stop', () => {
+    const clock = new ManualClock()
+    const strays = new Strays(clock)
+    let over = 0
+    const stray = { bytes: 1_000_000, expiresMs: 1_000_000, arrive: () => {}, expire: () => over++ }
+    for (let i = 0; i < 100; i++) strays.hold(i, stray)
+    expect(strays.bytes).toBeLessThanOrEqual(STRAYS_BYTES_MAX)
+    expect(over).toBe(100 - Math.floor(STRAYS_BYTES_MAX / 1_000_256))
+    strays.stop()
+    expect([strays.bytes, clock.timers]).toEqual([0, 0])
+  })
+
+  it('free their memory when they arrive or expire', async () => {
+    const clock = new ManualClock()
+    const strays = new Strays(clock)
+    const told: string[] = []
+    const stray = (name: string, ms: number) => ({
+      bytes: 10,
+      expiresMs: clock.now() + ms,
+      arrive: () => told.push(`${name} arrived`),
+      expire: () => told.push(`${name} over`),
+    })
+    strays.hold(1, stray('a', 100))
+    strays.hold(1, stray('b', 1_000))
+    strays.hold(2, stray('c', 1_000))
+    await clock.advance(200)
+    strays.attached({ session: 1, node: 'n1', bootId: 1, epoch: 1 })
+    expect(told).toEqual(['a over', 'b arrived'])
+    await clock.advance(1_000)
+    expect(told.slice(2)).toEqual(['c over'])
+    expect([strays.bytes, clock.timers]).toEqual([0, 0])
+  })
+})

@@ -1,0 +1,77 @@
+/** Whatever the state and the commands, one entry does a bounded amount of work, and a cluster without clients comes to rest. */
+import { expect, it } from 'vitest'
+import * as constants from '../../../node/machine/base/constants.ts'
+import type { Machine } from '../../../node/machine/index.ts'
+import { fc, runs } from '../../support/property.ts'
+import { restoredFrom } from '../support/checkpoints.ts'
+import { largeState } from '../support/large-state.ts'
+import { scene } from '../support/scene.ts'
+import { World } from '../support/world.ts'
+
+const SIZE = 2000
+/** The unit of work that reaches a bound may overrun it. The largest one applies settings to all queues. */
+const OVERRUN = (constants.SETTINGS_WORK + 4) * SIZE
+const FRAMES_MAX = 100
+
+function expectBounded({ lastWork }: Machine, settleFrames = 0) {
+  const bounds = {
+    background: constants.WORK_PER_ENTRY_MAX + OVERRUN,
+    routing: constants.ROUTING_PER_ENTRY_MAX + OVERRUN,
+    deadLetterRouting: constants.DEAD_LETTER_ROUTING_PER_ENTRY_MAX + OVERRUN,
+    commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN,
+    settles: settleFrames * (SIZE + 1),
+    assignments: constants.ASSIGNMENTS_PER_ENTRY_MAX,
+  }
+  expect(Object.entries(lastWork!).filter(([kind, work]) => work > bounds[kind as keyof typeof bounds])).toEqual([])
+}
+
+it('No entry exceeds its allowances, whichever calls it holds, and a restored machine counts the same', () => {
+  const entry = fc.array(fc.record({ call: fc.nat(), times: fc.constantFrom(1, FRAMES_MAX) }), {
+    minLength: 1,
+    maxLength: 4,
+  })
+  const property = fc.property(fc.noBias(fc.array(entry, { minLength: 4, maxLength: 6 })), (entries) => {
+    const { world, calls, senders } = largeState(SIZE)
+    for (const drawn of entries) {
+      const frames = drawn.flatMap(({ call, times }) => Array.from({ length: times }, calls[call % calls.length]![1]))
+      const twin = restoredFrom(world.machine.checkpoint().chunks())
+      const follow = () => {
+        twin.apply(world.entries.length, 1, world.entries.at(-1)!)
+        expect(twin.lastWork).toEqual(world.machine.lastWork)
+      }
+      world.apply(...frames)
+      follow()
+      expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length)
+      for (const each of senders) each.sequence = (world.machine.session(each.session)?.lastSequence ?? 0) + 1
+      world.advance(1)
+      follow()
+      expectBounded(world.machine)
+    }
+  })
+  fc.assert(property, { numRuns: runs(30), endOnFailure: true })
+})
+
+it('Commands that an entry leaves over take effect when they are sent again', () => {
+  const { world, client, configure } = scene(new World())
+  for (let i = 0; i < SIZE; i++) configure(`many.${i}`)
+  let left = Array.from({ length: 20 }, (_, i) =>
+    client.controlFrame({ type: 'overrideSettings', queues: 'many.*', settings: { maxAttempts: i + 1 } }),
+  )
+  let entries = 0
+  for (; left.length > 0; entries++) {
+    left = left.slice(world.apply(...left).filter(({ type }) => type === 'outcome').length)
+    expectBounded(world.machine)
+  }
+  expect(entries).toBeGreaterThan(1)
+  expect(world.machine.queueStats('many.7')).toMatchObject({ maxAttempts: 20 })
+})
+
+it('Messages of many sizes for many queues are cut off at the allowance, and not after it', () => {
+  const { world, client, configure } = scene(new World())
+  configure('limited', { maxBytes: 1, overflow: 'reject' })
+  for (let i = 0; i < 300; i++) client.queue(`many.${i}`, 'wide')
+  const topics = Array<string>(4000).fill('wide')
+  const effects = world.apply({ ...client.publishFrame(...topics), sizes: topics.map((_, i) => 2 + (i % 2)) })
+  expect(effects.map(({ type }) => type)).toEqual(['confirm', 'gap'])
+  expectBounded(world.machine)
+})

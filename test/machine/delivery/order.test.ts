@@ -1,0 +1,234 @@
+/**
+ * Messages that join a queue otherwise than by being published: they stand behind all that joined before, though their bodies are older. No command
+ * moves messages yet, so the tests move them in the state itself, between two entries, as apply would.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { describe, expect, it } from 'vitest'
+import { publishedNumber } from '../../../node/machine/backlog/order-key.ts'
+import { mark } from '../../../node/machine/delivery/dispatch.ts'
+import { messagePosition } from '../../../node/machine/entry/entry.ts'
+import { CheckpointReader, type Effect, Machine, type RestoredState } from '../../../node/machine/index.ts'
+import { Step } from '../../../node/machine/state/apply-context.ts'
+import { Queue, State } from '../../../node/machine/state/state.ts'
+import { limits } from '../../../wire/limits.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { fc, runs } from '../../support/property.ts'
+import { bytesOf, hexOf } from '../support/checkpoints.ts'
+import { type Client, deliveriesOf, World } from '../support/world.ts'
+
+/** Moves up to `count` messages to the end of another queue, as a timer of the next entry would. */
+function move(state: State, from: string, to: string, count: number): void {
+  const step = new Step(state, state.appliedIndex + 1)
+  const [source, target] = [state.queues.get(from)!, state.queues.get(to)!]
+  for (let left = count; left > 0 && source.backlog.ready > 0; ) {
+    const run = source.backlog.take(left, 0)
+    target.backlog.append({ ...run, ...step.join(run.count) })
+    left -= run.count
+  }
+  mark(state, target)
+}
+
+/** Replaces the machine's state by one that the test can reach. */
+function adopt(machine: Machine, state: State): State {
+  machine.restore({ group: 0, take: () => state } as unknown as RestoredState)
+  return state
+}
+
+/** A world whose messages can be moved. Its twin does the same, and is restored from a checkpoint when the test says so. */
+class MovingWorld extends World {
+  readonly #state = adopt(this.machine, new State())
+  readonly #twin = new Machine()
+  #twinState = adopt(this.#twin, new State())
+
+  constructor() {
+    super()
+    for (const machine of [this.machine, this.#twin]) machine.raise(MACHINE_VERSION)
+  }
+
+  override applyBytes(entry: Uint8Array): Effect[] {
+    const effects = super.applyBytes(entry)
+    expect(this.machine.brokenInvariants()).toEqual([])
+    expect(isDeepStrictEqual(this.#twin.apply(this.entries.length, 1, entry), effects)).toBe(true)
+    expect(this.#twin.stateHash()).toBe(this.machine.stateHash())
+    return effects
+  }
+
+  move(from: string, to: string, count: number): Effect[] {
+    for (const state of [this.#state, this.#twinState]) move(state, from, to, count)
+    return this.advance(0)
+  }
+
+  restoreTwin(): void {
+    const chunks = bytesOf(this.#twin.checkpoint())
+    const reader = new CheckpointReader()
+    for (const chunk of chunks) reader.push(chunk)
+    this.#twinState = adopt(this.#twin, reader.finish().take())
+    expect(hexOf(bytesOf(this.#twin.checkpoint()))).toBe(hexOf(chunks))
+  }
+}
+
+/** Bodies are published to `one` and `two`, and moved to `target`, which gets messages of its own as well. */
+function scene() {
+  const world = new MovingWorld()
+  const client = world.open({ leaseMs: limits.delayMsMax })
+  client.queue('one', 'dead')
+  client.queue('two', 'dead')
+  client.queue('target', 'alive')
+  return { world, client }
+}
+
+function placesOf(effects: readonly Effect[]): string[] {
+  return deliveriesOf(effects).flatMap(({ indexes, positions }) =>
+    indexes.map((index, i) => `${index}/${positions[i]}`),
+  )
+}
+
+describe('a message that moved behind newer ones', () => {
+  it('keeps its place when it is given back, and when the state is restored', () => {
+    const { world, client } = scene()
+    const first = world.entries.length + 1
+    client.publish('dead', 'dead')
+    client.publish('alive')
+    world.move('one', 'target', 2)
+    client.publish('alive')
+    world.restoreTwin()
+    const { consumer, effects } = client.consume('target')
+    const places = placesOf(effects)
+    expect(places).toEqual([`${first + 1}/0`, `${first}/0`, `${first}/1`, `${first + 3}/0`])
+    world.restoreTwin()
+    expect(placesOf(client.settle(consumer, 1, 4, 'released'))).toEqual(places)
+    client.settle(consumer, 5, 4, 'released', 100)
+    world.restoreTwin()
+    expect(placesOf(world.advance(100))).toEqual(places)
+  })
+
+  it('stands beside a second copy of its body that came from another queue', () => {
+    const { world, client } = scene()
+    client.publish('dead', 'dead')
+    world.move('one', 'target', 2)
+    world.move('two', 'target', 2)
+    const { consumer, effects } = client.consume('target')
+    const places = placesOf(effects)
+    expect(new Set(places).size).toBe(2)
+    expect(places).toEqual([...places.slice(0, 2), ...places.slice(0, 2)])
+    client.settle(consumer, 2, 1)
+    expect(placesOf(client.settle(consumer, 1, 4, 'released'))).toEqual([places[0], ...places.slice(2)])
+  })
+
+  it('keeps its place whatever else happens, on replicas that were restored and on others', () => {
+    const small = fc.nat({ max: 5 })
+    const step = fc.record({
+      type: fc.constantFrom('publish', 'publish', 'move', 'move', 'settle', 'settle', 'settle', 'advance', 'restore'),
+      from: fc.constantFrom('one', 'two'),
+      a: small,
+      b: small,
+    })
+    fc.assert(
+      fc.property(fc.array(step, { minLength: 5, maxLength: 60, size: 'max' }), (steps) => {
+        const { world, client } = scene()
+        const model = new OrderedQueue()
+        const { consumer } = client.consume('target', 6)
+        /** What waits in the two queues that messages are moved from. */
+        const waiting = { one: [] as string[], two: [] as string[] }
+        for (const { type, from, a, b } of steps) {
+          if (type === 'publish') {
+            const topics = Array.from({ length: a + 1 }, (_, i) => ((a + b + i) % 3 === 0 ? 'alive' : 'dead'))
+            const index = world.entries.length + 1
+            for (const [i, topic] of topics.entries()) {
+              if (topic === 'alive') model.join(`${index}/${i}`)
+              else for (const queue of [waiting.one, waiting.two]) queue.push(`${index}/${i}`)
+            }
+            model.take(client.publish(...topics))
+          } else if (type === 'move') {
+            for (const place of waiting[from].splice(0, a + 1)) model.join(place)
+            model.take(world.move(from, 'target', a + 1))
+          } else if (type === 'settle') {
+            model.take(settleSome(client, consumer, model, a, b))
+          } else if (type === 'advance') {
+            model.release()
+            model.take(world.advance(100))
+          } else world.restoreTwin()
+        }
+      }),
+      { numRuns: runs(60) },
+    )
+  })
+})
+
+it('an order key is not lost without a word in a checkpoint of machine version 3, which has none', () => {
+  const machine = new Machine()
+  const state = adopt(machine, new State())
+  const queue = new Queue(1, 'q', true, undefined)
+  queue.backlog.append({
+    index: 1,
+    position: 0,
+    count: 1,
+    attempts: 0,
+    ...new Step(state, 2).join(1),
+    history: undefined,
+  })
+  state.queues.set('q', queue)
+  expect(() => bytesOf(machine.checkpoint())).toThrow('an order key')
+})
+
+it('numbers of an entry rise in the order in which its messages join, whether they are published or come otherwise', () => {
+  const step = new Step(new State(), 7)
+  const numbers = [step.join(3).orderNumber + 2]
+  for (step.frame = 0; step.frame < 4096; step.frame += 455) {
+    for (const i of [0, limits.frameMessagesMax - 1]) numbers.push(publishedNumber(messagePosition(step.frame, i)))
+    for (const count of [1, limits.queuedMessagesMax / 10]) numbers.push(step.join(count).orderNumber + count - 1)
+  }
+  expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b))
+  expect(numbers.every(Number.isSafeInteger)).toBe(true)
+})
+
+/** Settles up to `b` of the open deliveries: most come back, some of them later. */
+function settleSome(client: Client, consumer: number, model: OrderedQueue, a: number, b: number): Effect[] {
+  const [first = 1] = [...model.open.keys()].slice(a)
+  const settled = Array.from({ length: b }, (_, i) => first + i)
+  if (a === 0) {
+    model.settle(settled, 'gone')
+    return client.settle(consumer, first, b)
+  }
+  model.settle(settled, a < 3 ? 'delayed' : 'free')
+  return client.settle(consumer, first, b, 'released', a < 3 ? 100 : 0)
+}
+
+interface OrderedMessage {
+  readonly place: string
+  is: 'free' | 'open' | 'delayed' | 'gone'
+}
+
+/** A queue as a list in the order in which messages joined, with one consumer. */
+class OrderedQueue {
+  readonly #messages: OrderedMessage[] = []
+  readonly open = new Map<number, OrderedMessage>()
+  #delivery = 0
+
+  join(place: string): void {
+    this.#messages.push({ place, is: 'free' })
+  }
+
+  /** The consumer must have got the first free messages. */
+  take(effects: readonly Effect[]): void {
+    const places = placesOf(effects)
+    const free = this.#messages.filter(({ is }) => is === 'free').slice(0, 6 - this.open.size)
+    expect(places).toEqual(free.map(({ place }) => place))
+    for (const message of free) {
+      message.is = 'open'
+      this.open.set(++this.#delivery, message)
+    }
+  }
+
+  settle(deliveries: readonly number[], is: 'free' | 'delayed' | 'gone'): void {
+    for (const delivery of deliveries) {
+      const message = this.open.get(delivery)
+      if (message !== undefined) message.is = is
+      this.open.delete(delivery)
+    }
+  }
+
+  release(): void {
+    for (const message of this.#messages) if (message.is === 'delayed') message.is = 'free'
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * What a message costs must not grow with things that it has nothing to do with. These tests count the work, since times
+ * differ from run to run.
+ */
+import { afterEach, expect, it, vi } from 'vitest'
+import { Backlog } from '../../node/machine/backlog/backlog.ts'
+import { MessageHeap } from '../../node/machine/backlog/message-heap.ts'
+import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
+import { References } from '../../node/machine/entry/live-messages.ts'
+import { TopicTrie } from '../../node/machine/state/topic-trie.ts'
+import { topicProblem } from '../../wire/model/names.ts'
+import { newestWorld } from './support/attributed.ts'
+import { bytesOf, hexOf } from './support/checkpoints.ts'
+import { World } from './support/world.ts'
+
+afterEach(() => vi.restoreAllMocks())
+
+it('finds the way of a topic once, even if twenty thousand topics are in use', () => {
+  const world = new World()
+  const client = world.open()
+  client.control({ type: 'declareQueue', queue: 'q' })
+  client.control({ type: 'bind', queue: 'q', pattern: 'orders.#' })
+  const matches = vi.spyOn(TopicTrie.prototype, 'match')
+  const publishAll = () => {
+    for (let i = 0; i < 20_000; i += 1000) {
+      client.publish(...Array.from({ length: 1000 }, (_, k) => `orders.${i + k}`))
+    }
+  }
+  publishAll()
+  expect(matches).toHaveBeenCalledTimes(20_000)
+  publishAll()
+  expect(matches).toHaveBeenCalledTimes(20_000)
+})
+
+it('checks an ordinary topic without encoding it, since each new topic is checked', () => {
+  const encodings = vi.spyOn(TextEncoder.prototype, 'encode')
+  for (let i = 0; i < 100; i++) expect(topicProblem(`orders.${i}.created`)).toBeUndefined()
+  expect(encodings).not.toHaveBeenCalled()
+})
+
+it('looks for a checkpoint once at each queue that has messages, and not at the others', () => {
+  const world = new World()
+  const client = world.open()
+  for (let i = 0; i < 1000; i++) client.control({ type: 'declareQueue', queue: `q${i}` })
+  for (let i = 0; i < 3; i++) client.control({ type: 'bind', queue: `q${i}`, pattern: 'x' })
+  client.publish('x')
+  const captures = vi.spyOn(Backlog.prototype, 'capture')
+  world.machine.checkpoint()
+  expect(captures).toHaveBeenCalledTimes(3)
+})
+
+it('writes a checkpoint in steps of a few hundred messages, however large its chunks are', () => {
+  const world = newestWorld()
+  const client = world.open()
+  client.control({ type: 'declareQueue', queue: 'q' })
+  client.control({ type: 'bind', queue: 'q', pattern: 'x' })
+  for (let i = 0; i < 10; i++) client.publish(...new Array<string[]>(1000).fill(['x', 'nowhere']).flat())
+  const added = vi.spyOn(References.prototype, 'add')
+  const chunks: Uint8Array[] = []
+  let most = 0
+  for (const chunk of world.machine.checkpoint().steps()) {
+    if (chunk !== undefined) chunks.push(chunk)
+    most = Math.max(most, added.mock.calls.length)
+    added.mockClear()
+  }
+  expect([chunks.length, most]).toEqual([1, 256])
+  expect(hexOf(chunks)).toBe(hexOf(bytesOf(world.machine.checkpoint())))
+})
+
+it.each([
+  ['rising', (i: number) => i],
+  ['falling', (i: number) => 20_000 - i],
+  ['scattered', (i: number) => (i * 7919) % 20_000],
+])('keeps delayed messages with %s times in heaps that are neither large nor nearly empty', (_, dueOf) => {
+  const messages = new SortedMessages()
+  const run = { count: 1, position: 0, attempts: 0, orderIndex: 0, orderNumber: 0, history: undefined }
+  for (let i = 0; i < 20_000; i++) messages.push(dueOf(i), { ...run, index: i + 1 })
+  const captures = vi.spyOn(MessageHeap.prototype, 'capture')
+  messages.capture()
+  const sizes = captures.mock.contexts.map((heap) => (heap as MessageHeap).rowCount)
+  expect(Math.max(...sizes)).toBeLessThan(1024)
+  expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(500)
+})

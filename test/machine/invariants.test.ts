@@ -1,0 +1,233 @@
+import { expect, it } from 'vitest'
+import { ordered, withMark } from '../../node/machine/backlog/message-metadata.ts'
+import type { MessageRun } from '../../node/machine/backlog/order-key.ts'
+import { CheckpointReader, Machine } from '../../node/machine/index.ts'
+import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
+import { DedupName } from '../../node/machine/state/dedup-key.ts'
+import type { Consumer, Queue, Session, State } from '../../node/machine/state/state.ts'
+import { isInvariantError } from '../../raft/index.ts'
+import { World } from './support/world.ts'
+
+interface Scene {
+  readonly state: State
+  /** Has consumers, of which `busy` holds messages and `idle` has credit; messages came back, are delayed, or were never delivered. */
+  readonly queue: Queue
+  readonly busy: Consumer
+  readonly idle: Consumer
+  /** A receive that waits, on a queue without messages. */
+  readonly waiting: Consumer
+  readonly attached: Session
+  readonly detached: Session
+}
+
+/** A state in which each invariant has something to say. */
+function scene(): Scene {
+  const world = new World()
+  const client = world.open()
+  const away = world.open()
+  client.queue('q', 'a')
+  client.queue('empty', 'b')
+  client.control({ type: 'listen', pattern: 'a' })
+  const busy = client.consume('q', 6).consumer
+  client.publish(...new Array<string>(12).fill('a'))
+  client.settle(busy, 1, 2, 'released', 500)
+  client.settle(busy, 3, 1, 'released')
+  const idle = client.consume('empty', 6).consumer
+  const waiting = client.receive('empty', 1, 1000).consumer
+  client.control({ type: 'consume', queue: 'none', prefetch: 1, visibilityTimeoutMs: 1 })
+  away.detach()
+  const reader = new CheckpointReader()
+  for (const chunk of world.machine.checkpoint().chunks()) reader.push(chunk)
+  const state = reader.finish().take()
+  return {
+    state,
+    queue: state.queues.get('q')!,
+    busy: state.consumers.get(busy)!,
+    idle: state.consumers.get(idle)!,
+    waiting: state.consumers.get(waiting)!,
+    attached: state.sessions.get(client.session)!,
+    detached: state.sessions.get(away.session)!,
+  }
+}
+
+function messages(index: number, position = 0, count = 1): MessageRun {
+  return { index, position, count, attempts: 1, orderIndex: 0, orderNumber: 0, history: undefined }
+}
+
+function firstOf({ backlog }: Queue): MessageRun {
+  return backlog.capture().lines[0]!.ready!.next()
+}
+
+function bindToExchange({ exchanges }: State, to: Queue): void {
+  exchanges.bind({ from: exchanges.get('amq.direct')!, to, key: 'k', arguments: '{}' })
+}
+
+/** By the number of the invariant: changes that break it, perhaps together with others. */
+const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
+  1: [
+    ({ attached }) => attached.attached!.boot.sessions.delete(attached),
+    ({ attached, detached }) => attached.attached!.boot.sessions.add(detached),
+  ],
+  2: [
+    ({ state, attached }) => state.timers.set(attached.lease, 9),
+    ({ state, attached }) => state.timers.set(attached.grace, 9),
+    ({ state, detached }) => state.timers.stop(detached.lease),
+  ],
+  3: [
+    ({ state }) => state.outcomes++,
+    ({ attached }) => {
+      attached.seen = attached.lastSequence
+    },
+    ({ attached }) => {
+      attached.lastSequence = 1
+    },
+  ],
+  4: [
+    ({ state, busy }) => state.consumers.delete(busy.id),
+    ({ attached, busy }) => attached.consumers.delete(busy.id),
+    ({ busy }) => {
+      busy.ended = true
+    },
+  ],
+  5: [
+    ({ busy }) => {
+      busy.nextDelivery = 4
+    },
+    ({ busy }) => {
+      busy.open.add(busy.nextDelivery, messages(1, 0, 20), 1, 1e9)
+      busy.nextDelivery += 20
+    },
+  ],
+  6: [({ attached }) => attached.open++, ({ queue }) => queue.unsettled--],
+  7: [
+    // A message that nobody got, one that a consumer has, and one behind all others, as if they had come back.
+    ({ queue }) => queue.backlog.giveBack(firstOf(queue)),
+    ({ queue, busy }) => queue.backlog.giveBack(busy.open.runAt(busy.open.startRow, busy.open.startRow + 1), 1e9),
+    ({ queue }) => queue.backlog.giveBack(messages(1e6)),
+    ({ queue }) => queue.backlog.append(messages(1)),
+  ],
+  8: [({ state }) => state.totals.acked++],
+  9: [
+    ({ idle }) => {
+      idle.queue.turn = undefined
+    },
+    ({ queue, idle }) => {
+      queue.turn = idle
+    },
+    ({ idle }) => {
+      idle.served = true
+    },
+  ],
+  10: [
+    ({ queue }) => {
+      queue.marked = true
+    },
+    ({ idle }) => idle.queue.backlog.append(messages(99)),
+  ],
+  11: [
+    ({ state, waiting }) => state.waits.stop(waiting.wait!),
+    ({ idle }) => {
+      idle.served = true
+    },
+    ({ queue }) => queue.receives++,
+  ],
+  12: [
+    ({ state, queue }) => state.timers.stop(queue.release),
+    ({ state, busy }) => state.timers.set(busy.visibility, 1e12),
+  ],
+  13: [
+    ({ state }) => state.sessions.clear(),
+    ({ state, queue }) => {
+      state.timers.first!.atMs = queue.release.atMs + 1e6
+    },
+  ],
+  14: [
+    ({ busy }) => {
+      busy.held = []
+    },
+    ({ queue }) => queue.returning++,
+    ({ state, busy }) => {
+      for (let i = 0; i < 2; i++) state.work.push({ type: 'return', about: busy })
+    },
+    ({ queue }) => {
+      queue.deleted = true
+    },
+    ({ attached }) => {
+      attached.attached!.boot.voidBelow = Number.POSITIVE_INFINITY
+    },
+  ],
+  15: [
+    ({ queue }) => queue.bindings.clear(),
+    ({ attached }) => attached.listeners.clear(),
+    ({ state }) => state.routes.set('b', { queues: [], cost: 1 }, 0),
+    ({ state }) => state.heard.set('a', [], 0),
+  ],
+  16: [
+    ({ busy }) => {
+      const history = withMark(withMark())
+      busy.open.add(busy.nextDelivery++, { ...messages(99), history }, 1, 1e12)
+    },
+    ({ queue, idle }) => {
+      queue.reserved = idle
+    },
+  ],
+  17: [({ queue }) => queue.deadLetterOf++, ({ busy }) => busy.kept.add(77)],
+  18: [({ queue }) => Object.defineProperty(queue.backlog, 'waitingBytes', { value: 1 })],
+  19: [
+    ({ queue }) => {
+      queue.backlog.append({ ...messages(99), history: ordered('a') })
+      for (let i = 0; i < 2; i++) queue.backlog.take(1, 0)
+    },
+    ({ busy }) => busy.open.add(busy.nextDelivery++, { ...messages(99), history: ordered('a') }, 1, 1e12),
+  ],
+  27: [({ state }) => state.dedup.add(new DedupName('a 1'), { session: 1, sequence: 1 }, 1e12, 0)],
+  28: [
+    ({ state: { users } }) => users.add('ann').tokens.set('a', 'digest'),
+    ({ state: { users } }) => {
+      users.add('ann').setRights({ publish: ['a'] }, {})
+    },
+  ],
+  29: [({ attached }) => Object.defineProperty(attached, 'user', { value: 'ann' })],
+  30: [
+    ({ state, queue }) => {
+      bindToExchange(state, queue)
+      queue.bindings.clear()
+      state.queues.delete(queue.name)
+    },
+    ({ state, queue }) => {
+      bindToExchange(state, queue)
+      state.exchanges.get('amq.direct')!.bindings.clear()
+    },
+  ],
+}
+
+it('no invariant is broken by a state that the machine made', () => {
+  expect(brokenInvariants(scene().state)).toEqual([])
+})
+
+it('each invariant has a number of its own, and a state that breaks it', () => {
+  expect(invariants.map(({ number }) => String(number))).toEqual(Object.keys(breaks))
+})
+
+it.each(invariants)('invariant $number is checked: $sentence', ({ number }) => {
+  for (const [i, change] of breaks[number]!.entries()) {
+    const broken = scene()
+    change(broken)
+    expect(brokenInvariants(broken.state).join('\n'), `change ${i}`).toContain(`invariant ${number} (`)
+  }
+})
+
+it('a broken invariant of the machine is one to those who ask raft/ for it, and bad input is not', () => {
+  const machine = new Machine()
+  const thrownBy = (act: () => void): unknown => {
+    try {
+      act()
+    } catch (error) {
+      return error
+    }
+    throw new Error('nothing was thrown')
+  }
+  expect(isInvariantError(thrownBy(() => machine.apply(0, 1, new Uint8Array())))).toBe(true)
+  expect(isInvariantError(thrownBy(() => new CheckpointReader().push(new Uint8Array())))).toBe(false)
+  expect(isInvariantError('InvariantError')).toBe(false)
+})

@@ -1,0 +1,48 @@
+import { describe, expect, it } from 'vitest'
+import { Section } from '../../node/machine/checkpoint/format.ts'
+import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
+import { fc, runs } from '../support/property.ts'
+import { Coverage } from './random/coverage.ts'
+import { diceOf } from './random/log.ts'
+import { overload } from './random/overload.ts'
+import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
+import { attributeValues } from './random/settings.ts'
+import { applyToBoth } from './support/beside-model.ts'
+
+/** Logs are added in batches until they have reached everything. So a change of the machine needs no other seed. */
+const BATCH_LOGS = 10
+const BATCHES_MAX = 40
+const OVERLOADS_PER_BATCH_MAX = 3
+
+describe('random logs of all features together', () => {
+  it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {
+    const coverage = new Coverage()
+    let checkpoints: Restart[] = []
+    const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
+      const applied = applyToBoth(log, (_, model) => coverage.seeState(model), upgrades)
+      coverage.seeLog(applied)
+      const restarts = applyWithRestarts(applied, diceOf(log))
+      for (const each of restarts) coverage.seeCheckpoint(each)
+      checkpoints.push(...restarts.filter(({ version }) => version >= 4))
+    })
+    // An overload takes as long as several logs, so it goes on from those checkpoints where it adds most pairs of sections.
+    const overloadSome = () => {
+      const gain = (each: Restart) => coverage.gainWith(each, Section.held)
+      for (let i = 0; i < OVERLOADS_PER_BATCH_MAX; i++) {
+        const [best, ...others] = checkpoints.filter((each) => gain(each) > 0).sort((a, b) => gain(b) - gain(a))
+        checkpoints = others
+        if (best !== undefined) coverage.seeCheckpoint(overload(best))
+      }
+    }
+    const { seed = Date.now() } = fc.readConfigureGlobal()
+    for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
+      fc.assert(property, { numRuns: batch === 0 ? runs(200) : BATCH_LOGS, seed: seed + batch })
+      overloadSome()
+    }
+    expect([...coverage.missing]).toEqual([])
+  }, 900_000)
+
+  it('have a row for each attribute that a frame can hold', () => {
+    expect(2 ** Object.keys(attributeValues).length - 1).toBe(ATTRIBUTE_BITS)
+  })
+})

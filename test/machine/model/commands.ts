@@ -1,0 +1,226 @@
+/** The commands of clients in the naive model. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { isExchangeCommand, judgeExchange } from './exchanges.ts'
+import { patternProblem, queueNameProblem } from './names.ts'
+import {
+  configure,
+  declare,
+  deleteIfLeft,
+  deleteQueue,
+  endConsumer,
+  foreign,
+  isTarget,
+  override,
+  purge,
+  use,
+  type Verdict,
+} from './queues.ts'
+import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
+import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
+
+type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
+
+const sinceVersion4: readonly ControlCommand['type'][] = [
+  'pauseQueue',
+  'resumeQueue',
+  'configureQueue',
+  'overrideSettings',
+  'purgeQueue',
+  'countQueue',
+  'redrive',
+  'move',
+  'endRedrive',
+  'limitChannel',
+  'declareExchange',
+  'deleteExchange',
+  'bindExchange',
+  'unbindExchange',
+  'setUser',
+  'removeUser',
+]
+
+/** Undefined is plain success. */
+export function judge(model: ModelState, session: ModelSession, command: ControlCommand): Verdict | undefined {
+  if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
+  if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
+  if (isExchangeCommand(command)) return judgeExchange(model, session, command)
+  switch (command.type) {
+    case 'declareQueue':
+      return declare(model, session, command.queue, command)
+    case 'configureQueue':
+      return configure(model, session, command.queue, command.settings, command.mustMatch)
+    case 'overrideSettings': {
+      const problem = patternProblem(command.queues)
+      return problem === undefined ? override(model, session, command.queues, command.settings) : invalid(problem)
+    }
+    case 'cancel':
+      return cancel(model, session, command)
+    case 'listen': {
+      const problem = patternProblem(command.pattern)
+      if (problem !== undefined) return invalid(problem)
+      model.listeners.push({ id: model.minted(), session, pattern: command.pattern })
+      return { result: { listener: model.minted() } }
+    }
+    case 'unlisten': {
+      const at = model.listeners.findIndex((each) => each.id === command.listener && each.session === session)
+      if (at < 0) return { code: 'NotFound', message: 'the session has no such listener' }
+      model.listeners.splice(at, 1)
+      return undefined
+    }
+    case 'limitChannel':
+      session.channelLimits.set(command.channel, command.prefetch || Number.POSITIVE_INFINITY)
+      return undefined
+    case 'closeSession':
+      return undefined
+    case 'setUser':
+      return setUser(model, session, command)
+    case 'removeUser':
+      return removeUser(model, session, command)
+    default: {
+      const queue = model.queueNamed(command.queue)
+      const problem = queueNameProblem(command.queue)
+      if (problem !== undefined) return invalid(problem)
+      if (queue === undefined) return { code: 'NotFound', message: `there is no queue '${command.queue}'` }
+      if (queue.owner !== undefined && queue.owner !== session) return foreign(queue.name)
+      return judgeOnQueue(model, session, queue, command)
+    }
+  }
+}
+
+function invalid(message: string): Verdict {
+  return { code: 'Validation', message }
+}
+
+function cancel(model: ModelState, session: ModelSession, command: CommandOf<'cancel'>): Verdict | undefined {
+  const consumer = model.consumers.find((each) => each.id === command.consumer && each.session === session)
+  if (consumer === undefined) return { code: 'NotFound', message: 'the session has no such consumer' }
+  const { keeps, touched } = command
+  if (keeps === true && model.machineVersion >= 4 && model.openOf(consumer).length > 0) {
+    consumer.served = true
+    consumer.waitUntilMs ??= 0
+    deleteIfLeft(model, consumer.queue)
+    return undefined
+  }
+  endConsumer(model, consumer, (delivery) => {
+    const isTouched = touched?.some(([first, count]) => delivery >= first && delivery < first + count) ?? true
+    return isTouched ? 'returned' : 'untouched'
+  })
+  return undefined
+}
+
+function judgeOnQueue(
+  model: ModelState,
+  session: ModelSession,
+  queue: ModelQueue,
+  command: Exclude<Extract<ControlCommand, { queue: string }>, CommandOf<'declareQueue' | 'configureQueue'>>,
+): Verdict | undefined {
+  switch (command.type) {
+    case 'bind': {
+      const problem = patternProblem(command.pattern)
+      if (problem !== undefined) return invalid(problem)
+      queue.patterns.add(command.pattern)
+      return undefined
+    }
+    case 'unbind':
+      queue.patterns.delete(command.pattern)
+      return undefined
+    case 'deleteQueue': {
+      const { ready, consumers } = countsOf(model, queue)
+      const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready > 0)
+      if (isTarget(model, queue) || (isInUse && model.machineVersion >= 4))
+        return { code: 'Precondition', message: ANY_TEXT }
+      deleteQueue(model, queue)
+      return undefined
+    }
+    case 'countQueue':
+      use(model, queue)
+      return { result: countsOf(model, queue) }
+    case 'purgeQueue':
+      return { result: purge(model, queue) }
+    case 'pauseQueue':
+      queue.pausedUntilMs = model.timeMs + (command.forMs ?? Number.POSITIVE_INFINITY)
+      return undefined
+    case 'resumeQueue':
+      queue.pausedUntilMs = undefined
+      return undefined
+    case 'redrive':
+    case 'move':
+      return redrive(model, session, queue, command)
+    case 'endRedrive': {
+      const known = model.redrives.find((each) => each.queue === queue && each.id === command.redrive)
+      if (known === undefined) return { code: 'NotFound', message: ANY_TEXT }
+      known.isDone = true
+      return undefined
+    }
+    case 'consume':
+    case 'receive':
+      return consume(model, session, queue, command)
+  }
+}
+
+function countsOf(model: ModelState, queue: ModelQueue): { ready: number; consumers: number } {
+  return { ready: model.waitingIn(queue, 'ready').length, consumers: model.presentIn(queue).length }
+}
+
+function consume(
+  model: ModelState,
+  session: ModelSession,
+  queue: ModelQueue,
+  command: CommandOf<'consume' | 'receive'>,
+): Verdict {
+  const mayDiffer = model.machineVersion >= 4 && command.isDefaultTimeout === true
+  const ofQueue = mayDiffer ? model.settingOf(queue, 'visibilityTimeoutMs') : undefined
+  const visibilityTimeoutMs = ofQueue ?? command.visibilityTimeoutMs
+  const id = model.minted()
+  const prefetch = command.type === 'consume' ? command.prefetch : command.max
+  const waitUntilMs = command.type === 'consume' ? undefined : model.timeMs + command.waitMs
+  const hasOptions = command.type === 'consume' && model.machineVersion >= 4
+  const { channel, priority = 0, exclusive: isExclusive = false } = hasOptions ? command : {}
+  if (hasOptions && model.presentIn(queue).some((each) => isExclusive || each.isExclusive)) {
+    return { code: 'Forbidden', message: ANY_TEXT }
+  }
+  const fields = { id, session, queue, prefetch, visibilityTimeoutMs, waitUntilMs, channel, priority, isExclusive }
+  const reportsStarts = command.type === 'consume' && model.machineVersion >= 5 && command.reportsStarts === true
+  model.consumers.push({
+    ...fields,
+    reportsStarts,
+    isSuspended: false,
+    served: false,
+    lastDelivery: 0,
+    makesRoom: false,
+  })
+  const result = ofQueue === undefined ? { consumer: id } : { consumer: id, visibilityTimeoutMs }
+  return { result: reportsStarts ? { ...result, reportsStarts: 1 } : result }
+}
+
+function redrive(
+  model: ModelState,
+  session: ModelSession,
+  queue: ModelQueue,
+  command: CommandOf<'redrive' | 'move'>,
+): Verdict {
+  const { to: name, perSecond } = command
+  const isMove = command.type === 'move'
+  const { origin, reason } = isMove ? {} : command
+  const max = isMove ? command.max : undefined
+  const problem = name && queueNameProblem(name)
+  if (problem) return invalid(problem)
+  const to = name === undefined ? undefined : model.queueNamed(name)
+  if (name !== undefined && to === undefined) {
+    return { code: queueNameProblem(name) === undefined ? 'NotFound' : 'Validation', message: ANY_TEXT }
+  }
+  if (to?.owner !== undefined && to.owner !== session) return foreign(to.name)
+  if (to === queue) return { code: 'Precondition', message: ANY_TEXT }
+  // Those that somebody holds now may be free when their turn comes.
+  const letters = model.messages.filter(({ queue: of, isDead, deaths: [latest] }) => {
+    if (of !== queue) return false
+    if (isMove) return true
+    if (!isDead || latest === undefined) return false
+    return (origin ?? latest.queue) === latest.queue && (reason ?? latest.reason) === latest.reason
+  })
+  const user = isMove || mayRedriveAll(model, session, command) ? undefined : session.user
+  const mayStop = model.machineVersion >= 5 && command.mayStop === true
+  const choice = { queue, user, isMove, mayStop, max, to, origin, reason, perSecond, letters }
+  model.redrives.push({ id: model.minted(), ...choice, reached: '', moved: 0, nextMs: model.timeMs, isDone: false })
+  return { result: { redrive: model.minted() } }
+}

@@ -1,0 +1,137 @@
+/** Dead letters in the naive model: how deaths are counted, and which queues get a message that is published again. */
+
+import type { DeathReason } from '../../../wire/frames/deliver.ts'
+import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
+import { needsHeaders, queuesReached, reachesTopics, smugglesKey } from './exchanges.ts'
+import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
+import { has } from './rights.ts'
+import {
+  DEAD_LETTERS,
+  type ModelDeath,
+  type ModelMessage,
+  type ModelQueue,
+  type ModelState,
+  type ModelTrail,
+} from './state.ts'
+
+type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent' | 'trail'>
+
+/** Where a dead letter goes. `to`: the destination to which it was published again. */
+export interface Grave {
+  readonly queues: readonly ModelQueue[]
+  readonly to?: string | undefined
+}
+
+/**
+ * What a message remembers that is published to a queue with this route: its destination, and its headers if there is any
+ * headers exchange. The messages of these tests have no headers but those in their destinations. One of 0 bytes is no message.
+ */
+export function rememberedBy(
+  model: ModelState,
+  route: QueueSettings['deadLetter'],
+  destination: string,
+  bytes: number,
+): string | undefined {
+  if (typeof route !== 'object' || 'drop' in route) return undefined
+  const isDeclared = model.exchanges.some(({ name, kind }) => kind === 'headers' && !name.startsWith('amq.'))
+  const isBound = model.ways.some(({ from }) =>
+    model.exchanges.some((each) => each.name === from && each.kind === 'headers'),
+  )
+  if (!isDeclared && !isBound) return 'exchange' in route && route.key === undefined ? destination : undefined
+  const { headers = bytes === 0 ? undefined : '{}', ...way } = destinedExchange(destination) ?? {
+    exchange: destinedQueue(destination) === undefined ? 'amq.topic' : '',
+    keys: [destinedQueue(destination) ?? destination],
+  }
+  return exchangeDestination({ ...way, headers })
+}
+
+export function canGetDeadLetters({ durable, owner }: ModelQueue): boolean {
+  return durable && owner === undefined
+}
+
+export function graveOf(model: ModelState, message: Dying, reason: DeathReason): Grave {
+  const { queue } = message
+  const keepers = model.queues.filter(canGetDeadLetters)
+  const common = keepers.filter(({ name }) => name === DEAD_LETTERS)
+  if (model.machineVersion < 4 || queue.name === DEAD_LETTERS) return { queues: [] }
+  const setting = model.settingOf(queue, 'deadLetter')
+  if (typeof setting === 'object')
+    return 'drop' in setting ? { queues: [] } : published(model, message, reason, setting, common)
+  if (setting === false && reason !== 'failed') return { queues: [] }
+  const isNamed = typeof setting === 'string' && setting !== queue.name
+  if (isNamed && trailAfter(model, message, reason)?.queues.includes(setting)) return { queues: common }
+  return { queues: isNamed ? keepers.filter(({ name }) => name === setting) : common }
+}
+
+/** The trail of a message that dies now, before its copies are counted. */
+export function trailAfter(model: ModelState, { queue, trail }: Dying, reason: DeathReason): ModelTrail | undefined {
+  if (model.machineVersion < 5) return undefined
+  if (reason === 'rejected') return { queues: [], copies: 1 }
+  return { queues: [...(trail?.queues ?? []), queue.name], copies: trail?.copies ?? 1 }
+}
+
+/** It takes its last key along, unless the route has one. Without any it becomes a usual dead letter. */
+function published(
+  model: ModelState,
+  message: Dying,
+  reason: DeathReason,
+  route: Exclude<DeadLetterRoute, { readonly drop: true }>,
+  common: readonly ModelQueue[],
+): Grave {
+  const { queue, deaths, sent } = message
+  const last = deaths.find(({ to }) => to !== undefined)?.to ?? sent
+  const lastKeys = last && (destinedExchange(last)?.keys ?? [destinedQueue(last) ?? last])
+  const keys = 'topic' in route ? [route.topic] : route.key === undefined ? lastKeys : [route.key]
+  if (!keys) return { queues: common }
+  const exchange = 'topic' in route ? 'amq.topic' : route.exchange
+  const to = 'topic' in route ? route.topic : exchangeDestination({ exchange, keys })
+  const headers = sent && destinedExchange(sent)?.headers
+  const reached = queuesReached(model, { exchange, keys, headers })
+  const isUnknown = headers === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
+  const isGuarded = model.machineVersion >= 5 && model.users.length > 0
+  if (isUnknown || (isGuarded && smugglesKey(model, { exchange, keys, headers }))) return { queues: common, to }
+  const isDeclared = model.settingOf(queue, 'deadLetter') === queue.settings.deadLetter
+  const isPassedOn = exchange !== 'amq.topic' && exchange !== '' && reachesTopics(model, { exchange, keys, headers })
+  const mayPublish = keys.every((key) => has(model, { user: queue.creator ?? '' }, 'publish', key))
+  if (isDeclared && isPassedOn && model.users.length > 0 && !mayPublish) return { queues: common, to }
+  const trail = trailAfter(model, message, reason)
+  if (trail !== undefined) {
+    const queues = reached.filter(({ name }) => !trail.queues.includes(name))
+    const isTooMany = trail.copies > 1 && queues.length > 1 && trail.copies * queues.length > 256
+    return { queues: isTooMany ? common : queues, to }
+  }
+  // Nobody had a say in the round that ends with this death.
+  const path = [
+    { queue: queue.name, reason },
+    ...deaths.filter((each) => each.queue !== queue.name || each.reason !== reason),
+  ]
+  const isCircle = ({ name }: ModelQueue) => {
+    const round = path.slice(0, path.findIndex((each) => each.queue === name) + 1)
+    return reason !== 'rejected' && round.length > 0 && round.every((each) => each.reason !== 'rejected')
+  }
+  return { queues: reached.filter((each) => !isCircle(each)), to }
+}
+
+/** The newest one first. All deaths in one queue for one reason count as one. */
+export function withDeath(deaths: readonly ModelDeath[], death: ModelDeath): ModelDeath[] {
+  const former = deaths.find(({ queue, reason }) => queue === death.queue && reason === death.reason)
+  const from = former === undefined ? deaths.find(({ to }) => to !== undefined)?.to : former.from
+  const isFirst = former === undefined ? deaths.length === 0 : former.isFirst === true
+  const counted = {
+    ...death,
+    count: 1 + (former?.count ?? 0),
+    ...(former !== undefined && { firstWallMs: former.firstWallMs ?? former.wallMs }),
+    ...(from !== undefined && { from }),
+    ...(isFirst && { isFirst }),
+  }
+  return [counted, ...deaths.filter((each) => each !== former)]
+}
+
+/** The priority that a message takes along. Before version 5, queues do not tell the usual priority from none. */
+export function lastingPriority(
+  model: ModelState,
+  { queue, priority }: Pick<ModelMessage, 'queue' | 'priority'>,
+): number | undefined {
+  if (model.machineVersion >= 5) return priority
+  return priority === (queue.settings.maxPriority === undefined ? 4 : 0) ? undefined : priority
+}

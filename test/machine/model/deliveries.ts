@@ -1,0 +1,291 @@
+/**
+ * Which of several consumers with credit gets a message is the machine's choice. The naive model judges the deliveries of
+ * an entry by the rules that must hold for them, and then follows.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { Effect } from '../../../node/machine/index.ts'
+import { countTurn, groupOf, isSuspect, nextOf } from './round-robin.ts'
+import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } from './state.ts'
+
+type Deliver = Extract<Effect, { type: 'deliver' }>
+type Received = Extract<Effect, { type: 'received' }>
+
+/** A consumer that is there, with what it held before the entry's deliveries and what it got. */
+interface Taker {
+  readonly consumer: ModelConsumer
+  readonly credit: number
+  readonly held: number
+  got: readonly ModelMessage[]
+}
+
+/** Judges the entry's deliveries and makes them the model's own. Returns what is wrong with them. */
+export function acceptDeliveries(model: ModelState, deliveries: readonly Deliver[]): string[] {
+  const problems: string[] = []
+  let known = 0
+  const rooms = new Map(model.consumers.map((each) => [each, roomAfter(model, each, deliveries)]))
+  for (const queue of model.queues) {
+    const ofQueue = deliveries.filter((each) =>
+      model.consumers.some((c) => c.id === each.consumer && c.queue === queue),
+    )
+    known += ofQueue.length
+    const isFull = (consumer: ModelConsumer) => rooms.get(consumer)! <= 0
+    problems.push(...acceptOfQueue(model, queue, ofQueue, isFull).map((problem) => `${queue.name}: ${problem}`))
+  }
+  for (const each of model.consumers) {
+    if (rooms.get(each)! < 0 && countOf(deliveries, each) > 0) problems.push('a channel has too many')
+  }
+  if (known !== deliveries.length) problems.push('deliveries for consumers that are not')
+  return problems
+}
+
+/** How many more deliveries the consumer's channel has room for after these ones. */
+function roomAfter(model: ModelState, { session, channel }: ModelConsumer, deliveries: readonly Deliver[]): number {
+  const limit = channel === undefined ? undefined : session.channelLimits.get(channel)
+  if (limit === undefined) return Number.POSITIVE_INFINITY
+  const members = model.consumers.filter((each) => each.session === session && each.channel === channel)
+  return members.reduce((room, each) => room - model.openOf(each).length - countOf(deliveries, each), limit)
+}
+
+function countOf(deliveries: readonly Deliver[], { id }: ModelConsumer): number {
+  return deliveries.reduce((sum, { consumer, indexes }) => sum + (consumer === id ? indexes.length : 0), 0)
+}
+
+/** `isFull`: the channel of the consumer has no more room after this. */
+function acceptOfQueue(
+  model: ModelState,
+  queue: ModelQueue,
+  deliveries: readonly Deliver[],
+  isFull: (consumer: ModelConsumer) => boolean,
+): string[] {
+  const problems: string[] = []
+  const ready = model.waitingIn(queue, 'ready')
+  const isStopped = queue.pausedUntilMs !== undefined || model.hasExpired(queue)
+  const takers = model.consumers
+    .filter((each) => each.queue === queue && each.session.to !== undefined)
+    .map((consumer): Taker => {
+      const held = model.openOf(consumer)
+      const isClosed = isStopped || consumer.isSuspended || hasBeenServed(consumer) || held.some(isSuspect)
+      const own = consumer.prefetch - held.length
+      const credit = isClosed ? 0 : isFull(consumer) ? Math.min(own, countOf(deliveries, consumer)) : own
+      return { consumer, credit, held: held.length, got: [] }
+    })
+  const got = new Map<ModelMessage, OpenState>()
+  for (const effect of deliveries) {
+    const taker = takers.find(({ consumer }) => consumer.id === effect.consumer)
+    if (taker === undefined || taker.got.length > 0) {
+      problems.push(`consumer ${effect.consumer} is detached, or was served twice`)
+      continue
+    }
+    taker.got = take(model, effect, taker.consumer, ready, got, problems)
+    if (taker.got.length === 0 || taker.got.length > taker.credit) {
+      problems.push(`got ${taker.got.length} of ${taker.credit}`)
+    }
+  }
+  // The deliveries of several consumers do not show their order, so they count only for deaths of this moment.
+  const showsOrder = deliveries.length === 1 || ready.some(({ deaths }) => deaths[0]?.wallMs === model.wallMs)
+  // They show it only among messages with the same key or priority.
+  for (const group of new Set(showsOrder ? [...got.keys()].map(groupOf) : [])) {
+    followTies(model, queue, [...got.keys()], (each) => groupOf(each) === group)
+  }
+  const order = handOut(model, queue, got, problems)
+  for (const taker of takers) {
+    const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
+    if (places.some((place, i) => place < (places[i - 1] ?? 0))) problems.push('a consumer gets messages out of order')
+  }
+  const able = takersOf(model, queue, deliveries, takers, problems)
+  const hasOthers = nextOf(model, queue) !== undefined
+  judgeSuspects(ready, able, hasOthers, problems)
+  judgeFairness(ready, able, problems)
+  return problems
+}
+
+/** A receive gets messages once. */
+function hasBeenServed({ served, waitUntilMs, lastDelivery }: ModelConsumer): boolean {
+  return served || (waitUntilMs !== undefined && lastDelivery > 0)
+}
+
+function take(
+  model: ModelState,
+  effect: Deliver,
+  consumer: ModelConsumer,
+  ready: readonly ModelMessage[],
+  got: Map<ModelMessage, OpenState>,
+  problems: string[],
+): ModelMessage[] {
+  if (effect.firstDelivery !== consumer.lastDelivery + 1) problems.push('delivery numbers have a gap')
+  if (effect.to.epoch !== consumer.session.to?.epoch) problems.push('wrong epoch')
+  if (effect.deaths?.every((each) => each === undefined)) problems.push('a column of deaths without any')
+  const taken: ModelMessage[] = []
+  for (const [i, index] of effect.indexes.entries()) {
+    const position = effect.positions[i]
+    const deaths = effect.deaths?.[i] ?? []
+    // Two copies of a message that died in two queues can be in one queue. Their deaths tell them apart.
+    const message = ready.find((each) => {
+      return (
+        each.index === index && each.position === position && isDeepStrictEqual(each.deaths, deaths) && !got.has(each)
+      )
+    })
+    if (message === undefined) {
+      problems.push(`message ${index}/${position} with ${deaths.length} deaths was not due`)
+      continue
+    }
+    if ((effect.transferred?.[i] ?? false) !== (message.trail !== undefined))
+      problems.push('a transfer is not told right')
+    const attempt = message.attempts + 1
+    if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
+    const deadlineMs = model.timeMs + consumer.visibilityTimeoutMs
+    got.set(message, { is: 'open', consumer, delivery: ++consumer.lastDelivery, deadlineMs, isKept: false })
+    taken.push(message)
+  }
+  return taken
+}
+
+/**
+ * Of messages that died at the same time, perhaps in several queues, the machine chooses which one is the older. So those
+ * that stand side by side in the queue are put into the order of `seen`. Of the others, only those for which `isFollowed` is
+ * true change their places, and come last.
+ */
+export function followTies(
+  model: ModelState,
+  queue: ModelQueue,
+  seen: readonly ModelMessage[],
+  isFollowed = (each: ModelMessage) => seen.includes(each),
+): void {
+  const ties: ModelMessage[][] = []
+  for (const message of model.messages.filter((each) => each.queue === queue)) {
+    const last = ties.at(-1)?.[0]?.deaths[0]
+    if (last !== undefined && last.wallMs === message.deaths[0]?.wallMs) ties.at(-1)!.push(message)
+    else ties.push([message])
+  }
+  if (ties.every((tie) => tie.length === 1)) return
+  const placeOf = (each: ModelMessage) => (seen.includes(each) ? seen.indexOf(each) : seen.length)
+  // Those that do not wait were seen when they did, and stay where they are.
+  const followed = ties.flatMap((tie) => {
+    const mayMove = (each: ModelMessage) => each.state.is === 'ready' && isFollowed(each)
+    const waiting = tie.filter(mayMove).sort((a, b) => placeOf(a) - placeOf(b))
+    return tie.map((each) => (mayMove(each) ? waiting.shift()! : each))
+  })
+  model.messages = model.messages.map((each) => (each.queue === queue ? followed.shift()! : each))
+}
+
+/** Hands the messages out in the order that keys and priorities demand, and returns this order. Suspects come first. */
+function handOut(
+  model: ModelState,
+  queue: ModelQueue,
+  got: ReadonlyMap<ModelMessage, OpenState>,
+  problems: string[],
+): ModelMessage[] {
+  const order = [...got.keys()].filter(isSuspect)
+  for (const suspect of order) suspect.state = got.get(suspect)!
+  while (order.length < got.size) {
+    const next = nextOf(model, queue)
+    const state = next && got.get(next)
+    if (next === undefined || state === undefined) {
+      problems.push(next === undefined ? 'a message had to wait' : `${next.index}/${next.position} was overtaken`)
+      return order
+    }
+    countTurn(model, next)
+    next.state = state
+    order.push(next)
+  }
+  return order
+}
+
+/**
+ * With `singleActive` one consumer alone gets messages, until it is gone and nothing that it held is open any more. One
+ * that is detached or suspended and holds nothing counts as gone.
+ */
+function takersOf(
+  model: ModelState,
+  queue: ModelQueue,
+  deliveries: readonly Deliver[],
+  takers: readonly Taker[],
+  problems: string[],
+): readonly Taker[] {
+  const isSingle = model.settingOf(queue, 'singleActive') === true
+  if (!isSingle) queue.active = undefined
+  const { active } = queue
+  const isThere = active !== undefined && model.consumers.includes(active.consumer)
+  const isAble = isThere && active.consumer.session.to !== undefined && !active.consumer.isSuspended
+  const mayTake = isThere && (isAble || model.openOf(active.consumer).length > 0)
+  const [taker, second] = takers.filter(({ got }) => got.length > 0)
+  if (isSingle && second !== undefined) problems.push('two consumers got messages')
+  if (isSingle && taker !== undefined && taker.consumer !== active?.consumer) {
+    if (mayTake) problems.push('another consumer got messages than the active one')
+    queue.active = { consumer: taker.consumer, fence: model.index }
+  }
+  for (const { fence } of deliveries) {
+    if (fence !== queue.active?.fence) problems.push(`the fence is ${fence}, not ${queue.active?.fence}`)
+  }
+  const only = taker?.consumer ?? (mayTake ? active.consumer : undefined)
+  return isSingle && only !== undefined ? takers.filter(({ consumer }) => consumer === only) : takers
+}
+
+/**
+ * A suspect is alone with its consumer. While one waits, a consumer with credit may get nothing, until it holds nothing
+ * and gets the suspect.
+ */
+function judgeSuspects(
+  ready: readonly ModelMessage[],
+  takers: readonly Taker[],
+  hasOthers: boolean,
+  problems: string[],
+): void {
+  const waiting = ready.filter((each) => each.state.is === 'ready' && isSuspect(each)).length
+  for (const { consumer, held, got } of takers) {
+    const hasSuspect = got.some(isSuspect)
+    if (hasSuspect && held + got.length > 1) problems.push('a suspect is not alone')
+    if (consumer.makesRoom && got.length > 0 && !hasSuspect && waiting > 0) {
+      problems.push('a consumer got messages while a suspect waited for it')
+    }
+  }
+  const idle = takers.filter(isIdle)
+  if (hasOthers && idle.length > waiting) problems.push(`${idle.length} consumers get nothing for ${waiting} suspects`)
+  if (waiting > 0 && idle.some(({ held, got }) => held + got.length === 0)) {
+    problems.push('a suspect waits although a consumer holds nothing')
+  }
+  for (const taker of takers) taker.consumer.makesRoom = hasOthers && idle.includes(taker)
+}
+
+/** Whether it could hold more. */
+function isIdle({ credit, got }: Taker): boolean {
+  return got.length < credit && !got.some(isSuspect)
+}
+
+/** Consumers with a higher priority get messages first. Equals get equally many, as far as they have credit. */
+function judgeFairness(ready: readonly ModelMessage[], takers: readonly Taker[], problems: string[]): void {
+  // One that makes room for a suspect gets less.
+  const isCalm = !ready.some(isSuspect)
+  for (const a of takers) {
+    for (const b of takers) {
+      const [most, least] = [a.got.length, b.got.length]
+      const lead = b.consumer.priority - a.consumer.priority
+      const isUnfair = lead === 0 ? most > least + 1 : lead > 0 && most > 0
+      if (isCalm && isUnfair && least < b.credit) problems.push(`${most} and ${least} is not fair`)
+    }
+  }
+}
+
+function isDue({ state }: ModelMessage, nowMs: number): boolean {
+  return (state.is === 'delayed' || state.is === 'coming') && state.untilMs <= nowMs
+}
+
+/** What became of the receives in this entry, whose deliveries are accepted, in order of consumers. */
+export function judgeReceives(model: ModelState): Received[] {
+  const received: Received[] = []
+  for (const consumer of model.consumers) {
+    const { id, session, queue, lastDelivery, waitUntilMs, served } = consumer
+    if (waitUntilMs === undefined || served) continue
+    // It may still get a message that is due at this moment, which joins with the next entry.
+    const mayGetMore =
+      model.hasExpired(queue) || model.messages.some((each) => each.queue === queue && isDue(each, model.timeMs))
+    if (lastDelivery === 0 && waitUntilMs > model.timeMs) continue
+    if (lastDelivery === 0 && mayGetMore) {
+      if (model.machineVersion >= 4) consumer.waitUntilMs = model.timeMs + 1
+      continue
+    }
+    if (session.to !== undefined) received.push({ type: 'received', to: session.to, consumer: id, count: lastDelivery })
+    consumer.served = true
+  }
+  return received
+}

@@ -1,0 +1,189 @@
+/** Exchanges of the naive model: lists that are searched anew for each message. */
+import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { ExchangeDestination } from '../../../wire/model/destination.ts'
+import { patternProblem, queueNameProblem } from './names.ts'
+import {
+  ANY_TEXT,
+  type ModelExchange,
+  type ModelQueue,
+  type ModelSession,
+  type ModelState,
+  type ModelWay,
+  matches,
+} from './state.ts'
+
+type Verdict = Omit<OutcomeNotice, 'sequence'>
+type ExchangeCommand = Extract<ControlCommand, { readonly exchange: string }>
+
+const NO_VALUES = '{}'
+const defaults = { durable: true, autoDelete: false, internal: false, alternate: undefined }
+
+export function isExchangeCommand(command: ControlCommand): command is ExchangeCommand {
+  return 'exchange' in command
+}
+
+function exchangeNamed(model: ModelState, name: string): ModelExchange | undefined {
+  return model.exchanges.find((each) => each.name === name)
+}
+
+function refused(code: NonNullable<Verdict['code']>): Verdict {
+  return { code, message: ANY_TEXT }
+}
+
+export function judgeExchange(model: ModelState, session: ModelSession, command: ExchangeCommand): Verdict | undefined {
+  const { exchange: name } = command
+  const known = exchangeNamed(model, name)
+  if (command.type === 'declareExchange') {
+    const { type, exchange, ...settings } = command
+    const wanted = { name, ...settings }
+    if (known !== undefined) return isSame(known, wanted) ? undefined : refused('Precondition')
+    if (name.startsWith('amq.')) return refused('Forbidden')
+    model.exchanges.push(wanted)
+    return undefined
+  }
+  if (known === undefined) return refused('NotFound')
+  if (command.type === 'deleteExchange') {
+    if (name.startsWith('amq.')) return refused('Forbidden')
+    if (command.ifUnused && model.ways.some((way) => way.from === name)) return refused('Precondition')
+    deleteExchange(model, name)
+    return undefined
+  }
+  return judgeWay(model, session, command)
+}
+
+function isSame(a: ModelExchange, b: ModelExchange): boolean {
+  const fields = ['kind', 'durable', 'autoDelete', 'internal', 'alternate'] as const
+  return fields.every((field) => ({ ...defaults, ...a })[field] === { ...defaults, ...b }[field])
+}
+
+function judgeWay(
+  model: ModelState,
+  session: ModelSession,
+  {
+    type,
+    exchange: from,
+    queue: name,
+    toExchange,
+    key,
+    arguments: values = NO_VALUES,
+  }: ExchangeBinding & {
+    readonly type: 'bindExchange' | 'unbindExchange'
+  },
+): Verdict | undefined {
+  const queue = name === undefined ? undefined : model.queueNamed(name)
+  if (queue === undefined && (toExchange === undefined || exchangeNamed(model, toExchange) === undefined)) {
+    return refused(name !== undefined && queueNameProblem(name) ? 'Validation' : 'NotFound')
+  }
+  if (queue?.owner !== undefined && queue.owner !== session) return refused('Precondition')
+  if (from === 'amq.topic' && queue !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
+    if (type === 'bindExchange') queue.patterns.add(key)
+    else queue.patterns.delete(key)
+    return undefined
+  }
+  const way = { from, to: queue === undefined ? `*${toExchange}` : `#${name}`, key, values }
+  const isThere = (each: ModelWay) => {
+    return each.from === from && each.to === way.to && each.key === key && each.values === values
+  }
+  if (type === 'unbindExchange') removeWays(model, isThere)
+  else if (!model.ways.some(isThere)) model.ways.push(way)
+  return undefined
+}
+
+/** Exchanges that delete themselves go with the last way from them. */
+export function removeWays(model: ModelState, isGone: (way: ModelWay) => boolean): void {
+  const gone = model.ways.filter(isGone)
+  model.ways = model.ways.filter((way) => !isGone(way))
+  for (const { from } of gone) {
+    const isLast = !model.ways.some((way) => way.from === from)
+    if (isLast && exchangeNamed(model, from)?.autoDelete) deleteExchange(model, from)
+  }
+}
+
+function deleteExchange(model: ModelState, name: string): void {
+  model.exchanges = model.exchanges.filter((each) => each.name !== name)
+  removeWays(model, (way) => way.from === name || way.to === `*${name}`)
+}
+
+/** Why nobody can publish there. */
+export function refusalOfExchange(
+  model: ModelState,
+  { exchange: name, keys, headers }: ExchangeDestination,
+): Verdict | undefined {
+  const exchange = exchangeNamed(model, name)
+  if (name === '') return undefined
+  if (exchange === undefined) return refused('NotFound')
+  if (exchange.internal) return refused('Forbidden')
+  return headers === undefined && needsHeaders(model, name, keys) ? refused('HeadersNeeded') : undefined
+}
+
+/** Whether a message without headers comes to an exchange that compares them. */
+export function needsHeaders(model: ModelState, exchange: string, keys: readonly string[]): boolean {
+  return exchangesReached(model, exchange, keys, NO_VALUES).some((name) => {
+    return exchangeNamed(model, name)!.kind === 'headers' && model.ways.some((way) => way.from === name)
+  })
+}
+
+/** All queues that a message reaches from the exchange. */
+export function queuesReached(
+  model: ModelState,
+  { exchange, keys, headers = NO_VALUES }: ExchangeDestination,
+): ModelQueue[] {
+  if (exchange === '') return model.queues.filter(({ name }) => keys.includes(name))
+  const reached = exchangesReached(model, exchange, keys, headers)
+  const ways = reached.flatMap((name) => waysTaken(model, name, keys, headers))
+  return model.queues.filter(({ name, patterns }) => {
+    const hasTopic = keys.some((key) => [...patterns].some((pattern) => matchesKey(pattern, key)))
+    return ways.some(({ to }) => to === `#${name}`) || (reached.includes('amq.topic') && hasTopic)
+  })
+}
+
+/** Whether other exchanges pass the message on to `amq.topic`. */
+export function reachesTopics(model: ModelState, { exchange, keys, headers }: ExchangeDestination): boolean {
+  return exchangesReached(model, exchange, keys, headers ?? NO_VALUES).includes('amq.topic')
+}
+
+/** Whether the message reaches `amq.topic` with a key that would not take the last step there by itself. */
+export function smugglesKey(model: ModelState, { exchange, keys, headers = NO_VALUES }: ExchangeDestination): boolean {
+  const reached = exchangesReached(model, exchange, keys, headers)
+  const passes = (key: string) =>
+    reached.some((name) => {
+      const isBound = waysTaken(model, name, [key], headers).some(({ to }) => to === '*amq.topic')
+      return isBound || exchangeNamed(model, name)!.alternate === 'amq.topic'
+    })
+  return exchange !== 'amq.topic' && reached.includes('amq.topic') && !keys.every(passes)
+}
+
+function exchangesReached(model: ModelState, from: string, keys: readonly string[], headers: string): string[] {
+  const reached = [from].filter((name) => exchangeNamed(model, name) !== undefined)
+  for (let i = 0; i < reached.length; i++) {
+    const ways = waysTaken(model, reached[i]!, keys, headers)
+    const { alternate } = exchangeNamed(model, reached[i]!)!
+    const next = ways.flatMap(({ to }) => (to.startsWith('*') ? [to.slice(1)] : []))
+    if (ways.length === 0 && alternate !== undefined && exchangeNamed(model, alternate)) next.push(alternate)
+    for (const name of next) if (!reached.includes(name)) reached.push(name)
+  }
+  return reached
+}
+
+function waysTaken(model: ModelState, name: string, keys: readonly string[], headers: string): ModelWay[] {
+  const { kind } = exchangeNamed(model, name)!
+  return model.ways.filter(({ from, key: bound, values }) => {
+    if (from !== name) return false
+    if (kind === 'headers') return matchesHeaders(JSON.parse(values), JSON.parse(headers))
+    return kind === 'fanout' || keys.some((key) => (kind === 'direct' ? key === bound : matchesKey(bound, key)))
+  })
+}
+
+function matchesKey(pattern: string, key: string): boolean {
+  const [words, topic] = [pattern, key].map((text) => (text === '' ? [] : text.split('.')))
+  return matches(words!, topic!)
+}
+
+/** For values that JSON has. */
+function matchesHeaders(wanted: Record<string, unknown>, headers: Record<string, unknown>): boolean {
+  const { 'x-match': way = 'all', ...others } = wanted
+  const names = Object.keys(others).filter((name) => !name.startsWith('x-') || String(way).endsWith('-with-x'))
+  const equal = names.filter((name) => name in headers && [headers[name], null].includes(others[name] as null))
+  return String(way).startsWith('any') ? equal.length > 0 : equal.length === names.length
+}

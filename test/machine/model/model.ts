@@ -1,0 +1,532 @@
+/**
+ * The queue machine once more, as arrays and plain loops. The property tests run it beside the machine.
+ *
+ * The model predicts every effect. Where the machine has a choice, the model judges it by the rules that must hold, and
+ * follows: who gets a message (deliveries.ts), and the texts of some refusals.
+ *
+ * Not modelled: the numbered limits and the bound on work per entry, which the random logs never reach.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { Attachment, Effect } from '../../../node/machine/index.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
+import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { attributesOf, errorsOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
+import { isFull, overflowOf, refuses, roundedBytes } from './capacity.ts'
+import { judge } from './commands.ts'
+import { lastingPriority, rememberedBy } from './dead-letters.ts'
+import { acceptDeliveries, judgeReceives } from './deliveries.ts'
+import { queuesReached, refusalOfExchange } from './exchanges.ts'
+import { dropOldest, hasArrivals } from './limits.ts'
+import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
+import { create, deleteQueue, endConsumer, isTarget, use, type Verdict } from './queues.ts'
+import { excessOf } from './quotas.ts'
+import { expiryOrder, nextRestEndMs } from './round-robin.ts'
+import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
+import { arrive, bury, continueRedrive, expire, join, joinLater, settle, timeOut } from './settlement.ts'
+import { ANY_TEXT, DEAD_LETTERS, type ErrorPlace, type ModelQueue, type ModelSession, ModelState } from './state.ts'
+import { attributesAsRead } from './texts.ts'
+import { mayPublish } from './users.ts'
+
+/** Something that happens at a time; of those at the same time, in order of ranks and then of ids. */
+interface Due {
+  readonly atMs: number
+  readonly rank: number
+  readonly id: number
+  readonly order?: number
+  readonly happen: () => void
+}
+
+type PublishFrame = Extract<TestFrame, { kind: 'publish' | 'refused' }>
+type SettleFrame = Extract<TestFrame, { kind: 'settle' }>
+
+const NO_ROOM = 'the cluster has no room on its disks'
+const YEAR_MS = 366 * 24 * 60 * 60 * 1000
+
+function bytesOf({ sizes }: PublishFrame, i: number): number {
+  return sizes?.[i] ?? 2
+}
+
+/** Whether the frame has something that only version 4 can read. */
+function hasNews(frame: TestFrame): boolean {
+  if (frame.kind === 'settle') return errorsOf(frame.items).length > 0
+  if (frame.kind === 'publish' && frame.acks !== undefined) return true
+  return frame.kind === 'publish' && frame.topics.some((_, i) => Object.keys(attributesOf(frame, i)).length > 0)
+}
+
+export class Model extends ModelState {
+  private isTransacting = false
+
+  /** From now on the rules of this version hold. */
+  raise(version: number): void {
+    if (this.machineVersion < 4 && version >= 4 && this.queueNamed(DEAD_LETTERS) === undefined) {
+      create(this, DEAD_LETTERS).settings = { ttlMs: 14 * 24 * 60 * 60 * 1000 }
+    }
+    const isRaisedTo5 = this.machineVersion < 5 && version >= 5
+    for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
+    this.machineVersion = Math.max(this.machineVersion, version)
+    for (const queue of isRaisedTo5 ? this.queues : []) this.noteChange(queue)
+  }
+
+  /** `clockMs` is what the wall clock shows. */
+  begin(index: number, timeMs: number, clockMs: number): void {
+    this.index = index
+    this.frame = -1
+    this.timeMs = Math.max(this.timeMs, timeMs)
+    this.wallMs = this.machineVersion >= 5 ? clockMs : this.timeMs + WALL_AHEAD_MS
+    this.clockMs = clockMs
+    this.expected = []
+    this.failing = new Set()
+    for (let due = this.nextDue(); due !== undefined && due.atMs <= this.timeMs; due = this.nextDue()) {
+      due.happen()
+      this.endServed()
+    }
+    for (let next = this.nextScheduled(); next !== undefined && next.atMs <= clockMs; next = this.nextScheduled()) {
+      arrive(this, next.message, next.ttlMs)
+    }
+    this.finish()
+  }
+
+  apply(frame: TestFrame): void {
+    this.frame++
+    if (frame.kind === 'node') applyNodeCommand(this, frame.command)
+    else this.applyClientFrame(frame)
+    this.finish()
+  }
+
+  /** Judges the entry's deliveries and makes them its own. Returns what is wrong with them. */
+  acceptDeliveries(deliveries: readonly Extract<Effect, { type: 'deliver' }>[]): string[] {
+    const problems: string[] = []
+    let left = deliveries
+    // Consumers come first. Then full queues drop messages, and other consumers may get these at once.
+    do {
+      const next = left.filter((each) => this.isThere(each))
+      left = left.filter((each) => !next.includes(each))
+      problems.push(...acceptDeliveries(this, next))
+    } while (dropOldest(this))
+    return left.length === 0 ? problems : [...problems, 'a message was delivered that does not wait']
+  }
+
+  /** Whether all messages of the delivery wait in the consumer's queue. */
+  private isThere({ consumer, indexes, positions, deaths }: Extract<Effect, { type: 'deliver' }>): boolean {
+    const queue = this.consumers.find(({ id }) => id === consumer)?.queue
+    const waiting = queue === undefined ? [] : this.waitingIn(queue, 'ready')
+    return indexes.every((index, i) =>
+      waiting.some((each) => {
+        const isSame = each.index === index && each.position === positions[i]
+        return isSame && isDeepStrictEqual(each.deaths, deaths?.[i] ?? [])
+      }),
+    )
+  }
+
+  /** What became of the receives in this entry, whose deliveries are accepted, in order of consumers. */
+  judgeReceives(): Effect[] {
+    const received = judgeReceives(this)
+    this.finish()
+    return received
+  }
+
+  /** When something is due next; undefined: nothing ever. */
+  dueMs(): number | undefined {
+    const waits = this.consumers.filter((each) => !each.served && each.waitUntilMs !== undefined)
+    const times = [this.nextDue()?.atMs, ...waits.map((each) => each.waitUntilMs)].filter((each) => each !== undefined)
+    return times.length === 0 ? undefined : Math.min(...times)
+  }
+
+  /** When the wall clock lets the next message join; undefined: none waits for it. */
+  scheduledMs(): number | undefined {
+    return this.nextScheduled()?.atMs
+  }
+
+  private nextScheduled() {
+    const all = this.messages.flatMap((message) => {
+      return message.state.is === 'scheduled' ? [{ ...message.state, message }] : []
+    })
+    return all.sort((a, b) => a.atMs - b.atMs)[0]
+  }
+
+  /**
+   * Whether a queue may refuse messages of the frame because it is full. A consumer may have made room for them earlier in
+   * the entry, and the model learns that only after the entry.
+   */
+  needsOwnEntry(frame: TestFrame): boolean {
+    // A command comes after the effects of all that was published before.
+    if (frame.kind === 'control' && hasArrivals(this)) return true
+    if (frame.kind !== 'publish' || this.machineVersion < 4) return false
+    return frame.topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => refuses(overflowOf(this, queue)))
+  }
+
+  /** What time alone brings about next. */
+  private nextDue(): Due | undefined {
+    const all: Due[] = []
+    for (const session of this.sessions) {
+      const { id } = session
+      if (session.to !== undefined) continue
+      all.push({ atMs: session.leaseEndMs, rank: 0, id, happen: () => endLease(this, session) })
+      const graceEndMs = session.detachedAtMs + session.detachGraceMs
+      // What the session held comes back after the timers of queues and redrives have run.
+      if (!session.graceOver) all.push({ atMs: graceEndMs, rank: 5.5, id, happen: () => endGrace(this, session) })
+    }
+    for (const message of this.messages) {
+      const { state } = message
+      if (state.is === 'open') {
+        const { consumer, deadlineMs } = state
+        const { to, graceOver, detachedAtMs, detachGraceMs } = consumer.session
+        // A grace that ends at the same time comes first.
+        const rank = to === undefined && !graceOver && detachedAtMs + detachGraceMs === deadlineMs ? 5.6 : 2
+        all.push({ atMs: deadlineMs, rank, id: consumer.id, happen: () => timeOut(this, consumer) })
+      }
+      const { id } = message.queue
+      const release = () => {
+        if (this.expiryOf(message) <= this.timeMs) expire(this, message)
+        else message.state = { is: 'ready' }
+      }
+      if (state.is === 'delayed') all.push({ atMs: state.untilMs, rank: 3, id, happen: release })
+      if (state.is === 'coming') {
+        all.push({ atMs: state.untilMs, rank: 3, id, happen: () => arrive(this, message, state.ttlMs) })
+      } else if (state.is === 'ready') {
+        // A TTL that was lowered may have ended long ago.
+        const atMs = Math.max(this.expiryOf(message), message.queue.changedMs ?? 0)
+        const order = 10_000 * (this.expiryOf(message) - atMs) + expiryOrder(this, message)
+        if (Number.isFinite(atMs)) all.push({ atMs, rank: 4, id, order, happen: () => expire(this, message) })
+      }
+    }
+    for (const redrive of this.redrives) {
+      const { id, nextMs, isDone } = redrive
+      if (!isDone) all.push({ atMs: nextMs, rank: 5, id, happen: () => continueRedrive(this, redrive) })
+    }
+    for (const queue of this.queues) {
+      const restMs = nextRestEndMs(this, queue)
+      if (restMs !== undefined) all.push({ atMs: restMs, rank: 6, id: 0, happen: () => {} })
+      const happen = () => {
+        queue.pausedUntilMs = undefined
+      }
+      const { id, usedMs } = queue
+      const expiresMs = queue.name === DEAD_LETTERS ? undefined : this.settingOf(queue, 'expiresMs')
+      const isUsed = this.consumers.some((each) => each.queue === queue)
+      if (expiresMs !== undefined && !isUsed && !queue.isSpared) {
+        all.push({ atMs: usedMs + expiresMs, rank: 7, id, happen: () => this.endDisuse(queue) })
+      }
+      if (Number.isFinite(queue.pausedUntilMs)) all.push({ atMs: queue.pausedUntilMs!, rank: 6, id: 0, happen })
+    }
+    const [first] = all.sort(
+      (a, b) => a.atMs - b.atMs || a.rank - b.rank || a.id - b.id || (a.order ?? 0) - (b.order ?? 0),
+    )
+    return first?.atMs === Number.POSITIVE_INFINITY ? undefined : first
+  }
+
+  private endDisuse(queue: ModelQueue): void {
+    if (!isTarget(this, queue)) deleteQueue(this, queue)
+    else if (this.machineVersion >= 5) queue.isSpared = true
+    else use(this, queue)
+  }
+
+  /**
+   * What a frame, or time, brings about in the end: receives of which nothing is open are over, and consumers without a
+   * queue are told.
+   */
+  private finish(): void {
+    this.endServed()
+    this.expected.push(...this.cancelled.splice(0))
+  }
+
+  private endServed(): void {
+    for (const consumer of this.consumers) {
+      if (consumer.served && this.openOf(consumer).length === 0) endConsumer(this, consumer)
+    }
+  }
+
+  private applyClientFrame(frame: Exclude<TestFrame, { kind: 'node' }>): void {
+    const session = this.sessions.find((each) => each.id === frame.session)
+    const to = session?.to
+    if (session === undefined || to === undefined || to.epoch !== frame.epoch) {
+      this.expected.push({ type: 'staleFrame', session: frame.session, epoch: frame.epoch })
+      return
+    }
+    if (this.machineVersion < 4 && hasNews(frame)) {
+      const sequence = frame.kind === 'settle' ? 0 : frame.sequence
+      const outcome = { sequence, code: 'Protocol', message: `a ${frame.kind} frame that does not decode` } as const
+      this.expected.push({ type: 'outcome', to, outcome })
+      return
+    }
+    session.seen = Math.max(session.seen, Math.min(frame.seen, session.lastSequence))
+    for (const sequence of [...session.outcomes.keys()]) {
+      if (sequence <= session.seen) session.outcomes.delete(sequence)
+    }
+    if (frame.kind === 'publish' || frame.kind === 'refused') this.publish(session, to, frame)
+    else if (frame.kind === 'control') this.control(session, to, frame.sequence, frame.command)
+    else this.settle(session, to, frame)
+  }
+
+  private publish(session: ModelSession, to: Attachment, frame: PublishFrame): void {
+    const { sequence: first, topics, kind } = frame
+    if (first > session.lastSequence + 1) {
+      this.expected.push({ type: 'gap', to, expected: session.lastSequence + 1 })
+      return
+    }
+    const acks = frame.kind === 'publish' ? frame.acks : undefined
+    const isTransaction = acks !== undefined && first === session.lastSequence + 1
+    if (isTransaction) {
+      session.lastSequence += topics.length
+      this.isTransacting = true
+      this.transact(session, to, frame, acks)
+      this.isTransacting = false
+    }
+    for (const i of isTransaction ? [] : topics.keys()) {
+      const sequence = first + i
+      if (sequence <= session.lastSequence) {
+        const outcome = session.outcomes.get(sequence)
+        if (outcome !== undefined) this.expected.push({ type: 'outcome', to, outcome })
+        continue
+      }
+      session.lastSequence = sequence
+      if (kind === 'refused') this.keep(session, to, { sequence, code: 'DiskFull', message: NO_ROOM })
+      else this.publishOne(session, to, frame, i)
+    }
+    this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
+  }
+
+  private publishOne(session: ModelSession, to: Attachment, frame: PublishFrame, i: number): void {
+    const sequence = frame.sequence + i
+    const topic = frame.topics[i]!
+    const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
+    const bytes = bytesOf(frame, i)
+    const refusal = this.refusalOf(session, topic, attributes, bytes)
+    const former = this.formerOf(topic, attributes)
+    if (refusal !== undefined) {
+      this.keep(session, to, { sequence, ...refusal })
+      if (refusal.code === 'QueueFull') this.divide(topic, this.frame * 2 ** 20 + i, attributes, bytes)
+    } else if (former !== undefined) {
+      this.keep(session, to, { sequence, result: { session: former.session, sequence: former.sequence } })
+    } else {
+      this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes)
+      const { dedupId, dedupMs = 0 } = attributes
+      if (dedupId === undefined || this.queuesOf(topic).length === 0) return
+      const id = this.nameOf(topic, dedupId)
+      // An id without a time counts for nobody.
+      const user = this.machineVersion < 5 || dedupMs === 0 ? '' : session.user
+      const queue = destinedQueue(topic) === undefined ? undefined : this.queuesOf(topic)[0]
+      this.published.push({ id, session: session.id, sequence, untilMs: this.timeMs + dedupMs, user, queue })
+    }
+  }
+
+  /** All of it happens, or nothing. Then there is one outcome, for its first message. */
+  private transact(session: ModelSession, to: Attachment, frame: PublishFrame, acks: readonly DeliveryAck[]): void {
+    const refusal = this.refusalOfAcks(session, acks) ?? this.firstRefusal(session, frame)
+    if (refusal !== undefined) {
+      this.keep(session, to, { sequence: frame.sequence, ...refusal })
+      return
+    }
+    for (const { consumer, delivery } of acks) {
+      const message = this.openOfSession(session).find(({ state }) => {
+        return state.consumer.id === consumer && state.delivery === delivery
+      })
+      settle(this, message!, { consumer, firstDelivery: delivery, count: 1, outcome: SettleOutcome.accepted, ms: 0 })
+    }
+    for (const i of frame.topics.keys()) this.publishOne(session, to, frame, i)
+  }
+
+  private refusalOfAcks(session: ModelSession, acks: readonly DeliveryAck[]): Verdict | undefined {
+    const names = acks.map(({ consumer, delivery }) => `${consumer} ${delivery}`)
+    const open = this.openOfSession(session).map(({ state }) => `${state.consumer.id} ${state.delivery}`)
+    // The first one that is wrong decides.
+    for (const [i, name] of names.entries()) {
+      if (names.indexOf(name) < i) return { code: 'Validation', message: ANY_TEXT }
+      if (!open.includes(name)) return { code: 'LeaseLost', message: ANY_TEXT }
+    }
+    return undefined
+  }
+
+  /** Each message is judged behind those before it. */
+  private firstRefusal(session: ModelSession, frame: PublishFrame): Verdict | undefined {
+    const ahead = new Map<ModelQueue, number[]>()
+    const ids = new Set<string>()
+    for (const [i, topic] of frame.topics.entries()) {
+      const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
+      const id = this.nameOf(topic, `${attributes.dedupId}`)
+      if (ids.has(id)) continue
+      const refusal = this.refusalOf(session, topic, attributes, bytesOf(frame, i), ahead)
+      if (refusal !== undefined) return { ...refusal, message: ANY_TEXT }
+      if (this.formerOf(topic, attributes) !== undefined) continue
+      if (attributes.dedupId && attributes.dedupMs && this.queuesOf(topic).length > 0) ids.add(id)
+      for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic)) {
+        ahead.set(queue, [...(ahead.get(queue) ?? []), bytesOf(frame, i)])
+      }
+    }
+    return ids.size > 0 ? excessOf(this, session.user, 'dedupIds', ids.size) : undefined
+  }
+
+  /** A queue that was deleted and made again has not got the first message. */
+  private nameOf(topic: string, dedupId: string): string {
+    if (destinedQueue(topic) !== undefined) return `${this.queuesOf(topic)[0]?.id} ${dedupId}`
+    const way = destinedExchange(topic)
+    return `${way === undefined ? topic : exchangeDestination({ ...way, headers: undefined })} ${dedupId}`
+  }
+
+  /** The message that was stored under the same `dedupId`. */
+  private formerOf(topic: string, { dedupId }: MessageAttributes): ModelState['published'][number] | undefined {
+    if (dedupId === undefined) return undefined
+    return this.published.find(({ id, untilMs }) => id === this.nameOf(topic, dedupId) && untilMs > this.timeMs)
+  }
+
+  /** `ahead`: the sizes of messages that join queues before this one. */
+  private refusalOf(
+    session: ModelSession,
+    topic: string,
+    attributes: MessageAttributes,
+    bytes: number,
+    ahead?: ReadonlyMap<ModelQueue, readonly number[]>,
+  ): Verdict | undefined {
+    if (!mayPublish(this, session, topic)) return { code: 'Forbidden', message: ANY_TEXT }
+    const queue = this.machineVersion >= 4 ? destinedQueue(topic) : undefined
+    const exchange = this.machineVersion >= 4 ? destinedExchange(topic) : undefined
+    const refusal = exchange && refusalOfExchange(this, exchange)
+    if (refusal !== undefined) return refusal
+    const problem = queue === undefined ? (exchange ?? topicProblem(topic)) : queueNameProblem(queue)
+    if (typeof problem === 'string') return { code: 'Validation', message: problem }
+    if (queue !== undefined && this.queueNamed(queue) === undefined) {
+      return { code: 'NotFound', message: `there is no queue '${queue}'` }
+    }
+    // A message that was stored before is confirmed, even if no queue would take it any more.
+    if (this.formerOf(topic, attributes) !== undefined) return undefined
+    const { delayMs, deliverAtMs = 0, requireQueue } = attributes
+    const isTwice = delayMs !== undefined && attributes.deliverAtMs !== undefined
+    if (isTwice || deliverAtMs > this.clockMs + YEAR_MS) return { code: 'Validation', message: ANY_TEXT }
+    const queues = this.queuesOf(topic)
+    if (requireQueue && queues.length === 0) return { code: 'Unroutable', message: ANY_TEXT }
+    // The ids of a transaction count together, at its end.
+    const isNewId = attributes.dedupId !== undefined && queues.length > 0 && !this.isTransacting
+    const excess = isNewId ? excessOf(this, session.user, 'dedupIds') : undefined
+    if (excess !== undefined) return excess
+    const mustWait = !this.isLater(attributes) && queues.some((each) => isFull(this, each, bytes, ahead?.get(each)))
+    return mustWait ? { code: 'QueueFull', message: ANY_TEXT } : undefined
+  }
+
+  /** Whether the message joins its queues later. */
+  private isLater({ delayMs, deliverAtMs = 0 }: MessageAttributes): boolean {
+    return delayMs !== undefined || deliverAtMs > this.clockMs
+  }
+
+  /** The queues that get the messages on a topic. */
+  private queuesOf(topic: string): ModelQueue[] {
+    const only = destinedQueue(topic)
+    if (only !== undefined) return this.queues.filter(({ name }) => name === only)
+    return queuesReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
+  }
+
+  /** Some of the queues are full. Those behind an exchange are judged one by one. */
+  private divide(topic: string, position: number, attributes: MessageAttributes, bytes: number): void {
+    if (this.machineVersion >= 5 && attributes.dedupId !== undefined) return
+    const queues = this.queuesOf(topic)
+    const full = queues.filter((queue) => isFull(this, queue, bytes))
+    const isShared = destinedExchange(topic) !== undefined
+    if (isShared) {
+      const others = queues.filter((queue) => !full.includes(queue))
+      this.route(others, topic, position, attributes, bytes)
+    }
+    for (const queue of isShared ? full : full.slice(0, 1)) {
+      if (overflowOf(this, queue) !== 'reject-dead-letter') continue
+      bury(this, this.messageFor(queue, topic, position, attributes, bytes, true), 'length')
+    }
+  }
+
+  private route(
+    queues: readonly ModelQueue[],
+    topic: string,
+    position: number,
+    attributes: MessageAttributes,
+    bytes: number,
+  ): void {
+    const { delayMs, deliverAtMs = 0, ttlMs } = attributes
+    for (const queue of queues) {
+      const message = this.messageFor(queue, topic, position, attributes, bytes)
+      this.totals.routedCopies++
+      if (this.machineVersion >= 5 && !this.limitsBytes()) {
+        queue.unsized = [...(this.messages.some((each) => each.queue === queue) ? (queue.unsized ?? []) : []), bytes]
+      }
+      if (!this.isLater(attributes)) join(this, message, queue, ttlMs)
+      else if (delayMs === undefined) {
+        joinLater(this, message, queue, { is: 'scheduled', atMs: deliverAtMs, ttlMs })
+      } else joinLater(this, message, queue, { is: 'coming', untilMs: this.timeMs + delayMs, ttlMs })
+    }
+  }
+
+  private limitsBytes(): boolean {
+    return [...this.queues, ...this.overrides].some(({ settings }) => settings.maxBytes !== undefined)
+  }
+
+  private messageFor(
+    queue: ModelQueue,
+    topic: string,
+    position: number,
+    { key, priority }: MessageAttributes,
+    bytes: number,
+    isRefused = false,
+  ) {
+    const isWeighed =
+      this.machineVersion >= 5
+        ? isRefused || this.limitsBytes()
+        : !isRefused && this.settingOf(queue, 'maxBytes') !== undefined
+    const route = this.settingOf(queue, 'deadLetter')
+    const sent = rememberedBy(this, route, topic, bytes)
+    const what = { key, priority, sent, bytes: isWeighed ? roundedBytes(bytes) : 0 }
+    return { index: this.index, position, queue, ...what, deaths: [], isDead: false }
+  }
+
+  private settle(session: ModelSession, to: Attachment, { tag, items }: SettleFrame): void {
+    const stale: [number, number, number][] = []
+    for (const item of items) {
+      const consumer = this.consumers.find((each) => each.id === item.consumer && each.session === session)
+      const lastKnown = this.machineVersion >= 4 ? SettleOutcome.kept : SettleOutcome.extended
+      const isKnown = consumer?.reportsStarts || item.outcome <= lastKnown
+      if (consumer !== undefined && isKnown && item.outcome === SettleOutcome.resumed) {
+        consumer.isSuspended = false
+        continue
+      }
+      let staleRun: [number, number, number] | undefined
+      for (let delivery = item.firstDelivery; delivery < item.firstDelivery + item.count; delivery++) {
+        const open = isKnown && consumer !== undefined ? this.openOf(consumer) : []
+        const message = open.find((each) => each.state.delivery === delivery)
+        if (message !== undefined) {
+          settle(this, message, item, this.placeOfError(item, items))
+          staleRun = undefined
+        } else if (staleRun !== undefined) {
+          staleRun[2]++
+        } else {
+          staleRun = [item.consumer, delivery, 1]
+          stale.push(staleRun)
+        }
+      }
+    }
+    this.expected.push({ type: 'settled', to, notice: { tag, stale } })
+  }
+
+  private placeOfError({ error }: SettleItem, items: readonly SettleItem[]): ErrorPlace | undefined {
+    if (error === undefined) return undefined
+    return { index: this.index, position: this.frame * 2 ** 20 + errorsOf(items).indexOf(error) + 1 }
+  }
+
+  private control(session: ModelSession, to: Attachment, sequence: number, command: ControlCommand): void {
+    if (sequence > session.lastSequence + 1) {
+      this.expected.push({ type: 'gap', to, expected: session.lastSequence + 1 })
+      return
+    }
+    if (sequence <= session.lastSequence) {
+      const outcome = session.outcomes.get(sequence) ?? { sequence }
+      this.expected.push({ type: 'outcome', to, outcome })
+      return
+    }
+    session.lastSequence = sequence
+    const verdict = judge(this, session, command)
+    if (verdict === undefined) this.expected.push({ type: 'outcome', to, outcome: { sequence } })
+    else this.keep(session, to, { sequence, ...verdict })
+    if (command.type === 'closeSession') close(this, session, 'closed')
+  }
+
+  private keep(session: ModelSession, to: Attachment, outcome: OutcomeNotice): void {
+    session.outcomes.set(outcome.sequence, outcome)
+    this.expected.push({ type: 'outcome', to, outcome })
+  }
+}

@@ -1,0 +1,281 @@
+/** Queues and consumers of the naive model: how they begin and end, and the settings that queues can have. */
+
+import { isDeepStrictEqual } from 'node:util'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type {
+  FixedSettings,
+  KeptSettings,
+  Overflow,
+  QueueSettings,
+  SettingChanges,
+} from '../../../wire/model/queue-settings.ts'
+import { canGetDeadLetters } from './dead-letters.ts'
+import { removeWays } from './exchanges.ts'
+import { queueNameProblem } from './names.ts'
+import { excessOf } from './quotas.ts'
+import { has } from './rights.ts'
+import { forgetUnlimited } from './round-robin.ts'
+import { areSettings, FIXED_SETTINGS } from './settings.ts'
+import { comeBack, type Return } from './settlement.ts'
+import {
+  ANY_TEXT,
+  DEAD_LETTERS,
+  type ModelConsumer,
+  type ModelOverride,
+  type ModelQueue,
+  type ModelSession,
+  type ModelState,
+  matches,
+} from './state.ts'
+
+export type Verdict = Omit<OutcomeNotice, 'sequence'>
+
+export function foreign(name: string): Verdict {
+  return { code: 'Precondition', message: `the queue '${name}' is exclusive to another session` }
+}
+
+export function use(model: ModelState, queue: ModelQueue): void {
+  queue.usedMs = model.timeMs
+  queue.isSpared = false
+}
+
+/** The time of queues begins anew that had stayed only because others needed them. */
+function endSparing(model: ModelState): void {
+  for (const queue of model.queues) if (queue.isSpared && !isTarget(model, queue)) use(model, queue)
+}
+
+/** Its messages come back, each for the reason that `why` gives for its delivery. */
+export function endConsumer(
+  model: ModelState,
+  consumer: ModelConsumer,
+  why: (delivery: number) => Return = () => 'returned',
+): void {
+  const { queue } = consumer
+  const open = model.openOf(consumer)
+  model.consumers = model.consumers.filter((each) => each !== consumer)
+  use(model, queue)
+  // Messages that would come back now and die are gone with their queue.
+  if (consumer.waitUntilMs !== undefined || !deleteIfLeft(model, queue))
+    for (const message of open) comeBack(model, message, why(message.state.delivery))
+}
+
+/** Deletes a queue that is not durable and has no consumers but receives. */
+export function deleteIfLeft(model: ModelState, queue: ModelQueue): boolean {
+  const hasConsumers = model.consumers.some((each) => each.queue === queue && each.waitUntilMs === undefined)
+  if (queue.durable || hasConsumers) return false
+  deleteQueue(model, queue)
+  return true
+}
+
+export function deleteQueue(model: ModelState, queue: ModelQueue): void {
+  model.queues = model.queues.filter((each) => each !== queue)
+  endSparing(model)
+  model.redrives = model.redrives.filter(
+    (each) => each.queue !== queue && (each.to !== queue || model.machineVersion >= 5),
+  )
+  for (const redrive of model.redrives.filter(({ to }) => to === queue)) {
+    if (!redrive.isDone) redrive.stoppedBy = { queue: queue.name, reason: 'deleted' }
+    Object.assign(redrive, { to: undefined, isDone: true })
+  }
+  model.totals.dropped += model.messages.filter((each) => each.queue === queue).length
+  model.messages = model.messages.filter((each) => each.queue !== queue)
+  for (const consumer of model.consumers.filter((each) => each.queue === queue)) {
+    const { to } = consumer.session
+    const reason = `the queue '${queue.name}' was deleted`
+    if (to !== undefined) model.cancelled.push({ type: 'cancelled', to, consumer: consumer.id, reason })
+  }
+  model.consumers = model.consumers.filter((each) => each.queue !== queue)
+  removeWays(model, ({ to }) => to === `#${queue.name}`)
+}
+
+export function purge(model: ModelState, queue: ModelQueue): { ready: number; delayed: number } {
+  const purged = {
+    ready: model.waitingIn(queue, 'ready').length,
+    delayed: model.waitingIn(queue, 'delayed').length,
+  }
+  model.messages = model.messages.filter((each) => each.queue !== queue || each.state.is === 'open')
+  model.totals.dropped += purged.ready + purged.delayed
+  return purged
+}
+
+export function declare(
+  model: ModelState,
+  session: ModelSession,
+  name: string,
+  { durable = true, exclusive = false }: QueueSettings,
+): Verdict | undefined {
+  const problem = queueNameProblem(name)
+  if (problem !== undefined) return { code: 'Validation', message: problem }
+  const owner = exclusive ? session : undefined
+  if (exclusive) takeOver(model, name, session, durable)
+  const existing = model.queueNamed(name)
+  if (existing === undefined) {
+    const excess = excessOf(model, session.user, 'queues')
+    if (excess === undefined) create(model, name, durable, owner, session.user)
+    return excess
+  }
+  if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
+  if (existing.durable === durable && existing.owner === owner) {
+    use(model, existing)
+    return undefined
+  }
+  return { code: 'Precondition', message: `the queue '${name}' exists with other settings` }
+}
+
+export function create(model: ModelState, name: string, durable = true, owner?: ModelSession, user = ''): ModelQueue {
+  const unused = { turns: new Map<string, number>(), lastTurn: 0, handedOut: [] }
+  const queue = {
+    id: model.minted(),
+    name,
+    durable,
+    owner,
+    creator: model.machineVersion < 5 ? '' : user,
+    patterns: new Set<string>(),
+    settings: {},
+    deadLettered: 0,
+    usedMs: model.timeMs,
+    mayBeFull: false,
+    ...unused,
+  }
+  model.queues.push(queue)
+  model.noteChange(queue)
+  return queue
+}
+
+export function configure(
+  model: ModelState,
+  session: ModelSession,
+  name: string,
+  given: FixedSettings & SettingChanges,
+  mustMatch = false,
+): Verdict | undefined {
+  const problem = queueNameProblem(name) ?? (areSettings(given, model.machineVersion) ? undefined : ANY_TEXT)
+  if (problem !== undefined) return { code: 'Validation', message: problem }
+  const { durable, exclusive, ...changes } = given
+  const known = model.queueNamed(name)
+  const isKept = mustMatch && known !== undefined
+  const settings = changed(isKept ? {} : known?.settings, changes)
+  // A refused command does nothing, so the heir of an exclusive queue gets it after this.
+  const refusal = refusalOf(model, settings) ?? (known && circleRefusal(model, known, settings))
+  if (refusal !== undefined && !isKept) return refusal
+  if (exclusive) takeOver(model, name, session, durable)
+  const existing = model.queueNamed(name)
+  if (existing !== undefined) {
+    if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
+    const is: QueueSettings = {
+      durable: existing.durable,
+      exclusive: existing.owner !== undefined,
+      ...existing.settings,
+    }
+    const fixed = Object.entries(given).filter(([setting]) => FIXED_SETTINGS.includes(setting))
+    const wanted = isKept
+      ? { durable: durable ?? true, exclusive: exclusive ?? false, ...settings }
+      : { ...is, ...Object.fromEntries(fixed) }
+    if (!isDeepStrictEqual(is, wanted)) return { code: 'Precondition', message: ANY_TEXT }
+    use(model, existing)
+    if (isKept) return undefined
+  }
+  const excess = existing === undefined ? excessOf(model, session.user, 'queues') : undefined
+  if (excess !== undefined) return excess
+  const queue = existing ?? create(model, name, durable, exclusive ? session : undefined, session.user)
+  queue.settings = settings
+  use(model, queue)
+  queue.mayBeFull = true
+  forgetUnlimited(model, queue)
+  model.noteChange(queue)
+  endSparing(model)
+  return undefined
+}
+
+function circleRefusal(model: ModelState, queue: ModelQueue, settings: KeptSettings): Verdict | undefined {
+  const former = queue.settings
+  queue.settings = settings
+  const isCircle = hasCircle(model, queue.name)
+  queue.settings = former
+  return isCircle ? { code: 'Precondition', message: ANY_TEXT } : undefined
+}
+
+/** What operators set for all queues whose names match the pattern. */
+export function override(
+  model: ModelState,
+  session: ModelSession,
+  pattern: string,
+  changes: SettingChanges | null,
+): Verdict | undefined {
+  const hasFixed = FIXED_SETTINGS.some((name) => name in (changes ?? {}))
+  if (hasFixed || !areSettings(changes ?? {}, model.machineVersion)) return { code: 'Validation', message: ANY_TEXT }
+  const former = model.overrides
+  const known = former.find((each) => each.pattern === pattern)
+  const settings = changes === null ? {} : changed(known?.settings, changes)
+  const refusal = refusalOf(model, settings, model.queueNamed(pattern)?.settings.overflow)
+  if (refusal !== undefined) return refusal
+  const isByOperator =
+    changes?.deadLetter === undefined
+      ? known?.isByOperator === true
+      : model.machineVersion >= 5 && !has(model, session, 'admin')
+  const mine: ModelOverride[] = Object.keys(settings).length === 0 ? [] : [{ pattern, settings, isByOperator }]
+  model.overrides = [...former.filter((each) => each !== known), ...mine]
+  // Taking a setting back is never refused.
+  if (typeof settings.deadLetter === 'string' && hasCircle(model, settings.deadLetter)) {
+    model.overrides = former
+    return { code: 'Precondition', message: ANY_TEXT }
+  }
+  for (const queue of model.queues) {
+    if (model.machineVersion >= 5 && !matches(pattern.split('.'), queue.name.split('.'))) continue
+    use(model, queue)
+    queue.mayBeFull = true
+    forgetUnlimited(model, queue)
+    model.noteChange(queue)
+  }
+  endSparing(model)
+  return undefined
+}
+
+/** A null takes a setting back. */
+function changed(former: KeptSettings | undefined, changes: FixedSettings & SettingChanges): KeptSettings {
+  const all = Object.entries({ ...former, ...changes })
+  return Object.fromEntries(all.filter(([, value]) => value !== null))
+}
+
+/** Why no queue can have these settings. `declared`: what applies if they do not say what happens above a limit. */
+function refusalOf(model: ModelState, settings: KeptSettings, declared?: Overflow): Verdict | undefined {
+  const { maxAttempts, deadLetter, maxLength, maxBytes, overflow = declared } = settings
+  if ((maxLength ?? maxBytes) !== undefined && overflow === undefined) return { code: 'Validation', message: ANY_TEXT }
+  if (maxAttempts !== undefined && deadLetter === false) return { code: 'Validation', message: ANY_TEXT }
+  if (typeof deadLetter !== 'string') return undefined
+  const target = model.queueNamed(deadLetter)
+  const isGood = target !== undefined && canGetDeadLetters(target)
+  return isGood ? undefined : { code: 'Precondition', message: ANY_TEXT }
+}
+
+/** Whether a message that dies in the queue `first`, and again and again, comes to a queue twice. */
+function hasCircle(model: ModelState, first: string): boolean {
+  const seen = new Set<string>()
+  let at = model.queueNamed(first)
+  while (at !== undefined && at.name !== DEAD_LETTERS) {
+    if (seen.has(at.name)) return true
+    seen.add(at.name)
+    const next: QueueSettings['deadLetter'] = model.settingOf(at, 'deadLetter')
+    at = typeof next === 'string' && next !== at.name ? model.queueNamed(next) : undefined
+  }
+  return false
+}
+
+/** Whether dead letters of other queues can come to this one. Then it cannot be deleted. */
+export function isTarget(model: ModelState, { name }: ModelQueue): boolean {
+  if (name === DEAD_LETTERS && model.machineVersion >= 4) return true
+  const all = [...model.queues.filter((each) => each.name !== name), ...model.overrides]
+  return all.some((each) => each.settings.deadLetter === name && !('pattern' in each && each.pattern === name))
+}
+
+/** All sessions of the random logs have the same name, but they may belong to different users. */
+function takeOver(model: ModelState, name: string, heir: ModelSession, durable: boolean | undefined): void {
+  const queue = model.queueNamed(name)
+  const owner = queue?.owner
+  if (model.machineVersion < 4 || queue === undefined || owner === undefined || owner === heir) return
+  if (owner.user !== heir.user) return
+  if (owner.to !== undefined || !owner.graceOver) return
+  if (durable !== undefined && durable !== queue.durable) return
+  for (const consumer of model.consumers.filter((each) => each.queue === queue)) endConsumer(model, consumer)
+  queue.owner = heir
+}

@@ -1,0 +1,124 @@
+/**
+ * Which message of a queue is handed out next, by keys, priorities and rates. The model predicts the order. Which consumer
+ * gets which message is judged in deliveries.ts.
+ */
+import type { Rate } from '../../../wire/model/queue-settings.ts'
+import type { ModelMessage, ModelQueue, ModelState } from './state.ts'
+
+const USUAL_PRIORITY = 4
+
+/**
+ * The messages that take turns as one. Messages without a key count as one key for each priority. So do dead letters,
+ * with the usual priority: they are handed out by age, whatever key and priority they had at work.
+ */
+export function groupOf(message: ModelMessage): string {
+  return hasKey(message) ? `key ${message.key}` : `priority ${priorityOf(message)}`
+}
+
+/** With `maxPriority`, messages without a priority have the lowest one. */
+function priorityOf({ isDead, priority, queue: { settings } }: ModelMessage): number {
+  const { maxPriority } = settings
+  if (isDead) return maxPriority === undefined ? USUAL_PRIORITY : 0
+  return maxPriority === undefined ? (priority ?? USUAL_PRIORITY) : Math.min(priority ?? 0, maxPriority)
+}
+
+function hasKey({ isDead, key }: ModelMessage): boolean {
+  return key !== undefined && !isDead
+}
+
+/**
+ * Messages that expire at the same time leave in this order, and those with the same number by age: first those without a
+ * key, by priority. No rule demands it. Before all these come the messages that expire by the TTL of their queue.
+ */
+export function expiryOrder(model: ModelState, message: ModelMessage): number {
+  if (model.queueExpiryOf(message) <= message.expiresMs) return -1000
+  return hasKey(message) ? 1 : -priorityOf(message)
+}
+
+export function isSuspect({ marks }: ModelMessage): boolean {
+  return marks === 2
+}
+
+/** The messages that a consumer can get beside others, as far as keys and rates allow. */
+function waiting(model: ModelState, queue: ModelQueue): ModelMessage[] {
+  return model.waitingIn(queue, 'ready').filter((each) => !isSuspect(each))
+}
+
+/** The message joins. If nothing of its group waits or is busy, the group takes its turn behind all others. */
+export function joinTurns(model: ModelState, message: ModelMessage): void {
+  const { queue } = message
+  const group = groupOf(message)
+  const isInUse = waiting(model, queue).some((each) => groupOf(each) === group) || busy(model, message) > 0
+  if (!isInUse) queue.turns.set(group, ++queue.lastTurn)
+}
+
+/** The message came back, and nothing was wrong with it. So its key is the next one again. */
+export function undoTurn(message: ModelMessage): void {
+  if (hasKey(message)) message.queue.turns.set(groupOf(message), 0)
+}
+
+/** How many messages of this key are delivered, wait for another try, or must be handed out alone. */
+export function busy(model: ModelState, message: ModelMessage): number {
+  if (!hasKey(message)) return 0
+  const ofKey = model.messages.filter((each) => {
+    return each.queue === message.queue && hasKey(each) && each.key === message.key
+  })
+  return ofKey.filter((each) => {
+    const { is } = each.state
+    return is === 'open' || is === 'delayed' || (is === 'ready' && isSuspect(each))
+  }).length
+}
+
+/** The message that must be handed out next. Undefined: none may be handed out now. */
+export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | undefined {
+  const { concurrency = 1 } = model.settingOf(queue, 'perKey') ?? {}
+  if (restEndMs(model, queue) > model.timeMs) return undefined
+  const firsts = new Map<string, ModelMessage>()
+  for (const message of waiting(model, queue)) {
+    const group = groupOf(message)
+    if (!firsts.has(group)) firsts.set(group, message)
+  }
+  const free = [...firsts].filter(([group, first]) => {
+    if (!hasKey(first)) return true
+    return busy(model, first) < concurrency && restEndMs(model, queue, group) <= model.timeMs
+  })
+  const turnOf = (group: string) => queue.turns.get(group) ?? 0
+  // Of keys that are next again, that of the older message comes first.
+  free.sort(([a, first], [b, second]) => priorityOf(second) - priorityOf(first) || turnOf(a) - turnOf(b))
+  return free[0]?.[1]
+}
+
+/** The message is handed out, so its group is behind all others from now on. */
+export function countTurn(model: ModelState, message: ModelMessage): void {
+  const { queue } = message
+  const group = groupOf(message)
+  queue.turns.set(group, ++queue.lastTurn)
+  queue.handedOut.push({ atMs: model.timeMs }, ...(hasKey(message) ? [{ atMs: model.timeMs, key: group }] : []))
+  forgetUnlimited(model, queue)
+}
+
+/** The messages that are handed out while there is no rate do not count when there is one. */
+export function forgetUnlimited(model: ModelState, queue: ModelQueue): void {
+  queue.handedOut = queue.handedOut.filter(({ key }) => rateOf(model, queue, key) !== undefined)
+}
+
+function rateOf(model: ModelState, queue: ModelQueue, key?: string): Rate | undefined {
+  return key === undefined ? model.settingOf(queue, 'rate') : model.settingOf(queue, 'perKey')?.rate
+}
+
+/**
+ * When the rate lets the queue, or one of its keys, hand out another message. The machine may wait longer by a 64th of
+ * `perMs`, which is nothing for the short times of the random logs.
+ */
+function restEndMs(model: ModelState, queue: ModelQueue, ofKey?: string): number {
+  const rate = rateOf(model, queue, ofKey)
+  const times = queue.handedOut.filter(({ key }) => key === ofKey).map(({ atMs }) => atMs)
+  return rate === undefined || times.length < rate.count ? 0 : times.at(-rate.count)! + rate.perMs
+}
+
+/** When the next rest ends, of the queue or of a key. Undefined if nothing rests. */
+export function nextRestEndMs(model: ModelState, queue: ModelQueue): number | undefined {
+  const ends = [undefined, ...queue.handedOut.map(({ key }) => key)].map((key) => restEndMs(model, queue, key))
+  const next = ends.filter((each) => each > model.timeMs)
+  return next.length === 0 ? undefined : Math.min(...next)
+}

@@ -1,0 +1,202 @@
+/** Sessions and nodes of the naive model: who is attached where, and what becomes of those who stay away. */
+import type { Attachment, Effect } from '../../../node/machine/index.ts'
+import type { HeldDeliveries } from '../../../wire/frames/session.ts'
+import type { TestFrame } from '../support/frames.ts'
+import { deleteQueue, endConsumer } from './queues.ts'
+import { excessOf } from './quotas.ts'
+import { comeBack } from './settlement.ts'
+import type { ModelSession, ModelState } from './state.ts'
+
+type NodeFrame = Extract<TestFrame, { kind: 'node' }>['command']
+
+export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
+  switch (command.type) {
+    case 'openSession':
+    case 'attach':
+      return ask(model, command)
+    case 'detach': {
+      const session = model.sessions.find((each) => each.id === command.session)
+      if (session?.to === undefined || session.to.epoch !== command.epoch) return
+      if (!(session.isLocal && command.isNodeDown)) return detach(model, session, 'socketClosed')
+      detach(model, session, 'nodeLost')
+      return endGrace(model, session)
+    }
+    case 'nodeStarted': {
+      const { node, bootId } = command
+      if (isFormer(model, node, bootId)) model.expected.push({ type: 'bootRefused', node, bootId })
+      else startBoot(model, node, bootId)
+      return
+    }
+    case 'nodeLost': {
+      const boot = model.boots.find((each) => each.node === command.node && each.bootId === command.bootId)
+      if (boot === undefined) return
+      boot.lost = true
+      detachAll(model, (to) => to.node === command.node && to.bootId === command.bootId)
+      return
+    }
+    case 'advance':
+      return
+  }
+}
+
+function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession' | 'attach' }>): void {
+  const { node, bootId, nonce, connection } = command
+  const refuse = (code: 'SessionLost' | 'Precondition' | 'LimitExceeded', message: string) => {
+    model.expected.push({ type: 'attachRefused', node, bootId, nonce, code, message })
+  }
+  const isSame = ({ connection: latest, to }: ModelSession) =>
+    connection === latest && to?.node === node && to.bootId === bootId
+  const user = userOf(model, command)
+  const isAtQuota = excessOf(model, user, 'connections') !== undefined
+  const refuseExcess = () => {
+    const most = model.users.find(({ name }) => name === user)!.quotas.connections
+    refuse('LimitExceeded', `the user '${user}' would exceed its quota of ${most} for connections`)
+  }
+  let session: ModelSession | undefined
+  if (command.type === 'attach') {
+    session = model.sessions.find((each) => each.id === command.session && each.user === userOf(model, command))
+    if (session === undefined) return refuse('SessionLost', 'the session expired or never existed')
+    if (isSame(session)) return tellAttached(model, session, nonce, connection)
+    if (connection <= session.connection) {
+      return refuse('Precondition', `connection ${session.connection} of the session is the latest`)
+    }
+    if (isAtQuota && session.to === undefined) return refuseExcess()
+  }
+  if (isFormer(model, node, bootId)) {
+    const latest = model.boots.find((each) => each.node === node)!.bootId
+    return refuse('Precondition', `boot ${latest} of the node is the latest`)
+  }
+  const opening = `${node} ${bootId} ${nonce}`
+  const opened = command.type === 'openSession' ? model.openings.get(opening) : undefined
+  if (opened !== undefined) {
+    session = model.sessions.find((each) => each.id === opened)
+    if (session === undefined) return refuse('SessionLost', 'the session expired or never existed')
+    if (isSame(session)) return tellAttached(model, session, nonce, connection)
+    return refuse('Precondition', `connection ${session.connection} of the session is the latest`)
+  }
+  if (isAtQuota && session === undefined) {
+    refuseExcess()
+    return startBoot(model, node, bootId)
+  }
+  const isOfFormerBoot = session?.to?.node === node && session.to.bootId !== bootId
+  if (session !== undefined) detach(model, session, isOfFormerBoot ? 'nodeLost' : 'moved')
+  if (session === undefined) session = openSession(model, command as never)
+  if (command.type === 'attach') returnAllBut(model, session, command.held)
+  for (const consumer of model.consumers) if (consumer.session === session) consumer.isSuspended = false
+  session.connection = connection
+  session.to = { session: session.id, node, bootId, epoch: model.minted() }
+  tellAttached(model, session, nonce, connection)
+  startBoot(model, node, bootId)
+  model.boots.find((each) => each.node === node)!.lost = false
+  if (command.type === 'openSession') model.openings.set(opening, session.id)
+}
+
+/** The client has come back. What it does not hold returns, and nothing was wrong with it. */
+function returnAllBut(model: ModelState, session: ModelSession, held: readonly HeldDeliveries[]): void {
+  const isHeld = (consumer: number, delivery: number) =>
+    held
+      .filter((each) => each.consumer === consumer)
+      .some(({ runs }) => runs.some(([first, count]) => delivery >= first && delivery < first + count))
+  for (const message of model.openOfSession(session)) {
+    const { consumer, delivery } = message.state
+    if (!isHeld(consumer.id, delivery)) comeBack(model, message, 'returned')
+  }
+  for (const consumer of model.consumers.filter((each) => each.session === session && each.served)) {
+    if (!held.some((each) => each.consumer === consumer.id && each.runs.length > 0)) endConsumer(model, consumer)
+  }
+}
+
+/** Older rules know no users. */
+function userOf(model: ModelState, { user = '' }: { readonly user?: string }): string {
+  return model.machineVersion < 4 ? '' : user
+}
+
+function openSession(model: ModelState, command: Extract<NodeFrame, { type: 'openSession' }>): ModelSession {
+  const { leaseMs, detachGraceMs, connection } = command
+  const session: ModelSession = {
+    id: model.minted(),
+    user: userOf(model, command),
+    leaseMs,
+    detachGraceMs,
+    isLocal: model.machineVersion >= 5 && command.isLocal === true,
+    connection,
+    to: undefined,
+    detachedAtMs: 0,
+    graceOver: false,
+    leaseEndMs: 0,
+    lastSequence: 0,
+    seen: 0,
+    outcomes: new Map(),
+    channelLimits: new Map(),
+  }
+  model.sessions.push(session)
+  return session
+}
+
+function tellAttached(model: ModelState, session: ModelSession, nonce: number, connection: number): void {
+  model.expected.push({
+    type: 'attached',
+    to: session.to!,
+    nonce,
+    connection,
+    lastSequence: session.lastSequence,
+    outcomes: [...session.outcomes.values()],
+    consumers: model.consumers.filter((each) => each.session === session).map((each) => each.id),
+  })
+}
+
+function isFormer(model: ModelState, node: string, bootId: number): boolean {
+  return model.boots.some((each) => each.node === node && each.bootId > bootId)
+}
+
+function startBoot(model: ModelState, node: string, bootId: number): void {
+  if (model.boots.some((each) => each.node === node && each.bootId === bootId)) return
+  model.boots = model.boots.filter((each) => each.node !== node)
+  model.boots.push({ node, bootId, lost: false })
+  detachAll(model, (to) => to.node === node && to.bootId < bootId)
+}
+
+function detachAll(model: ModelState, which: (to: Attachment) => boolean): void {
+  const detached = model.sessions.filter(({ to }) => to !== undefined && which(to))
+  for (const session of detached.sort((a, b) => a.to!.epoch - b.to!.epoch)) detach(model, session, 'nodeLost')
+}
+
+function detach(
+  model: ModelState,
+  session: ModelSession,
+  reason: Extract<Effect, { type: 'detached' }>['reason'],
+): void {
+  if (session.to === undefined) return
+  model.expected.push({ type: 'detached', to: session.to, reason })
+  session.to = undefined
+  session.detachedAtMs = model.timeMs
+  session.leaseEndMs = model.timeMs + session.leaseMs
+  session.graceOver = false
+}
+
+/** The session stayed away for too long. Of what it holds only kept deliveries stay open. */
+export function endGrace(model: ModelState, session: ModelSession): void {
+  session.graceOver = true
+  for (const message of model.openOfSession(session)) {
+    const { isKept, deadlineMs } = message.state
+    if (!isKept || deadlineMs <= model.timeMs) comeBack(model, message, 'holderDied')
+  }
+}
+
+/** The lease of a detached session lasts until the last deadline of what it keeps. */
+export function endLease(model: ModelState, session: ModelSession): void {
+  const kept = model.openOfSession(session).filter(({ state }) => state.isKept)
+  session.leaseEndMs = Math.max(...kept.map(({ state }) => state.deadlineMs), 0)
+  if (session.leaseEndMs > model.timeMs) return
+  for (const message of kept) comeBack(model, message, 'expired')
+  close(model, session, 'expired')
+}
+
+export function close(model: ModelState, session: ModelSession, reason: 'closed' | 'expired'): void {
+  detach(model, session, reason)
+  model.sessions = model.sessions.filter((each) => each !== session)
+  model.listeners = model.listeners.filter((each) => each.session !== session)
+  const why = () => (reason === 'expired' ? 'holderDied' : 'returned')
+  for (const consumer of model.consumers.filter((each) => each.session === session)) endConsumer(model, consumer, why)
+  for (const queue of model.queues.filter((each) => each.owner === session)) deleteQueue(model, queue)
+}

@@ -1,0 +1,308 @@
+/** How deliveries end in the naive model: messages come back, become dead letters, or are gone. */
+import type { DeathReason } from '../../../wire/frames/deliver.ts'
+import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
+import { isFull, sizeOnLeaving } from './capacity.ts'
+import { graveOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import { mayHaveLettersOf } from './rights.ts'
+import { busy, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
+import { backoffMs } from './settings.ts'
+import {
+  type ComingState,
+  DEAD_LETTERS,
+  type ErrorPlace,
+  type ModelConsumer,
+  type ModelDeath,
+  type ModelMessage,
+  type ModelQueue,
+  type ModelRedrive,
+  type ModelState,
+  type OpenMessage,
+  type ScheduledState,
+} from './state.ts'
+
+/** Why a message comes back. */
+export type Return =
+  /** Outcomes of settles. */
+  | 'released'
+  | 'failed'
+  | 'postponed'
+  /** The visibility timeout has passed. */
+  | 'expired'
+  /** It has passed for a message that may only have waited in its client's buffer. */
+  | 'expiredUnstarted'
+  /** The consumer has ended. */
+  | 'returned'
+  /** No handler had it in hand. */
+  | 'untouched'
+  /** Its holder died. */
+  | 'holderDied'
+
+/** What counts as a failure and what as an attempt, since version 4. Before, each delivery is an attempt and nothing fails. */
+const failures: readonly Return[] = ['released', 'failed', 'expired']
+
+export function settle(model: ModelState, message: OpenMessage, item: SettleItem, error?: ErrorPlace): void {
+  const { outcome, ms } = item
+  switch (outcome) {
+    case SettleOutcome.accepted:
+      remove(model, message)
+      model.totals.acked++
+      return
+    case SettleOutcome.rejected:
+      return die(model, message, 'rejected', error)
+    case SettleOutcome.released:
+      return comeBack(model, message, 'released', ms, error)
+    case SettleOutcome.failed:
+      return comeBack(model, message, 'failed', ms, error)
+    case SettleOutcome.postponed:
+      return comeBack(model, message, 'postponed', ms, error)
+    case SettleOutcome.started:
+      message.state.isStarted = true
+      return
+    case SettleOutcome.returned:
+      suspend(model, message.state.consumer)
+      return comeBack(model, message, 'untouched')
+    case SettleOutcome.extended:
+    case SettleOutcome.kept:
+      message.state.deadlineMs = model.timeMs + ms
+      if (outcome === SettleOutcome.kept) message.state.isKept = true
+  }
+}
+
+/** Ends the deliveries of the consumer whose visibility timeout has passed. */
+export function timeOut(model: ModelState, consumer: ModelConsumer): void {
+  const open = model.openOf(consumer)
+  const oldest = consumer.isSuspended ? 0 : Math.min(...open.map(({ state }) => state.delivery))
+  for (const message of open) {
+    const { deadlineMs, delivery, isKept, isStarted } = message.state
+    if (deadlineMs > model.timeMs) continue
+    const isFailure = !consumer.reportsStarts || isKept || isStarted || (delivery === oldest && message.attempts >= 19)
+    suspend(model, consumer)
+    comeBack(model, message, isFailure ? 'expired' : 'expiredUnstarted')
+  }
+}
+
+function suspend(model: ModelState, consumer: ModelConsumer): void {
+  const { to } = consumer.session
+  if (to === undefined || !consumer.reportsStarts || consumer.isSuspended) return
+  consumer.isSuspended = true
+  model.expected.push({ type: 'suspended', to, consumer: consumer.id })
+}
+
+export function comeBack(model: ModelState, message: ModelMessage, why: Return, ms = 0, error?: ErrorPlace): void {
+  if (model.machineVersion < 4) {
+    message.attempts++
+    wait(model, message, ms)
+    return
+  }
+  const hasKilledAgain = why === 'holderDied' && message.marks === 2
+  if (why !== 'untouched') message.attempts++
+  if (why === 'holderDied' && !hasKilledAgain && !message.isDead) message.marks++
+  if (!failures.includes(why) && !hasKilledAgain) {
+    wait(model, message, ms)
+    if (message.state.is === 'ready' && !isSuspect(message)) undoTurn(message)
+    return
+  }
+  message.failures++
+  model.totals.failed++
+  const maxAttempts = model.settingOf(message.queue, 'maxAttempts')
+  const retry = model.settingOf(message.queue, 'retry')
+  const isLast = maxAttempts !== undefined && message.failures >= maxAttempts
+  // Nobody but a handler that rejects it deletes a dead letter.
+  if (maxAttempts === undefined && message.queue.name !== DEAD_LETTERS && message.failures === 20) {
+    model.totals.failedOften++
+    model.failing.add(message.queue.name)
+  }
+  if (isLast && message.queue.name !== DEAD_LETTERS) die(model, message, 'failed', error)
+  else if (why === 'released') wait(model, message, ms)
+  else if (hasKilledAgain || maxAttempts !== undefined || retry !== undefined) pause(model, message)
+  else wait(model, message, ms)
+}
+
+function wait(model: ModelState, message: ModelMessage, ms: number): void {
+  // The delay of one that would expire meanwhile ends then.
+  const expiresMs = model.expiryOf(message)
+  if (expiresMs <= model.timeMs) die(model, message, 'expired')
+  else message.state = ms === 0 ? { is: 'ready' } : { is: 'delayed', untilMs: Math.min(model.timeMs + ms, expiresMs) }
+}
+
+/** The message has been in its queue for too long. One that somebody holds is judged when it comes back. */
+export function expire(model: ModelState, message: ModelMessage): void {
+  die(model, message, 'expired')
+}
+
+function pause(model: ModelState, message: ModelMessage): void {
+  const { failures, index, position, queue } = message
+  wait(model, message, backoffMs(model.settingOf(queue, 'retry'), failures, index, position))
+}
+
+function remove(model: ModelState, message: ModelMessage): void {
+  model.messages = model.messages.filter((each) => each !== message)
+}
+
+export function die(model: ModelState, message: ModelMessage, reason: DeathReason, error?: ErrorPlace): void {
+  remove(model, message)
+  model.totals[reason === 'rejected' ? 'rejected' : 'died']++
+  bury(model, message, reason, error)
+}
+
+/** The message, which is in no queue any more or never was, goes to where the dead letters of its queue go. */
+export function bury(model: ModelState, message: DeadMessage, reason: DeathReason, error?: ErrorPlace): void {
+  const { queue, attempts = 0 } = message
+  const { queues, to } = graveOf(model, message, reason)
+  if (queues.length > 0) queue.deadLettered++
+  // The attempt that a failure ends is counted already.
+  const death: ModelDeath = {
+    queue: queue.name,
+    reason,
+    attempts: reason === 'rejected' ? attempts + 1 : attempts,
+    wallMs: model.wallMs,
+    count: 1,
+    ...(error !== undefined && { error }),
+    ...(to !== undefined && { to }),
+    ...(model.machineVersion >= 5 && queue.owner !== undefined && { owner: queue.owner.user }),
+    ...(model.machineVersion >= 5 && message.isDead && { origin: originOf(message) }),
+  }
+  const deaths = withDeath(message.deaths, death)
+  const before = trailAfter(model, message, reason)
+  const trail = before && { ...before, copies: before.copies * queues.length }
+  for (const target of queues) {
+    move(model, message, target, { deaths, trail, isDead: to === undefined || target.name === DEAD_LETTERS })
+  }
+}
+
+/** The dead letter, or one that goes back to work, joins the end of another queue, and starts anew there. */
+function move(
+  model: ModelState,
+  message: DeadMessage,
+  queue: ModelQueue,
+  history: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail'>,
+): void {
+  join(
+    model,
+    { ...message, ...history, bytes: sizeOnLeaving(message), priority: lastingPriority(model, message) },
+    queue,
+  )
+  model.totals.joined++
+}
+
+type DeadMessage = Joining & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMessage, 'attempts'>>
+
+/** What the message is, wherever it goes. */
+type Joining = Pick<
+  ModelMessage,
+  'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail'
+>
+
+/** The message joins the end of the queue. It stays for its own time to live, or for that of the queue if it is shorter. */
+export function join(
+  model: ModelState,
+  { index, position, key, priority, sent, bytes, deaths, isDead, trail }: Joining,
+  queue: ModelQueue,
+  ttlMs = Number.POSITIVE_INFINITY,
+): void {
+  const ofQueue = model.settingOf(queue, 'ttlMs') ?? Number.POSITIVE_INFINITY
+  const shortestMs = Math.min(ttlMs, ofQueue)
+  // With 0 it leaves before anything else happens, unless a consumer has it at once.
+  const expiresMs = model.timeMs + ((model.machineVersion >= 5 ? ttlMs : shortestMs) || 0.5)
+  if (shortestMs === 0) queue.isPassed = true
+  const fresh = { attempts: 0, failures: 0, marks: 0, trail, joinedMs: model.timeMs, state: { is: 'ready' } as const }
+  const message = { index, position, key, priority, sent, bytes, deaths, isDead, queue, expiresMs, ...fresh }
+  joinTurns(model, message)
+  queue.mayBeFull = true
+  model.messages.push(message)
+}
+
+/** The message was published for later. It has not joined yet, so nothing but the queue's end or a purge takes it. */
+export function joinLater(
+  model: ModelState,
+  message: Joining,
+  queue: ModelQueue,
+  state: ComingState | ScheduledState,
+): void {
+  const fresh = { attempts: 0, failures: 0, marks: 0, joinedMs: 0, expiresMs: Number.POSITIVE_INFINITY, state }
+  model.messages.push({ ...message, queue, ...fresh })
+}
+
+/** The time has come for which the message was published. */
+export function arrive(model: ModelState, message: ModelMessage, ttlMs: number | undefined): void {
+  remove(model, message)
+  join(model, message, message.queue, ttlMs)
+}
+
+/** The dead letters of a queue that nobody holds and that wait for nothing. */
+export function deadLettersIn(model: ModelState, queue: ModelQueue): ModelMessage[] {
+  return model.waitingIn(queue, 'ready').filter(({ isDead }) => isDead)
+}
+
+/**
+ * Moves the next dead letters of a redrive. The oldest ones come first, for one origin after the other. With a limit it
+ * moves some ten times a second, or one at a time if that is too often.
+ */
+export function continueRedrive(model: ModelState, redrive: ModelRedrive): void {
+  const { perSecond, isMove, max = Number.POSITIVE_INFINITY } = redrive
+  const pace = perSecond === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.floor(perSecond / 10))
+  const most = Math.min(pace, max - redrive.moved)
+  let moved = 0
+  let mustWait = false
+  while (moved < most && !mustWait && !redrive.isDone) {
+    const letter = nextToMove(model, redrive)
+    const target = letter && targetOf(model, redrive, letter)
+    if (letter === undefined || target === undefined) {
+      redrive.isDone = true
+      break
+    }
+    if (!isMove) redrive.reached = originOf(letter)
+    if (!redrive.mayStop || !isFull(model, target, sizeOnLeaving(letter))) {
+      moveBack(model, redrive, letter, target)
+      moved++
+    } else if (moved > 0) mustWait = true
+    else {
+      redrive.stoppedBy ??= { queue: target.name, reason: 'full' }
+      redrive.isDone = redrive.to !== undefined
+      // The name that follows directly.
+      redrive.reached += ' '
+    }
+  }
+  redrive.moved += moved
+  redrive.isDone ||= redrive.moved === max
+  redrive.nextMs = model.timeMs + (perSecond === undefined ? 1 : Math.ceil((moved * 1000) / perSecond))
+}
+
+function targetOf(model: ModelState, redrive: ModelRedrive, letter: ModelMessage): ModelQueue | undefined {
+  const target = redrive.to ?? model.queueNamed(originOf(letter))
+  return target === redrive.queue ? undefined : target
+}
+
+function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | undefined {
+  const { queue, isMove, letters, reached } = redrive
+  if (isMove) {
+    const mayGo = (each: ModelMessage) => !redrive.mayStop || isSuspect(each) || busy(model, each) === 0
+    return model.waitingIn(queue, 'ready').find((each) => letters.includes(each) && mayGo(each))
+  }
+  const left = deadLettersIn(model, queue).filter((each) => {
+    return letters.includes(each) && originOf(each) >= reached && targetOf(model, redrive, each) !== undefined
+  })
+  // A letter that the user may not have ends the redrive from its origin.
+  const isBarred = (origin: string) => {
+    const first = left.find((each) => originOf(each) === origin)!
+    return redrive.user !== undefined && !mayHaveLettersOf(model, redrive.user, origin, first.deaths[0]!.owner)
+  }
+  return left
+    .filter((each) => !isBarred(originOf(each)))
+    .sort((a, b) => (originOf(a) < originOf(b) ? -1 : originOf(a) > originOf(b) ? 1 : 0))[0]
+}
+
+/** A message that returns to a queue in which it was a dead letter is one again. */
+function moveBack(model: ModelState, { isMove }: ModelRedrive, letter: ModelMessage, target: ModelQueue): void {
+  remove(model, letter)
+  model.totals[isMove ? 'moved' : 'redriven']++
+  const isBack = !isMove && target.name === originOf(letter)
+  const former = isBack ? letter.deaths.find(({ queue }) => queue === letter.deaths[0]!.origin) : undefined
+  const deaths = former === undefined ? letter.deaths : [former, ...letter.deaths.filter((each) => each !== former)]
+  const trail = model.machineVersion >= 5 ? { queues: [], copies: 1 } : undefined
+  move(model, letter, target, { deaths, trail, isDead: former !== undefined })
+}
+
+function originOf({ deaths }: Pick<ModelMessage, 'deaths'>): string {
+  return deaths[0]!.queue
+}

@@ -1,0 +1,379 @@
+/**
+ * What the naive model knows, as plain objects in arrays, and questions about it. Slow, unbounded, and short enough to be
+ * seen to be right. The rules are in the other files model-*.ts, and model.ts applies entries with them.
+ */
+import type { Attachment, Effect } from '../../../node/machine/index.ts'
+import type { DeathReason } from '../../../wire/frames/deliver.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
+import type { ChangeableSettings, KeptSettings } from '../../../wire/model/queue-settings.ts'
+import type { UserQuotas } from '../../../wire/model/quotas.ts'
+import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
+
+export interface ModelMessage {
+  /** Where its body is in the log. */
+  readonly index: number
+  readonly position: number
+  readonly key?: string | undefined
+  priority?: number | undefined
+  /** Where it was published to, if its queue had to know that when it came. */
+  readonly sent?: string | undefined
+  /** 0: the message was published to a queue that had no `maxBytes`, so its size is not known. */
+  readonly bytes: number
+  readonly queue: ModelQueue
+  /** How often a handler may have had it. */
+  attempts: number
+  failures: number
+  /** How many of its holders died with it, up to 2. A message with 2 marks is a suspect. */
+  marks: number
+  /** The newest one first. */
+  readonly deaths: readonly ModelDeath[]
+  /** It is a dead letter in this queue. One that was sent back to work is none. */
+  readonly isDead: boolean
+  /** When its own TTL ends, and before version 5 that of its queue. Infinity: it may stay. */
+  readonly expiresMs: number
+  readonly joinedMs: number
+  /** The queues in which it died since it was last published, rejected or moved, and the copies that this made. */
+  readonly trail?: ModelTrail | undefined
+  state:
+    | { readonly is: 'ready' }
+    | { readonly is: 'delayed'; readonly untilMs: number }
+    | ComingState
+    | ScheduledState
+    | OpenState
+}
+
+export interface ModelTrail {
+  readonly queues: readonly string[]
+  readonly copies: number
+}
+
+/** It was published with a delay. It joins the queue at its end when the delay is over. */
+export interface ComingState {
+  readonly is: 'coming'
+  readonly untilMs: number
+  /** Its own time to live, which counts from then. */
+  readonly ttlMs: number | undefined
+}
+
+/** It was published for a time of the wall clock. It joins the queue at its end when the clock shows this time. */
+export interface ScheduledState {
+  readonly is: 'scheduled'
+  readonly atMs: number
+  /** Its own time to live, which counts from then. */
+  readonly ttlMs: number | undefined
+}
+
+export interface OpenState {
+  readonly is: 'open'
+  readonly consumer: ModelConsumer
+  readonly delivery: number
+  deadlineMs: number
+  /** It stays open while the session is detached. */
+  isKept: boolean
+  /** Its client has said that a handler has it. */
+  isStarted?: boolean
+}
+
+export type OpenMessage = ModelMessage & { readonly state: OpenState }
+
+export interface ModelDeath {
+  readonly queue: string
+  readonly reason: DeathReason
+  readonly attempts: number
+  readonly wallMs: number
+  readonly count: number
+  readonly firstWallMs?: number
+  readonly isFirst?: boolean
+  readonly from?: string
+  readonly to?: string
+  readonly origin?: string
+  readonly owner?: string
+  readonly error?: ErrorPlace
+}
+
+/** Where the text of an error is in the log. */
+export interface ErrorPlace {
+  readonly index: number
+  readonly position: number
+}
+
+export interface ModelQueue {
+  readonly id: number
+  readonly name: string
+  readonly durable: boolean
+  owner: ModelSession | undefined
+  /** The user who made it, from version 5 on. */
+  creator?: string
+  readonly patterns: Set<string>
+  /** What programs have declared. */
+  settings: KeptSettings
+  deadLettered: number
+  /** The sizes that the machine has not stored, of the messages since it was last empty. */
+  unsized?: readonly number[]
+  /** When somebody has used it last. A queue with a consumer is in use. */
+  usedMs: number
+  /** Its `expiresMs` has passed while other queues needed it. The time begins anew when none does. */
+  isSpared?: boolean
+  /** Since when it has had a TTL without a break, and when its settings last changed. From version 5 on. */
+  ttlSinceMs?: number | undefined
+  changedMs?: number
+  /** Messages have joined, or settings have changed, since somebody looked whether it holds too many. */
+  mayBeFull: boolean
+  /** Messages have joined that may not wait. */
+  isPassed?: boolean
+  /** Keys, and priorities of messages without a key. The one with the lowest number is next (round-robin.ts). */
+  readonly turns: Map<string, number>
+  lastTurn: number
+  /** What counts for the rate of the queue, and, with a key, for the rate of this key. */
+  handedOut: { readonly atMs: number; readonly key?: string }[]
+  /** With `singleActive`: who gets the messages, and the entry in which that began. */
+  active?: { readonly consumer: ModelConsumer; readonly fence: number } | undefined
+  /** Undefined: it is not paused. Infinity: until it is resumed. */
+  pausedUntilMs?: number | undefined
+}
+
+export interface ModelConsumer {
+  readonly id: number
+  readonly session: ModelSession
+  readonly queue: ModelQueue
+  readonly prefetch: number
+  readonly visibilityTimeoutMs: number
+  /** Undefined: no receive. */
+  waitUntilMs: number | undefined
+  /** The channel of its session whose limit it shares. */
+  readonly channel?: number | undefined
+  /** Consumers with a higher one get messages first. */
+  readonly priority: number
+  /** The queue takes no other consumer beside it. */
+  readonly isExclusive: boolean
+  /** A receive that has got something, or a consumer that was cancelled and keeps what it has. */
+  served: boolean
+  lastDelivery: number
+  /** It was seen to get nothing although there was something: a suspect waits until it holds nothing. */
+  makesRoom: boolean
+  /** Its client says which deliveries a handler has, and when it is ready again after a timeout. */
+  readonly reportsStarts: boolean
+  isSuspended: boolean
+}
+
+export interface ModelSession {
+  readonly id: number
+  /** Empty: its client has logged in as nobody, and may do everything. */
+  readonly user: string
+  readonly leaseMs: number
+  readonly detachGraceMs: number
+  /** Its client dies with the process of its node. */
+  readonly isLocal: boolean
+  connection: number
+  to: Attachment | undefined
+  detachedAtMs: number
+  graceOver: boolean
+  /** When its lease ends, if it is detached. */
+  leaseEndMs: number
+  lastSequence: number
+  seen: number
+  readonly outcomes: Map<number, OutcomeNotice>
+  /** How many deliveries the consumers of each channel may have open together. */
+  readonly channelLimits: Map<number, number>
+}
+
+export interface ModelUser {
+  readonly name: string
+  readonly password: string
+  /** Digests by names. */
+  readonly tokens: Readonly<Record<string, string>>
+  /** Those that are given. */
+  readonly rights: UserRights
+  readonly denied: DeniedPatterns
+  readonly quotas: UserQuotas
+}
+
+export interface ModelRedrive {
+  readonly id: number
+  /** True: it takes all messages, and not only dead letters. */
+  readonly isMove: boolean
+  readonly mayStop: boolean
+  readonly max: number | undefined
+  readonly queue: ModelQueue
+  /** Undefined: each dead letter goes back to the queue that it came from. */
+  to: ModelQueue | undefined
+  stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+  readonly origin: string | undefined
+  /** It takes only the dead letters of this user's queues. */
+  readonly user: string | undefined
+  readonly reason: DeathReason | undefined
+  readonly perSecond: number | undefined
+  /** What was in the queue when it began. */
+  readonly letters: readonly ModelMessage[]
+  /** The origin of the last one that it moved. It does not go back to those before, even if their queue is there again. */
+  reached: string
+  moved: number
+  nextMs: number
+  isDone: boolean
+}
+
+export interface ModelOverride {
+  readonly pattern: string
+  readonly settings: ChangeableSettings
+  /** An operator who is no admin has set its `deadLetter`. */
+  readonly isByOperator: boolean
+}
+
+/** Stands for the text of a refusal that the machine may word as it likes. */
+export const ANY_TEXT = 'any text'
+
+export interface ModelExchange extends ExchangeSettings {
+  readonly name: string
+}
+
+/** A binding that leads from an exchange. `to` is `#` and a queue, or `*` and an exchange. */
+export interface ModelWay {
+  readonly from: string
+  readonly to: string
+  readonly key: string
+  readonly values: string
+}
+
+/** The queue for dead letters whose queue names no other one. */
+export const DEAD_LETTERS = 'meshmq.dead-letters'
+
+export class ModelState {
+  /** The rules that hold. */
+  machineVersion = 3
+  timeMs = 0
+  wallMs = 0
+  /** The wall clock as it is. It may go back. */
+  clockMs = 0
+  index = 0
+  frame = 0
+  boots: { node: string; bootId: number; lost: boolean }[] = []
+  /** Sessions by the boot and nonce that opened them. The logs are far too short for one to be forgotten. */
+  readonly openings = new Map<string, number>()
+  users: ModelUser[] = []
+  sessions: ModelSession[] = []
+  queues: ModelQueue[] = []
+  /** What operators have set, in order. */
+  overrides: ModelOverride[] = []
+  consumers: ModelConsumer[] = []
+  listeners: { id: number; session: ModelSession; pattern: string }[] = []
+  /** All copies that are in queues, in the order in which they joined. */
+  messages: ModelMessage[] = []
+  redrives: ModelRedrive[] = []
+  exchanges: ModelExchange[] = [
+    ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),
+    { name: 'amq.match', kind: 'headers' },
+  ]
+  /** Bindings that lead from exchanges. Queues have those of topics. */
+  ways: ModelWay[] = []
+  /** Messages with a `dedupId`, by destination and id, and how long they count. */
+  readonly published: {
+    readonly id: string
+    readonly session: number
+    readonly sequence: number
+    readonly untilMs: number
+    /** For whose quota it counts. */
+    readonly user: string
+    /** The queue that it was sent to by name. */
+    readonly queue: ModelQueue | undefined
+  }[] = []
+  /** What became of all copies that were ever put into queues, and how often a message failed. */
+  readonly totals = {
+    routedCopies: 0,
+    joined: 0,
+    acked: 0,
+    rejected: 0,
+    died: 0,
+    redriven: 0,
+    moved: 0,
+    dropped: 0,
+    failedOften: 0,
+    failed: 0,
+  }
+  expected: Effect[] = []
+  /** Queues in which a message has failed for the twentieth time in this entry. */
+  failing = new Set<string>()
+  /** Effects that come after all others of the frame. */
+  cancelled: Effect[] = []
+
+  queueNamed(name: string): ModelQueue | undefined {
+    return this.queues.find((each) => each.name === name)
+  }
+
+  /** The messages that a consumer holds, in the order in which it got them. */
+  openOf(consumer: ModelConsumer): OpenMessage[] {
+    const open = this.messages.filter(isOpen).filter(({ state }) => state.consumer === consumer)
+    return open.sort((a, b) => a.state.delivery - b.state.delivery)
+  }
+
+  openOfSession(session: ModelSession): OpenMessage[] {
+    return this.consumers.filter((each) => each.session === session).flatMap((each) => this.openOf(each))
+  }
+
+  /** The consumers of the queue whose clients are connected or within their grace. Receives do not count. */
+  presentIn(queue: ModelQueue): ModelConsumer[] {
+    const all = this.consumers.filter((each) => each.queue === queue && each.waitUntilMs === undefined)
+    return all.filter(({ session }) => session.to !== undefined || !session.graceOver)
+  }
+
+  /** The messages that are in the queue and that nobody holds. */
+  waitingIn(queue: ModelQueue, is: 'ready' | 'delayed'): ModelMessage[] {
+    const states = is === 'ready' ? ['ready'] : ['delayed', 'coming', 'scheduled']
+    return this.messages.filter(({ queue: of, state }) => of === queue && states.includes(state.is))
+  }
+
+  /** When a message that has joined its queue expires by the queue's TTL, which applies as it is now. */
+  queueExpiryOf({ queue, joinedMs }: ModelMessage): number {
+    if (queue.ttlSinceMs === undefined) return Number.POSITIVE_INFINITY
+    return Math.max(joinedMs, queue.ttlSinceMs) + (this.settingOf(queue, 'ttlMs') || 0.5)
+  }
+
+  expiryOf(message: ModelMessage): number {
+    return Math.min(message.expiresMs, this.queueExpiryOf(message))
+  }
+
+  /** Whether messages of the queue have expired and not left yet. Nothing is delivered meanwhile. */
+  hasExpired(queue: ModelQueue): boolean {
+    return this.machineVersion >= 5 && this.waitingIn(queue, 'ready').some((each) => this.expiryOf(each) <= this.timeMs)
+  }
+
+  /** The settings of the queue may have changed. */
+  noteChange(queue: ModelQueue): void {
+    if (this.machineVersion < 5) return
+    queue.changedMs = this.timeMs
+    queue.ttlSinceMs = this.settingOf(queue, 'ttlMs') === undefined ? undefined : (queue.ttlSinceMs ?? this.timeMs)
+  }
+
+  /** The id of whatever the current frame makes. */
+  minted(): number {
+    return this.index * 4096 + this.frame
+  }
+
+  /** The setting that applies: the most specific one of operators, of equals the last, or else the declared one. */
+  settingOf<K extends keyof ChangeableSettings>(queue: ModelQueue, name: K): ChangeableSettings[K] {
+    let found = queue.settings[name]
+    let best = 0
+    for (const { pattern, settings, isByOperator } of this.overrides) {
+      if (name === 'deadLetter' && isByOperator && queue.owner !== undefined) continue
+      if (settings[name] === undefined || !matches(pattern.split('.'), queue.name.split('.'))) continue
+      const fixedWords = pattern.split('.').filter((word) => !/[*#]/.test(word)).length
+      const rank = pattern === queue.name ? 100 : fixedWords
+      if (rank < best) continue
+      found = settings[name]
+      best = rank
+    }
+    return found
+  }
+}
+
+export function isOpen(message: ModelMessage): message is OpenMessage {
+  return message.state.is === 'open'
+}
+
+/** Whether a pattern matches a topic, by definition: `*` is one word, `#` any number of them. */
+export function matches(pattern: readonly string[], topic: readonly string[]): boolean {
+  const [word, ...rest] = pattern
+  if (word === undefined) return topic.length === 0
+  if (word === '#') return topic.some((_, i) => matches(rest, topic.slice(i))) || matches(rest, [])
+  return topic.length > 0 && (word === '*' || word === topic[0]) && matches(rest, topic.slice(1))
+}

@@ -1,0 +1,280 @@
+/** Users of the naive model: who is there, what each session may do, and what ends when that changes. */
+import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
+import { reachesTopics, refusalOfExchange, removeWays } from './exchanges.ts'
+import {
+  destinedExchange,
+  destinedQueue,
+  exchangeNameProblem,
+  isLoginName,
+  isRight,
+  patternProblem,
+  queueNameProblem,
+} from './names.ts'
+import { endConsumer, isTarget } from './queues.ts'
+import { has, mayHaveLettersOf } from './rights.ts'
+import { ANY_TEXT, DEAD_LETTERS, type ModelQueue, type ModelSession, type ModelState, type ModelUser } from './state.ts'
+
+type Verdict = Omit<OutcomeNotice, 'sequence'>
+type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
+
+const TOPICS = 'amq.topic'
+/** Random commands have these for a hash, and others for what is none. */
+export const HASHES = ['p', 'q'].map((letter) => `$scrypt$ln=14,r=8,p=5$${'s'.repeat(22)}$${letter.repeat(43)}`)
+
+function refused(code: NonNullable<Verdict['code']>): Verdict {
+  return { code, message: ANY_TEXT }
+}
+
+/** Whether the session may redrive the dead letters of all queues. */
+export function mayRedriveAll(model: ModelState, session: ModelSession, command: CommandOf<'redrive'>): boolean {
+  const to = command.to ?? command.origin
+  const mayGo = to === undefined ? has(model, session, 'manage') : mayName(model, session, to)
+  return mayName(model, session, command.queue) && mayGo
+}
+
+function mayRedriveOwn(model: ModelState, session: ModelSession, { queue, to, origin }: CommandOf<'redrive'>): boolean {
+  const source = model.queueNamed(queue)
+  const hasQueues = model.users.some(({ name, rights }) => name === session.user && rights.queues !== undefined)
+  const isOpen = mayName(model, session, queue) || (hasQueues && source !== undefined && isTarget(model, source))
+  const isItsOwn =
+    origin === undefined || queueNameProblem(origin) !== undefined || mayHaveLettersOf(model, session.user, origin)
+  return model.machineVersion >= 5 && isOpen && isItsOwn && mayName(model, session, to)
+}
+
+/** Whether an operator may choose where the dead letters of these queues go. */
+function mayRedirect(model: ModelState, session: ModelSession, { queues, settings }: CommandOf<'overrideSettings'>) {
+  const to = settings?.deadLetter ?? { drop: true }
+  if (model.machineVersion < 5 || patternProblem(queues) !== undefined) return true
+  if (typeof to === 'string' && queueNameProblem(to) !== undefined) return true
+  if (to === false ? !has(model, session, 'queues', DEAD_LETTERS) : typeof to === 'object' && 'drop' in to) return true
+  return mayHaveLettersOf(model, session.user, queues)
+}
+
+function isOwnPassword(model: ModelState, session: ModelSession, command: CommandOf<'setUser'>): boolean {
+  const { user, password, tokens, rights, denied, quotas } = command
+  const isAlone = Object.keys({ ...tokens, ...rights, ...denied, ...quotas }).length === 0
+  const isOwn = user === session.user && model.users.some(({ name }) => name === user)
+  return model.machineVersion >= 5 && isOwn && isAlone && typeof password === 'string'
+}
+
+/** What is no valid name needs no right, since the command refuses it. */
+function mayName(model: ModelState, session: ModelSession, name: string | undefined): boolean {
+  return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, name)
+}
+
+function owns(model: ModelState, session: ModelSession, name: string): boolean {
+  return model.users.some((each) => each.name === session.user) && model.queueNamed(name)?.owner === session
+}
+
+function mayUse(model: ModelState, session: ModelSession, name: string): boolean {
+  return owns(model, session, name) || has(model, session, 'queues', name)
+}
+
+export function mayRespond(model: ModelState, session: ModelSession, topic: string): boolean {
+  return has(model, session, 'respond', topic)
+}
+
+/** Whether the session may publish to the topic, queue or exchange. */
+export function mayPublish(model: ModelState, session: ModelSession, destination: string): boolean {
+  if (session.user === '') return true
+  const queue = destinedQueue(destination)
+  if (queue !== undefined) return mayUse(model, session, queue)
+  const way = destinedExchange(destination) ?? { exchange: TOPICS, keys: [destination] }
+  const { exchange, keys } = way
+  if (exchange === '') return keys.every((key) => mayUse(model, session, key))
+  const arrives = model.machineVersion >= 5 && refusalOfExchange(model, way) === undefined && reachesTopics(model, way)
+  return (exchange === TOPICS ? keys : [exchange, ...(arrives ? keys : [])]).every((topic) =>
+    has(model, session, 'publish', topic),
+  )
+}
+
+/** Whether the session has the rights for the command. What is no valid name needs none, since the command refuses it. */
+export function mayCommand(model: ModelState, session: ModelSession, command: ControlCommand): boolean {
+  if (session.user === '') return true
+  const uses = (name: string | undefined) => mayName(model, session, name)
+  /** Subscriptions make queues of this form for themselves. */
+  const isFree = (name: string) => /^sub\.[^.]+$/.test(name) && model.queueNamed(name) === undefined
+  switch (command.type) {
+    case 'cancel':
+    case 'unlisten':
+    case 'limitChannel':
+    case 'closeSession':
+      return true
+    case 'setUser':
+      return has(model, session, 'admin') || isOwnPassword(model, session, command)
+    case 'removeUser':
+      return has(model, session, 'admin')
+    case 'declareQueue':
+      return (command.exclusive === true && isFree(command.queue)) || uses(command.queue)
+    case 'configureQueue':
+      return uses(command.queue) && mayBury(model, session, command.settings.deadLetter)
+    case 'overrideSettings':
+      return (
+        has(model, session, 'manage') &&
+        mayBury(model, session, command.settings?.deadLetter) &&
+        mayRedirect(model, session, command)
+      )
+    case 'deleteQueue':
+    case 'purgeQueue':
+    case 'pauseQueue':
+    case 'resumeQueue':
+      if (command.type === 'purgeQueue' && model.machineVersion >= 5 && uses(command.queue)) return true
+      return owns(model, session, command.queue) || isFree(command.queue) || has(model, session, 'manage')
+    case 'redrive':
+      return mayRedriveAll(model, session, command) || mayRedriveOwn(model, session, command)
+    case 'endRedrive':
+      return (
+        uses(command.queue) || model.redrives.some(({ id, user }) => id === command.redrive && user === session.user)
+      )
+    case 'move':
+      return uses(command.queue) && uses(command.to)
+    case 'bind':
+    case 'listen': {
+      const right = command.type === 'bind' ? 'subscribe' : 'respond'
+      const isValid = patternProblem(command.pattern) === undefined
+      if (isValid && !has(model, session, right, command.pattern)) return false
+      return command.type === 'listen' || uses(command.queue)
+    }
+    case 'declareExchange': {
+      const { exchange, alternate } = command
+      return mayUseExchange(model, session, exchange) && mayLead(model, session, alternate, '#')
+    }
+    case 'deleteExchange':
+      return mayUseExchange(model, session, command.exchange)
+    case 'bindExchange':
+    case 'unbindExchange': {
+      const { exchange, queue, toExchange, key } = command
+      const isFiltered = ['topic', 'direct'].includes(kindOf(model, exchange) ?? '')
+      const passed = isFiltered && patternProblem(key) === undefined ? key : '#'
+      return mayTake(model, session, command) && uses(queue) && mayLead(model, session, toExchange, passed)
+    }
+    default:
+      return uses(command.queue)
+  }
+}
+
+function kindOf(model: ModelState, exchange: string): string | undefined {
+  return model.exchanges.find(({ name }) => name === exchange)?.kind
+}
+
+function mayUseExchange(model: ModelState, session: ModelSession, name: string): boolean {
+  return exchangeNameProblem(name) !== undefined || has(model, session, 'queues', name)
+}
+
+/** Whether the session may lead messages with the key away from the exchange. */
+function mayTake(
+  model: ModelState,
+  session: ModelSession,
+  { exchange, key }: Pick<ExchangeBinding, 'exchange' | 'key'>,
+): boolean {
+  if (exchange !== TOPICS) return mayUseExchange(model, session, exchange)
+  return has(model, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
+}
+
+/** Whether the session may lead messages with these keys to the exchange. */
+function mayLead(model: ModelState, session: ModelSession, exchange: string | undefined, keys: string): boolean {
+  if (exchange === undefined) return true
+  return exchange === TOPICS ? has(model, session, 'publish', keys) : mayUseExchange(model, session, exchange)
+}
+
+/** Whether the session may send dead letters there. */
+function mayBury(model: ModelState, session: ModelSession, to: string | false | null | undefined | DeadLetterRoute) {
+  if (typeof to === 'string') return queueNameProblem(to) !== undefined || mayUse(model, session, to)
+  if (!to || 'drop' in to) return true
+  if ('topic' in to) return has(model, session, 'publish', to.topic)
+  const { exchange, key } = to
+  if (exchange === '') return key === undefined ? has(model, session, 'queues', '#') : mayUse(model, session, key)
+  return has(model, session, 'publish', exchange === TOPICS ? (key ?? '#') : exchange)
+}
+
+export function setUser(
+  model: ModelState,
+  session: ModelSession,
+  { user: name, password, tokens = {}, rights = {}, ...newer }: CommandOf<'setUser'>,
+): Verdict | undefined {
+  const { denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
+  if (Object.values(quotas).some((most) => most !== null && most < 0)) return refused('Validation')
+  const isHash = password === undefined || password === null || HASHES.includes(password)
+  const areRights = Object.entries(rights).every(([right, value]) => isRight(right, value))
+  if (!isLoginName(name) || !isHash || !areRights) return refused('Validation')
+  const known = model.users.find((each) => each.name === name)
+  const all = model.users.flatMap((each) => Object.entries(each.tokens).map((token) => [each.name, ...token].join(' ')))
+  for (const [token, digest] of Object.entries(tokens)) {
+    const isElsewhere = all.some((each) => each.endsWith(` ${digest}`) && each !== `${name} ${token} ${digest}`)
+    const isTwice = Object.values(tokens).filter((each) => each === digest).length > 1
+    if (digest !== null && (isElsewhere || isTwice)) return refused('Precondition')
+  }
+  const former = known ?? { name, password: '', tokens: {}, rights: {}, denied: {}, quotas: {} }
+  const user: ModelUser = {
+    name,
+    password: password === undefined ? former.password : (password ?? ''),
+    tokens: withoutGaps({ ...former.tokens, ...tokens }),
+    rights: withoutGaps({ ...former.rights, ...rights }),
+    denied: withoutGaps({ ...former.denied, ...denied }),
+    quotas: Object.fromEntries(Object.entries({ ...former.quotas, ...quotas }).filter(([, most]) => most !== null)),
+  }
+  if (isLastAdmin(model, session, known) && !isAdmin(user)) return refused('Precondition')
+  if (known === undefined) model.users.push(user)
+  else Object.assign(known, user)
+  changed(model, name)
+  return undefined
+}
+
+export function removeUser(
+  model: ModelState,
+  session: ModelSession,
+  { user: name }: CommandOf<'removeUser'>,
+): Verdict | undefined {
+  const user = model.users.find((each) => each.name === name)
+  if (user === undefined) return refused('NotFound')
+  if (isLastAdmin(model, session, user)) return refused('Precondition')
+  model.users = model.users.filter((each) => each !== user)
+  changed(model, name)
+  return undefined
+}
+
+/** Leaves out what is null, false or an empty list. */
+function withoutGaps<T extends object>(values: T): { readonly [K in keyof T]: NonNullable<T[K]> } {
+  const given = Object.entries(values).filter(([, value]) => (Array.isArray(value) ? value.length > 0 : Boolean(value)))
+  return Object.fromEntries(given) as never
+}
+
+function isAdmin({ password, tokens, rights }: ModelUser): boolean {
+  return rights.admin === true && (password !== '' || Object.keys(tokens).length > 0)
+}
+
+/** A token of the configuration lets its holder repair everything. */
+function isLastAdmin(model: ModelState, session: ModelSession, user: ModelUser | undefined): boolean {
+  const admins = model.users.filter(isAdmin)
+  return session.user !== '' && admins.length === 1 && admins[0] === user
+}
+
+/**
+ * Consumers end with the right to their queue. Queues that belong to a session lose the bindings that it may no longer have,
+ * and with them their consumers.
+ */
+function changed(model: ModelState, user: string): void {
+  const cut = model.queues.filter((queue) => queue.owner?.user === user && losesBindings(model, queue.owner, queue))
+  for (const consumer of model.consumers) {
+    const { id, session, queue } = consumer
+    if (session.user !== user || !model.consumers.includes(consumer)) continue
+    if (mayUse(model, session, queue.name) && !cut.includes(queue)) continue
+    if (session.to !== undefined) {
+      model.expected.push({ type: 'cancelled', to: session.to, consumer: id, reason: ANY_TEXT })
+    }
+    endConsumer(model, consumer)
+  }
+  model.expected.push({ type: 'userChanged', user })
+}
+
+function losesBindings(model: ModelState, session: ModelSession, queue: ModelQueue): boolean {
+  const patterns = [...queue.patterns].filter((pattern) => !has(model, session, 'subscribe', pattern))
+  for (const pattern of patterns) queue.patterns.delete(pattern)
+  const ways = model.ways.filter((way) => {
+    return way.to === `#${queue.name}` && !mayTake(model, session, { exchange: way.from, key: way.key })
+  })
+  removeWays(model, (way) => ways.includes(way))
+  return patterns.length + ways.length > 0
+}

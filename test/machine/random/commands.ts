@@ -1,0 +1,150 @@
+/** The commands of clients in random logs: a row for each, which draws its fields. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
+import { exchangeRows } from './exchanges.ts'
+import { drawSettings } from './settings.ts'
+import { userRows } from './users.ts'
+
+const NAME_PATTERNS = ['a', 'a', '#', '*', 'b.*', 'b.#', 'b.c', '*.c', 'e', 'no good']
+
+export const commandRows: Rows<ControlCommand> = {
+  ...exchangeRows,
+  ...userRows,
+  declareQueue: ({ dice }) => {
+    // Subscriptions make such queues for themselves.
+    const own = dice.maybe(0.15, 'sub.1', 'sub.2')
+    const exclusive = own === undefined ? dice.maybe(0.3, true, false) : true
+    return { queue: own ?? dice.pick(QUEUES), durable: dice.maybe(0.4, true, false), exclusive }
+  },
+  configureQueue: (draw) => {
+    const { dice, model } = draw
+    const queue = queueOf(draw)
+    const known = model.queueNamed(queue)
+    const mustMatch = dice.maybe(0.15, true, true, false)
+    const same = mustMatch && dice.chance(0.6) ? known?.settings : undefined
+    return { queue, settings: same ?? drawSettings(dice, known === undefined ? 1 : 0.7), mustMatch }
+  },
+  overrideSettings: ({ dice }) => ({
+    queues: dice.pick(NAME_PATTERNS),
+    settings: dice.chance(0.2) ? null : drawSettings(dice, 0.1),
+  }),
+  deleteQueue: (draw) => ({
+    queue: queueOf(draw),
+    ifUnused: draw.dice.maybe(0.6, true, false),
+    ifEmpty: draw.dice.maybe(0.6, true, false),
+  }),
+  countQueue: (draw) => ({ queue: queueOf(draw) }),
+  purgeQueue: (draw) => ({ queue: queueOf(draw) }),
+  pauseQueue: (draw) => ({ queue: queueOf(draw), forMs: draw.dice.maybe(0.8, 41, 101, 281) }),
+  resumeQueue: (draw) => {
+    const paused = draw.model.queues.filter(({ pausedUntilMs }) => pausedUntilMs !== undefined)
+    return { queue: draw.dice.pick(paused)?.name ?? queueOf(draw) }
+  },
+  redrive: (draw) => {
+    const { dice, model } = draw
+    const letter = dice.pick(model.messages.filter(({ isDead, state }) => isDead && state.is === 'ready'))
+    const latest = dice.maybe(0.8, letter?.deaths[0])
+    return {
+      queue: letter?.queue.name ?? queueOf(draw),
+      to: dice.maybe(0.4, queueOf(draw)),
+      mayStop: dice.maybe(0.8, true),
+      origin: dice.maybe(0.3, latest?.queue ?? 'b.c'),
+      reason: dice.maybe(0.3, latest?.reason ?? dice.pick(deathReasons)),
+      perSecond: dice.maybe(0.5, 3, 40),
+    }
+  },
+  move: (draw) => {
+    const { dice, model } = draw
+    return {
+      queue: dice.maybe(0.7, ...model.messages)?.queue.name ?? queueOf(draw),
+      to: queueOf(draw),
+      perSecond: dice.maybe(0.5, 3, 40),
+      max: dice.maybe(0.4, 1, 3),
+      mayStop: dice.maybe(0.8, true),
+    }
+  },
+  endRedrive: (draw) => {
+    const redrive = draw.dice.maybe(0.9, ...draw.model.redrives)
+    return { queue: redrive?.queue.name ?? queueOf(draw), redrive: redrive?.id ?? 5 }
+  },
+  bind: (draw) => ({ queue: queueOf(draw), pattern: draw.dice.pick(PATTERNS) }),
+  unbind: (draw) => ({ queue: queueOf(draw), pattern: draw.dice.pick(PATTERNS) }),
+  consume: (draw) => {
+    const { dice } = draw
+    return {
+      queue: queueOf(draw),
+      prefetch: dice.oneOf(1, 2, 3, 50),
+      ...drawTimeout(draw),
+      channel: dice.maybe(0.4, 0, 1),
+      exclusive: dice.maybe(0.2, true, true, false),
+      priority: dice.maybe(0.3, -1, 0, 2),
+      reportsStarts: dice.maybe(0.7, true, true, true, false),
+    }
+  },
+  limitChannel: ({ dice }) => ({ channel: dice.below(2), prefetch: dice.below(4) }),
+  receive: (draw) => ({
+    queue: queueOf(draw),
+    max: draw.dice.oneOf(1, 2, 3),
+    waitMs: draw.dice.oneOf(0, 0, 50, 400),
+    ...drawTimeout(draw),
+  }),
+  cancel: (draw) => {
+    const { dice, model } = draw
+    const consumer = consumerOf(draw)
+    const open = consumer === undefined ? [] : model.openOf(consumer)
+    const touched = open.filter(() => dice.chance(0.6)).map(({ state }) => [state.delivery, 1] as const)
+    return { consumer: consumer?.id ?? 5, keeps: dice.maybe(0.3, true, true, false), touched: dice.maybe(0.7, touched) }
+  },
+  listen: ({ dice }) => ({ pattern: dice.pick(PATTERNS) }),
+  unlisten: ({ dice, model, session }) => {
+    const own = model.listeners.filter((each) => each.session === session)
+    return { listener: dice.pick(own.length > 0 ? own : model.listeners)?.id ?? 5 }
+  },
+  closeSession: () => ({}),
+}
+
+function drawTimeout({ dice }: Draw) {
+  return { visibilityTimeoutMs: dice.oneOf(100, 170, 1000), isDefaultTimeout: dice.maybe(0.4, true, true, false) }
+}
+
+/** Commands that build something up are more likely than those that tear it down. */
+const weights = {
+  configureQueue: 6,
+  consume: 5,
+  receive: 3,
+  overrideSettings: 4,
+  redrive: 3,
+  move: 2,
+  declareQueue: 2,
+  bind: 2,
+  bindExchange: 3,
+  declareExchange: 2,
+  unbindExchange: 1.5,
+  deleteQueue: 1.5,
+  setUser: 2,
+  cancel: 2,
+  removeUser: 0.5,
+  closeSession: 0.7,
+}
+
+/** Version 3 refuses most commands, so a log of this version draws them less often. */
+const OF_VERSION_3 = [
+  'declareQueue',
+  'deleteQueue',
+  'bind',
+  'unbind',
+  'consume',
+  'receive',
+  'cancel',
+  'listen',
+  'unlisten',
+]
+
+export function drawCommand(draw: Draw): ControlCommand {
+  const { dice, model } = draw
+  let type = dice.rowOf(commandRows, weights)
+  while (model.machineVersion < 4 && !OF_VERSION_3.includes(type) && dice.chance(0.9))
+    type = dice.rowOf(commandRows, weights)
+  return withoutUndefined({ type, ...commandRows[type](draw) })
+}

@@ -1,0 +1,169 @@
+/** What random logs must reach, by the tables of the product, and what they have reached so far. */
+import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { commandTypes } from '../../../node/machine/commands/table.ts'
+import { Machine } from '../../../node/machine/index.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { queueSettings } from '../../../wire/model/queue-settings.ts'
+import { quotaNouns } from '../../../wire/model/quotas.ts'
+import { patternRights, plainRights } from '../../../wire/model/rights.ts'
+import { Model } from '../model/model.ts'
+import { nextOf, nextRestEndMs } from '../model/round-robin.ts'
+import type { ModelMessage, ModelQueue } from '../model/state.ts'
+import type { Applied, SentFrame } from '../support/beside-model.ts'
+import { attributesOf } from '../support/frames.ts'
+import { commandRows } from './commands.ts'
+import { Dice } from './draws.ts'
+import { nodeRows } from './log.ts'
+import { opening } from './opening.ts'
+import { ALL_VERSIONS, type Restart } from './restarts.ts'
+import { attributeValues } from './settings.ts'
+
+const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>> = {
+  'a suspect waits': ({ marks, state }) => marks === 2 && state.is === 'ready',
+  'a suspect is open': ({ marks, state }) => marks === 2 && state.is === 'open',
+  'a suspect failed': ({ marks, failures }) => marks === 2 && failures > 0,
+  'a delivery is kept beyond the grace': ({ state }) =>
+    state.is === 'open' && state.isKept && state.consumer.session.to === undefined && state.consumer.session.graceOver,
+  'a message comes later': ({ state }) => state.is === 'coming',
+  'a message waits for a time of the wall clock': ({ state }) => state.is === 'scheduled',
+  'a message failed too often': ({ deaths }) => deaths[0]?.reason === 'failed',
+  'a message stayed for too long': ({ deaths }) => deaths[0]?.reason === 'expired',
+  'a queue was too long': ({ deaths }) => deaths[0]?.reason === 'length',
+  'a message was rejected': ({ deaths }) => deaths[0]?.reason === 'rejected',
+  'a death has an error': ({ deaths }) => deaths[0]?.error !== undefined,
+  'a dead letter was published again': ({ deaths }) => deaths[0]?.to !== undefined,
+  'a dead letter died again': ({ deaths }) => deaths.length > 1,
+}
+
+const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => boolean>> = {
+  'one consumer gets all messages': ({ active }) => active !== undefined,
+  'a queue or a key has reached its rate': (queue, model) => nextRestEndMs(model, queue) !== undefined,
+  'messages wait for others with their key': (queue, model) =>
+    nextOf(model, queue) === undefined && model.waitingIn(queue, 'ready').some(({ key }) => key),
+  'a user redrives its own dead letters': (queue, model) =>
+    model.redrives.some((each) => each.queue === queue && each.user !== undefined),
+  'a redrive goes on': (queue, model) =>
+    model.redrives.some((each) => each.queue === queue && each.moved > 0 && !each.isDone),
+}
+
+const EFFECTS = [
+  ...['attached', 'attachRefused Precondition', 'attachRefused SessionLost', 'bootRefused', 'staleFrame', 'gap'],
+  ...['closed', 'moved', 'nodeLost', 'socketClosed'].map((reason) => `detached ${reason}`),
+  ...['confirm', 'deliver', 'received', 'settled', 'suspended', 'cancelled', 'audited', 'deadLettered', 'userChanged'],
+  ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound'].map((code) => `outcome ${code}`),
+  ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),
+]
+
+const sectionNames = new Map<number, string>(Object.entries(Section).map(([name, section]) => [section, name]))
+
+export class Coverage {
+  /** What no log has reached yet, in words. */
+  readonly missing = new Set([
+    ...acceptedRows(),
+    ...ALL_VERSIONS.flatMap((from) => ALL_VERSIONS.filter((to) => to >= from).map((to) => versionsText(from, to))),
+    ...pairsOf([...sectionNames.keys()]),
+    ...Object.keys(messageStates),
+    ...Object.keys(queueStates),
+    ...texts('a refusal by the quota for', Object.values(quotaNouns)),
+    ...EFFECTS.map((effect) => `effect ${effect}`),
+    // No message of these logs fails as often as that.
+    ...Object.keys(new Machine().totals).flatMap((name) => (name === 'failedOften' ? [] : [`total ${name}`])),
+  ])
+
+  seeState(model: Model): void {
+    for (const [state, holds] of Object.entries(messageStates)) {
+      if (this.missing.has(state) && model.messages.some(holds)) this.missing.delete(state)
+    }
+    for (const [state, holds] of Object.entries(queueStates)) {
+      if (this.missing.has(state) && model.queues.some((queue) => holds(queue, model))) this.missing.delete(state)
+    }
+  }
+
+  seeLog({ frames, versions, effects, machine }: Applied): void {
+    for (const [i, version] of versions.entries()) this.missing.delete(versionsText(versions[i - 1] ?? 0, version))
+    for (const sent of frames) {
+      if (sent.isAccepted && sent.version === MACHINE_VERSION) this.#see(rowsOf(sent))
+    }
+    for (const effect of effects.flat()) {
+      const { code, reason, message }: { code?: string; reason?: string; message?: string } =
+        effect.type === 'outcome' ? effect.outcome : { code: undefined!, ...effect }
+      this.#see([`effect ${effect.type}`, `effect ${effect.type} ${code ?? reason}`])
+      if (code === 'LimitExceeded') this.missing.delete(`a refusal by the quota for ${message?.split(' for ')[1]}`)
+    }
+    this.#see(Object.entries(machine.totals).flatMap(([name, total]) => (total > 0 ? [`total ${name}`] : [])))
+  }
+
+  seeCheckpoint({ sections }: Restart): void {
+    this.#see(pairsOf([...sections]))
+  }
+
+  /** How many pairs of sections the checkpoint would add if it had the section `further` too. */
+  gainWith({ sections }: Restart, further: Section): number {
+    return [...sections].filter((section) => this.missing.has(pairText(section, further))).length
+  }
+
+  #see(texts: readonly string[]): void {
+    for (const text of texts) this.missing.delete(text)
+  }
+}
+
+function versionsText(from: number, to: number): string {
+  return from === to ? `entries of version ${to}` : `an upgrade from version ${from} to ${to}`
+}
+
+function pairsOf(sections: readonly number[]): string[] {
+  return sections.flatMap((section, i) => sections.slice(0, i).map((other) => pairText(section, other)))
+}
+
+function pairText(a: number, b: number): string {
+  return `a checkpoint with ${sectionNames.get(Math.min(a, b))} and ${sectionNames.get(Math.max(a, b))}`
+}
+
+/** What the newest version must have accepted: each command with each field, and each setting, right, attribute and outcome. */
+function acceptedRows(): string[] {
+  const model = new Model()
+  for (const frame of opening(model)) model.apply(frame)
+  const draw = { dice: new Dice(1), model, session: model.sessions[0]! }
+  const changeable = Object.entries(queueSettings).flatMap(([name, { isFixed }]) => (isFixed ? [] : [name]))
+  return [
+    ...commandTypes.map((type) => `command ${type} type`),
+    ...Object.entries(commandRows).flatMap(([type, row]) =>
+      texts(`command ${type}`, ['type', ...Object.keys(row(draw))]),
+    ),
+    ...Object.entries(nodeRows).flatMap(([type, row]) =>
+      texts(`command ${type}`, ['type', ...Object.keys(row(model, draw.dice)!)]),
+    ),
+    ...texts('configureQueue of', Object.keys(queueSettings)),
+    ...texts('overrideSettings of', changeable),
+    ...texts('removal of', changeable),
+    ...texts('right', Object.keys({ ...patternRights, ...plainRights })),
+    ...texts('attribute', Object.keys(attributeValues)),
+    ...texts('settle outcome', Object.values(SettleOutcome)),
+    'transaction',
+  ]
+}
+
+/** The rows that a frame has drawn. */
+function rowsOf({ frame }: SentFrame): string[] {
+  if (frame.kind === 'settle')
+    return texts(
+      'settle outcome',
+      frame.items.flatMap(({ count, outcome }) => (count > 0 ? [outcome] : [])),
+    )
+  if (frame.kind === 'publish' || frame.kind === 'refused') {
+    const attributes = frame.topics.flatMap((_, i) => Object.keys(attributesOf(frame, i)))
+    return [...texts('attribute', attributes), ...('acks' in frame && frame.acks?.length ? ['transaction'] : [])]
+  }
+  const { command } = frame
+  const settings = Object.entries(('settings' in command && command.settings) || {})
+  return [
+    ...texts(`command ${command.type}`, Object.keys(command)),
+    ...settings.map(([name, value]) => `${value === null ? 'removal' : command.type} of ${name}`),
+    ...texts('right', Object.keys(('rights' in command && command.rights) || {})),
+  ]
+}
+
+function texts(kind: string, names: readonly (string | number)[]): string[] {
+  return names.map((name) => `${kind} ${name}`)
+}

@@ -1,0 +1,250 @@
+/**
+ * Random logs for the property tests. An operation is a kind of frame and a seed. Its frame is drawn against the model as the
+ * log is written, from tables with a row for each command (commands.ts), setting and attribute (settings.ts).
+ */
+import type { NodeCommand } from '../../../node/machine/index.ts'
+import type { HeldDeliveries } from '../../../wire/frames/session.ts'
+import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
+import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import { fc } from '../../support/property.ts'
+import type { Model } from '../model/model.ts'
+import type { ModelSession } from '../model/state.ts'
+import type { TestFrame } from '../support/frames.ts'
+import { drawCommand } from './commands.ts'
+import { consumerOf, Dice, type Draw, type Fields, queueOf, withoutUndefined } from './draws.ts'
+import { drawExchangeDestination } from './exchanges.ts'
+import { latestBoot } from './opening.ts'
+import { drawAttributes } from './settings.ts'
+import { USERS } from './users.ts'
+
+const TOPICS = ['x.y', 'x.y', 'x.y', 'x.z', 'x.z', 'w', 'x', 'x.z.z', 'not good']
+const SESSIONS_MAX = 7
+
+export interface Operation {
+  readonly type: 'publish' | 'settle' | 'control' | 'node'
+  readonly seed: number
+}
+
+export interface LogEntry {
+  readonly elapsedMs: number
+  /** By how much the wall clock jumps before that. */
+  readonly jumpMs: number
+  readonly operations: readonly Operation[]
+}
+
+const seed = fc.noShrink(fc.noBias(fc.nat()))
+
+const operation: fc.Arbitrary<Operation> = fc.record({
+  type: fc.noShrink(
+    fc.constantFrom('publish', 'publish', 'settle', 'settle', 'control', 'control', 'control', 'node', 'node'),
+  ),
+  seed,
+})
+
+const entry: fc.Arbitrary<LogEntry> = fc.record({
+  elapsedMs: fc.constantFrom(
+    0,
+    0,
+    0,
+    1,
+    1,
+    1,
+    1,
+    1,
+    1,
+    5,
+    5,
+    5,
+    5,
+    20,
+    20,
+    20,
+    20,
+    20,
+    60,
+    60,
+    60,
+    100,
+    100,
+    100,
+    400,
+    400,
+    1100,
+  ),
+  jumpMs: fc.constantFrom(0, 0, 0, 0, 0, 0, 0, 0, 30, -40, 1000, -700),
+  operations: fc.array(operation, { minLength: 1, maxLength: 6 }),
+})
+
+export const randomLog: fc.Arbitrary<LogEntry[]> = fc.noBias(
+  fc.array(entry, { minLength: 1, maxLength: 60, size: 'max' }),
+)
+
+/** Dice for what is decided once for the whole log, such as its first settings. */
+export function diceOf(log: readonly LogEntry[]): Dice {
+  return new Dice(1 + (log[0]?.operations[0]?.seed ?? 0))
+}
+
+/** The frame that an operation means in this state; undefined if it means nothing. */
+export function frameOf(model: Model, { type, seed }: Operation): TestFrame | undefined {
+  const dice = new Dice(seed)
+  if (type === 'node') return nodeFrame(model, dice)
+  const session = sessionOf(model, dice, (each) => {
+    return (
+      each.to !== undefined && (type !== 'settle' || model.openOfSession(each).length > 0 || hasSuspended(model, each))
+    )
+  })
+  if (session === undefined) return nodeFrame(model, dice)
+  const draw = { dice, model, session }
+  if (type === 'publish') return publishFrame(draw)
+  if (type === 'control') return { ...stamp(draw), kind: 'control', command: drawCommand(draw) }
+  return { ...stamp(draw), kind: 'settle', tag: dice.below(15), items: some(dice, () => settleItem(draw)) }
+}
+
+function hasSuspended(model: Model, session: ModelSession): boolean {
+  return model.consumers.some((each) => each.session === session && each.isSuspended)
+}
+
+/** Mostly one that fits. */
+function sessionOf(model: Model, dice: Dice, fits: (session: ModelSession) => boolean): ModelSession | undefined {
+  return dice.pick(dice.chance(0.07) ? model.sessions : model.sessions.filter(fits))
+}
+
+function some<T>(dice: Dice, make: () => T): T[] {
+  return Array.from({ length: 1 + dice.below(5) }, make)
+}
+
+/** Rarely something that must not work: an old epoch, a gap, a repeat. */
+function stamp({ dice, session }: Draw) {
+  return {
+    session: session.id,
+    epoch: (session.to?.epoch ?? 1) - Number(dice.chance(0.02)),
+    sequence: Math.max(1, session.lastSequence + 1 + (dice.maybe(0.08, 1, -1, -2, -4) ?? 0)),
+    seen: dice.chance(0.25) ? Math.max(0, session.lastSequence - dice.below(3)) : 0,
+  }
+}
+
+/** What only later versions know is tried under version 3 as well, now and then. */
+function mayBeNew({ dice, model }: Draw): boolean {
+  return model.machineVersion >= 4 || dice.chance(0.03)
+}
+
+function publishFrame(draw: Draw): TestFrame {
+  const { dice, model, session } = draw
+  const isNew = mayBeNew(draw)
+  const destination = () => {
+    if (!isNew || dice.chance(0.6)) return dice.pick(TOPICS)
+    return dice.chance(0.5) ? `#${queueOf(draw)}` : drawExchangeDestination(draw)
+  }
+  // Messages that follow each other to one destination are stored as a run.
+  const common = dice.maybe(0.3, destination())
+  const topics = some(dice, () => common ?? destination())
+  const hasAttributes = isNew && dice.chance(0.7)
+  const attributes = topics.map(() => (hasAttributes ? drawAttributes(dice, model.clockMs) : {}))
+  const published = { ...stamp(draw), topics, sizes: topics.map(() => dice.oneOf(2, 2, 40, 130, 999)), attributes }
+  if (dice.chance(0.04)) return { ...published, kind: 'refused' }
+  // A part of a transaction is never sent again.
+  const isTransaction = isNew && published.sequence > session.lastSequence && dice.chance(0.2)
+  return { ...published, kind: 'publish', acks: isTransaction ? acksOf(draw) : undefined }
+}
+
+function acksOf({ dice, model, session }: Draw): DeliveryAck[] {
+  const open = dice.shuffled(model.openOfSession(session)).slice(0, dice.below(3))
+  const acks = open.map(({ state }) => ({ consumer: state.consumer.id, delivery: state.delivery }))
+  return dice.maybe(0.15, [...acks, ...acks], [{ consumer: 5, delivery: 5 }]) ?? acks
+}
+
+function settleItem(draw: Draw): SettleItem {
+  const { dice, model } = draw
+  const consumer = consumerOf(draw)
+  const firstDelivery =
+    dice.pick(consumer === undefined ? [] : model.openOf(consumer))?.state.delivery ?? 1 + dice.below(9)
+  const isNew = mayBeNew(draw)
+  // For other consumers these outcomes mean nothing.
+  const reports = consumer?.reportsStarts
+    ? { started: 3, returned: 1, resumed: 1 }
+    : { started: 0.1, returned: 0.1, resumed: 0.1 }
+  const weights = isNew
+    ? { failed: 3, accepted: 2, kept: 2 }
+    : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0 }
+  const name = dice.rowOf(SettleOutcome, { ...weights, ...reports, ...(consumer?.isSuspended && { resumed: 10 }) })
+  const isExtension = name === 'extended' || name === 'kept'
+  const isFinal = name === 'accepted' || name === 'rejected'
+  return {
+    consumer: consumer?.id ?? 3,
+    firstDelivery,
+    count: dice.oneOf(0, 1, 1, 1, 1, 2, 3, 9),
+    outcome: SettleOutcome[name],
+    ms: isExtension ? dice.oneOf(0, 60, 3000, 3000) : isFinal ? 0 : dice.oneOf(0, 0, 30, 500),
+    error: isNew && !isExtension && name !== 'accepted' ? dice.maybe(0.6, 'boom', 'bang') : undefined,
+  }
+}
+
+type NodeRows = {
+  readonly [T in NodeCommand['type']]: (
+    model: Model,
+    dice: Dice,
+  ) => Fields<Extract<NodeCommand, { type: T }>> | undefined
+}
+
+/** Undefined: the command makes no sense now. */
+export const nodeRows: NodeRows = {
+  openSession: (model, dice) => {
+    if (model.sessions.length >= SESSIONS_MAX) return undefined
+    const user = model.users.length > 0 || dice.chance(0.1) ? dice.pick(USERS) : undefined
+    const delays = { leaseMs: dice.oneOf(407, 2003), detachGraceMs: dice.oneOf(0, 53, 1009) }
+    return {
+      nonce: dice.below(15),
+      connection: 1,
+      name: 's',
+      user,
+      isLocal: dice.maybe(0.5, true, true, false),
+      ...delays,
+      ...bootOf(model, dice),
+    }
+  },
+  attach: (model, dice) => {
+    const session = sessionOf(model, dice, ({ to }) => to === undefined) ?? dice.maybe(0.5, ...model.sessions)
+    return {
+      nonce: dice.below(15),
+      session: session?.id ?? 77,
+      connection: Math.max(0, (session?.connection ?? 1) + (dice.maybe(0.2, -1, 0) ?? 1)),
+      user: dice.chance(0.03) ? 'bob' : session?.user || undefined,
+      held: session === undefined ? [] : heldOf({ dice, model, session }),
+      ...bootOf(model, dice),
+    }
+  },
+  detach: (model, dice) => {
+    const keepers = model.sessions.filter(
+      (each) => each.to && model.openOfSession(each).some(({ state }) => state.isKept),
+    )
+    const session = dice.pick(keepers) ?? sessionOf(model, dice, ({ to }) => to !== undefined)
+    const epoch = (session?.to?.epoch ?? 1) - Number(dice.chance(0.03))
+    return session && { session: session.id, epoch, isNodeDown: dice.maybe(0.5, true, true, false) }
+  },
+  nodeStarted: (model, dice) => bootOf(model, dice, 0.8),
+  nodeLost: (model, dice) => bootOf(model, dice),
+  advance: () => ({}),
+}
+
+function nodeFrame(model: Model, dice: Dice): TestFrame | undefined {
+  const type = dice.rowOf(nodeRows, { attach: 12, detach: 4, openSession: 3 })
+  const fields = nodeRows[type](model, dice)
+  return fields && { kind: 'node', command: withoutUndefined({ type, ...fields }) }
+}
+
+/** `other`: how likely it is a former or a new boot of the node. */
+function bootOf(model: Model, dice: Dice, other = 0.05) {
+  const node = dice.oneOf('n1', 'n2')
+  return { node, bootId: latestBoot(model, node) + (dice.maybe(other, -1, 1, 1) ?? 0) }
+}
+
+/** What a client that comes back says that it holds: nothing, all, or runs that overlap and miss. */
+function heldOf({ dice, model, session }: Draw): HeldDeliveries[] {
+  const way = dice.oneOf('nothing', 'all', 'all', 'runs', 'runs')
+  const own = way === 'nothing' ? [] : model.consumers.filter((each) => each.session === session)
+  return own.map((consumer) => {
+    const all = model.openOf(consumer).map(({ state }) => [state.delivery, 1] as const)
+    const run = () => [Math.max(1, consumer.lastDelivery - dice.below(9)), 1 + dice.below(5)] as const
+    return { consumer: consumer.id, runs: way === 'all' ? all : [run(), run()] }
+  })
+}

@@ -1,0 +1,119 @@
+/** How random logs begin, so that their operations find something to work on. Each generator makes the frames of one entry. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { exchangeKinds } from '../../../wire/model/exchange.ts'
+import type { Model } from '../model/model.ts'
+import type { ModelSession } from '../model/state.ts'
+import type { TestFrame } from '../support/frames.ts'
+import type { Dice } from './draws.ts'
+import { drawSettings } from './settings.ts'
+import { firstUsers } from './users.ts'
+
+/** No visibility timeout ends together with these. */
+const LONG = { leaseMs: 2003, detachGraceMs: 103 }
+
+/** Three sessions on two nodes, three bound queues, and consumers that compete. */
+export function* opening(model: Model): Iterable<TestFrame> {
+  yield* newSession(model, 'n1', undefined, [
+    { type: 'declareQueue', queue: 'a' },
+    { type: 'bind', queue: 'a', pattern: 'x.#' },
+    { type: 'consume', queue: 'a', prefetch: 3, visibilityTimeoutMs: 1000, reportsStarts: true },
+    { type: 'consume', queue: 'a', prefetch: 2, visibilityTimeoutMs: 100 },
+    { type: 'listen', pattern: 'x.*' },
+  ])
+  yield* newSession(model, 'n2', undefined, [
+    { type: 'declareQueue', queue: 'b.c', durable: false },
+    { type: 'bind', queue: 'b.c', pattern: '#' },
+    { type: 'consume', queue: 'a', prefetch: 4, visibilityTimeoutMs: 100, reportsStarts: true },
+    { type: 'consume', queue: 'b.c', prefetch: 2, visibilityTimeoutMs: 1000 },
+  ])
+  yield* newSession(model, 'n1', undefined, [
+    { type: 'declareQueue', queue: 'd', exclusive: true },
+    { type: 'bind', queue: 'd', pattern: '*.y' },
+    { type: 'bind', queue: 'd', pattern: 'x.*' },
+    { type: 'consume', queue: 'd', prefetch: 50, visibilityTimeoutMs: 1000, reportsStarts: true },
+  ])
+}
+
+/**
+ * What follows as soon as version 4 or a later one holds. Failures count, and somebody takes the dead letters. Each log has
+ * other settings, and most have exchanges, users, an override and a queue that nobody uses.
+ */
+export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame> {
+  const mostly = (...commands: ControlCommand[]) => (dice.chance(0.7) ? commands : [])
+  const users = mostly(...firstUsers)
+  yield* newSession(model, 'n2', undefined, [
+    { type: 'configureQueue', queue: 'e', settings: { retry: { initialMs: 10 } } },
+    { type: 'configureQueue', queue: 'a', settings: { maxAttempts: 3, retry: { initialMs: 4 }, deadLetter: 'e' } },
+    ...['a', 'a', 'b.c', 'e'].map(
+      (queue) => ({ type: 'configureQueue', queue, settings: drawSettings(dice, 0) }) as const,
+    ),
+    ...mostly({ type: 'consume', queue: 'e', prefetch: 1, visibilityTimeoutMs: 300, channel: 0, priority: 1 }),
+    ...mostly(
+      {
+        type: 'configureQueue',
+        queue: 'f',
+        settings: { expiresMs: 2000, ...dice.maybe(0.3, { amqp: {} }), ...drawSettings(dice, 1) },
+      },
+      { type: 'bind', queue: 'f', pattern: 'x.z' },
+    ),
+    ...mostly(
+      { type: 'declareExchange', exchange: 'x', kind: dice.pick(exchangeKinds) },
+      { type: 'bindExchange', exchange: 'x', queue: 'a', key: 'x.y' },
+    ),
+    ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),
+    ...mostly({ type: 'overrideSettings', queues: dice.oneOf('b.c', 'd', 'f'), settings: drawSettings(dice, 0) }),
+    ...users,
+  ])
+  if (users.length === 0) return
+  yield* newSession(model, 'n1', 'ann', subscription('sub.1', 'w'))
+  yield* newSession(model, 'n2', 'bob', [
+    ...subscription('sub.2', 'x.y'),
+    { type: 'consume', queue: 'sub.2', prefetch: 2, visibilityTimeoutMs: 1000 },
+    // One more than his quota allows.
+    ...(dice.chance(0.2) ? subscription('sub.3', 'x.y') : []),
+  ])
+  if (dice.chance(0.4)) yield* beyondQuotas(model)
+}
+
+/** The user of the newest session tries to have more queues, dedup ids and connections than it may. */
+function* beyondQuotas(model: Model): Iterable<TestFrame> {
+  const { id, to, user, lastSequence } = model.sessions.at(-1)!
+  const sender = { session: id, epoch: to!.epoch, seen: 0 }
+  const attributes = ['i', 'j'].map((dedupId) => ({ dedupId, dedupMs: 50 }))
+  yield { kind: 'control', ...sender, sequence: lastSequence + 1, command: { type: 'declareQueue', queue: 'b.d' } }
+  yield { kind: 'publish', ...sender, sequence: lastSequence + 2, topics: ['x.y', 'x.y'], attributes }
+  for (const node of ['n1', 'n2']) yield* newSession(model, node, user, [])
+}
+
+function subscription(queue: string, pattern: string): ControlCommand[] {
+  return [
+    { type: 'declareQueue', queue, exclusive: true },
+    { type: 'bind', queue, pattern },
+  ]
+}
+
+/** Opens a session, which gives the commands. */
+function* newSession(
+  model: Model,
+  node: string,
+  user: string | undefined,
+  commands: readonly ControlCommand[],
+): Iterable<TestFrame> {
+  const client = {
+    nonce: model.minted() + 100,
+    connection: 1,
+    name: 's',
+    isLocal: node === 'n2',
+    ...LONG,
+    ...(user && { user }),
+  }
+  yield { kind: 'node', command: { type: 'openSession', ...client, node, bootId: latestBoot(model, node) } }
+  const { id, to }: ModelSession = model.sessions.at(-1)!
+  for (const [i, command] of commands.entries()) {
+    yield { kind: 'control', session: id, epoch: to!.epoch, seen: 0, sequence: i + 1, command }
+  }
+}
+
+export function latestBoot(model: Model, node: string): number {
+  return model.boots.find((each) => each.node === node)?.bootId ?? 3
+}

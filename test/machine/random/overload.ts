@@ -1,0 +1,81 @@
+/**
+ * More work than one entry may do, on top of the state of a random log. Only then does a checkpoint have the sections for
+ * unfinished work. The model knows no bound on work, so the machine is compared with one that restarts in the middle of it.
+ */
+import { ASSIGNMENTS_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
+import { mintId } from '../../../node/machine/entry/entry.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { limits } from '../../../wire/limits.ts'
+import { expectEqual } from '../../support/equal.ts'
+import { bytesOf } from '../support/checkpoints.ts'
+import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
+import { type Restart, restart } from './restarts.ts'
+
+const QUEUES = ['busy.1', 'busy.2']
+const BOOT = { node: 'n3', bootId: 1 }
+const CLIENT = {
+  type: 'openSession',
+  connection: 1,
+  name: 'busy',
+  leaseMs: 1000,
+  detachGraceMs: 1000,
+  ...BOOT,
+} as const
+const { prefetchMax, frameMessagesMax } = limits
+/** So many consumers take more messages than one entry may assign. */
+const CONSUMERS = Math.floor(ASSIGNMENTS_PER_ENTRY_MAX / prefetchMax) + 1
+
+/** Goes on from the checkpoint, which is of version 4 or later. Returns the checkpoint with the unfinished work. */
+export function overload({ chunks }: Restart): Restart {
+  const { machine } = restart(chunks)
+  const { timeMs } = machine
+  const entry = (frames: readonly TestFrame[]) =>
+    entryOf(
+      timeMs,
+      frames.map((frame) => encodeFrame(frame)),
+    )
+  const apply = (...frames: TestFrame[]) => machine.apply(machine.appliedIndex + 1, 1, entry(frames))
+  const nextId = (frame: number) => mintId(machine.appliedIndex + 1, frame)
+  const session = nextId(0)
+  const sender = { session, epoch: session, seen: 0 }
+  let sequence = 1
+  const control = (command: ControlCommand): TestFrame => ({
+    kind: 'control',
+    ...sender,
+    sequence: sequence++,
+    command,
+  })
+  const consume = (queue: string) => {
+    return Array.from({ length: CONSUMERS }, () =>
+      control({ type: 'consume', queue, prefetch: prefetchMax, visibilityTimeoutMs: 1000 }),
+    )
+  }
+
+  apply({ kind: 'node', command: { ...CLIENT, nonce: 1 } })
+  for (const queue of QUEUES) {
+    apply(control({ type: 'declareQueue', queue }))
+    for (let left = ASSIGNMENTS_PER_ENTRY_MAX + 10; left > 0; left -= frameMessagesMax) {
+      const topics = Array<string>(Math.min(left, frameMessagesMax)).fill(`#${queue}`)
+      apply({ kind: 'publish', ...sender, sequence, topics })
+      sequence += topics.length
+    }
+  }
+  const [kept, ...cancelled] = Array.from({ length: CONSUMERS }, (_, i) => nextId(i))
+  apply(...consume(QUEUES[0]!))
+  apply()
+  // The first returns use up the entry's work. The others wait, with the lists of what was touched and what is held.
+  const cancels = cancelled.map((consumer) => control({ type: 'cancel', consumer, touched: [[2, 1]] }))
+  const held = [{ consumer: kept!, runs: [[2, 3] as const] }]
+  sender.epoch = nextId(cancels.length)
+  apply(
+    ...cancels,
+    { kind: 'node', command: { type: 'attach', nonce: 2, session, connection: 2, held, ...BOOT } },
+    ...consume(QUEUES[1]!),
+  )
+
+  const { machine: restarted, ...read } = restart(bytesOf(machine.checkpoint()))
+
+  expectEqual(restarted.apply(machine.appliedIndex + 1, 1, entry([])), apply())
+  expectEqual(restarted.stateHash(), machine.stateHash())
+  return read
+}

@@ -1,0 +1,69 @@
+/** Users in random logs: the commands about them. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { QUOTAS, type QuotaChanges } from '../../../wire/model/quotas.ts'
+import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
+import { HASHES } from '../model/users.ts'
+import { type Dice, type Rows, withoutUndefined } from './draws.ts'
+
+/** Who opens sessions. Repeated names are more likely. */
+export const USERS = ['ann', 'bob', 'ann', undefined, undefined]
+const NAMES = ['ann', 'bob', 'bob', 'eve', 'eve', 'no:body']
+const DIGESTS = ['1', '2', '3'].map((digit) => digit.repeat(64))
+const ALL: UserRights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'], manage: true, admin: true }
+
+const rightValues: { readonly [R in keyof UserRights]-?: readonly UserRights[R][] } = {
+  publish: [['#'], [], ['x.#', 'w'], ['*.y', 'amq.*', 'y']],
+  subscribe: [['#'], [], ['x.*'], ['x.#'], ['x..y']],
+  respond: [['#'], [], ['x.y']],
+  queues: [['#'], [], ['a', 'd', 'x'], ['b.*', 'e', 'meshmq.*']],
+  observe: [true, false],
+  manage: [true, false],
+  admin: [true, false],
+}
+
+/** Without wildcards, which the model does not know here. */
+const DENIED: readonly DeniedPatterns[] = [
+  { queues: ['a'] },
+  { publish: ['x.y'], subscribe: ['x.y'] },
+  { queues: ['meshmq.dead-letters'], respond: ['x.y'] },
+  { queues: [], publish: [], subscribe: [], respond: [] },
+]
+
+/** Makes two users: one who may do everything, and one who may do a part of it. */
+export const firstUsers: readonly ControlCommand[] = [
+  { type: 'setUser', user: 'ann', password: HASHES[0]!, tokens: { main: DIGESTS[0]! }, rights: ALL },
+  {
+    type: 'setUser',
+    user: 'bob',
+    rights: { queues: ['a', 'b.*', 'd', 'x'], publish: ['x.#'], subscribe: ['x.#'] },
+    quotas: { queues: 1, dedupIds: 1, connections: 2 },
+  },
+]
+
+export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' | 'removeUser' }>> = {
+  setUser: ({ dice, session }) => {
+    // Users may change their own passwords, but nothing else.
+    const isOwn = session.user !== '' && dice.chance(0.2)
+    const share = isOwn ? 0.1 : 1
+    return {
+      user: isOwn ? session.user : dice.pick(NAMES),
+      password: dice.maybe(isOwn ? 1 : 0.4, ...HASHES, null, 'no hash'),
+      tokens: dice.maybe(0.4 * share, { [dice.oneOf('main', 'next')]: dice.oneOf(null, ...DIGESTS) }),
+      rights: dice.maybe(0.9 * share, ALL, drawRights(dice), drawRights(dice)),
+      denied: dice.maybe(0.3 * share, ...DENIED),
+      quotas: dice.maybe(0.5 * share, drawQuotas(dice)),
+    }
+  },
+  removeUser: ({ dice }) => ({ user: dice.pick(NAMES) }),
+}
+
+/** Changes some rights, and leaves the others. */
+function drawRights(dice: Dice): UserRights {
+  const rights = Object.entries(rightValues).map(([right, values]) => [right, dice.maybe<unknown>(0.3, ...values)])
+  return withoutUndefined(Object.fromEntries(rights))
+}
+
+function drawQuotas(dice: Dice): QuotaChanges {
+  const quotas = QUOTAS.map((quota) => [quota, dice.maybe(0.6, 0, 1, 1, 2, 2, null, null, -1)])
+  return withoutUndefined(Object.fromEntries(quotas))
+}

@@ -1,0 +1,354 @@
+/**
+ * Random logs on the machine and on the model side by side: whatever the machine does, the model must have said so.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { expect } from 'vitest'
+import { type Effect, Machine } from '../../../node/machine/index.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { type ChangeableSettings, type QueueSettingName, queueSettings } from '../../../wire/model/queue-settings.ts'
+import { expectEqual, expectFields } from '../../support/equal.ts'
+import { followTies } from '../model/deliveries.ts'
+import { Model } from '../model/model.ts'
+import { usageOf } from '../model/quotas.ts'
+import { deadLettersIn } from '../model/settlement.ts'
+import { ANY_TEXT, type ModelMessage, type ModelQueue, matches } from '../model/state.ts'
+import { mayRespond } from '../model/users.ts'
+import { diceOf, frameOf, type LogEntry, type Operation } from '../random/log.ts'
+import { opening, openingOfVersion4 } from '../random/opening.ts'
+import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
+
+const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
+  (name): name is keyof ChangeableSettings => !queueSettings[name].isFixed,
+)
+
+/** The end of every log: time stands still for an entry, then it passes without frames. */
+const QUIET: LogEntry[] = [0, 0, 500].map((elapsedMs) => ({ elapsedMs, jumpMs: 0, operations: [] }))
+
+/** From the entry `at` on, the rules of `version` hold. */
+export interface Upgrade {
+  readonly at: number
+  readonly version: number
+}
+
+/** A number stands for one upgrade, to the newest version at this entry. */
+type Upgrades = number | readonly Upgrade[]
+
+/** A frame of a log, and the version that it met. */
+export interface SentFrame {
+  readonly frame: TestFrame
+  readonly version: number
+  /** It was new, and no part of it was refused. */
+  readonly isAccepted: boolean
+}
+
+/** What became of a log. */
+export interface Applied {
+  readonly entries: readonly Uint8Array[]
+  /** The machine version of each entry. */
+  readonly versions: readonly number[]
+  readonly effects: readonly Effect[][]
+  readonly frames: readonly SentFrame[]
+  readonly machine: Machine
+}
+
+type Look = (machine: Machine, model: Model, index: number) => void
+
+/** Most entries have no frames, and only run timers. A difference in the states stays, and to compare them takes long. */
+const COMPARE_EVERY = 8
+
+/** Applies the log to both, compares their effects and states, and lets `after` look at both after every entry. */
+export function applyToBoth(log: readonly LogEntry[], after: Look = () => {}, upgrades: Upgrades = []): Applied {
+  return write(log, upgrades, (machine, model, index) => {
+    if (model.frame >= 0 || index % COMPARE_EVERY === 0) compareStates(machine, model)
+    after(machine, model, index)
+  })
+}
+
+/** The entries of the log, for tests of the machine alone. */
+export function entriesOf(log: readonly LogEntry[], upgrades: Upgrades = []): readonly Uint8Array[] {
+  return write(log, upgrades, () => {}).entries
+}
+
+/** What an operation means depends on the model, and the model follows the machine. So this needs both. */
+function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Applied {
+  const machine = new Machine()
+  const model = new Model()
+  const entries: Uint8Array[] = []
+  const versions: number[] = []
+  const effects: Effect[][] = []
+  const sent: SentFrame[] = []
+  let clockAheadMs = WALL_AHEAD_MS
+  const applyEntry = (elapsedMs: number, nextFrames: Iterable<TestFrame>) => {
+    const untilMs = model.timeMs + elapsedMs
+    // As a leader does, which proposes an entry whenever something is due. So things happen in the order of their times.
+    for (let dueMs = nextDueMs(); dueMs < untilMs; dueMs = nextDueMs()) applyAt(dueMs, [])
+    applyAt(untilMs, nextFrames)
+  }
+  const upgrade = () => {
+    for (const { at, version } of typeof upgrades === 'number'
+      ? [{ at: upgrades, version: MACHINE_VERSION }]
+      : upgrades) {
+      if (at !== entries.length + 1) continue
+      machine.raise(version)
+      model.raise(version)
+    }
+  }
+  const nextDueMs = () => {
+    if (model.machineVersion < 4) return Number.POSITIVE_INFINITY
+    const scheduledMs = (model.scheduledMs() ?? Number.POSITIVE_INFINITY) - clockAheadMs
+    // A timer may run before anything is due, and its queue would come first later if it had not.
+    const timerMs = Math.max(model.timeMs, machine.nextTimerMs() ?? Number.POSITIVE_INFINITY)
+    return Math.min(model.dueMs() ?? Number.POSITIVE_INFINITY, timerMs, Math.max(model.timeMs, scheduledMs))
+  }
+  const applyAt = (timeMs: number, nextFrames: Iterable<TestFrame>) => {
+    const clockMs = timeMs + clockAheadMs
+    let frames: Uint8Array[] = []
+    const begin = () => {
+      upgrade()
+      model.begin(entries.length + 1, timeMs, clockMs)
+    }
+    const end = () => {
+      const entry = entryOf(timeMs, frames, clockMs, model.wallMs)
+      frames = []
+      entries.push(entry)
+      versions.push(machine.version)
+      effects.push(machine.apply(entries.length, 1, entry))
+      compareEffects(model, effects.at(-1)!)
+      followDeaths(machine, model, effects.at(-1)!)
+      after(machine, model, entries.length)
+    }
+    begin()
+    for (const frame of nextFrames) {
+      for (const part of model.needsOwnEntry(frame) ? partsOf(frame) : [frame]) {
+        // The model must know how many messages wait, and the machine may hand some out at once. So this has an entry of its own.
+        const isAlone = model.needsOwnEntry(part)
+        for (let isBusy = isAlone; isBusy; begin()) {
+          end()
+          // Timers that are due at once would run in the next entry, before its frame.
+          isBusy = nextDueMs() <= timeMs
+        }
+        sent.push(send(model, part))
+        frames.push(encodeFrame(part))
+        if (isAlone) {
+          end()
+          begin()
+        }
+      }
+    }
+    end()
+  }
+  applyEntry(1, opening(model))
+  let isSetUp = false
+  for (const { elapsedMs, jumpMs, operations } of [...log, ...QUIET]) {
+    if (!isSetUp && model.machineVersion >= 4 && operations.length > 0) {
+      applyEntry(1, openingOfVersion4(model, diceOf(log)))
+      isSetUp = true
+    }
+    clockAheadMs += jumpMs
+    applyEntry(elapsedMs, framesOf(model, operations))
+  }
+  compareStates(machine, model)
+  // Small logs leave no work behind, and no timer runs again and again at the same time.
+  expect(machine.nextTimerMs() ?? Number.POSITIVE_INFINITY).toBeGreaterThan(machine.timeMs)
+  return { entries, versions, effects, frames: sent, machine }
+}
+
+/** Each frame is drawn after the model has applied the one before. */
+function* framesOf(model: Model, operations: readonly Operation[]): Iterable<TestFrame> {
+  for (const operation of operations) {
+    const frame = frameOf(model, operation)
+    if (frame !== undefined) yield frame
+  }
+}
+
+function send(model: Model, frame: TestFrame): SentFrame {
+  const session = frame.kind === 'node' ? undefined : model.sessions.find(({ id }) => id === frame.session)
+  const isNew = !('sequence' in frame) || frame.sequence - 1 === session?.lastSequence
+  const before = model.expected.length
+  model.apply(frame)
+  return { frame, version: model.machineVersion, isAccepted: isNew && !model.expected.slice(before).some(isRefusal) }
+}
+
+function isRefusal(effect: Effect): boolean {
+  if (effect.type === 'outcome') return effect.outcome.code !== undefined
+  if (effect.type === 'settled') return effect.notice.stale.length > 0
+  return ['staleFrame', 'attachRefused', 'bootRefused'].includes(effect.type)
+}
+
+/** Makes the machine's choices the model's own. */
+function compareEffects(model: Model, effects: readonly Effect[]): void {
+  const deliveries = effects.filter((effect) => effect.type === 'deliver')
+  const received = effects.filter((effect) => effect.type === 'received')
+  const failing = effects.filter((effect) => effect.type === 'failsOften').map(({ queue }) => queue)
+  expectEqual([...new Set(failing)].sort(), [...model.failing].sort())
+  const apart = ['deliver', 'received', 'failsOften', 'deadLettered', 'audited']
+  const others = effects.filter(({ type }) => !apart.includes(type)).map(withoutMeasures)
+  followTexts(model.expected, others)
+  expectEqual(others, model.expected)
+  expectEqual(model.acceptDeliveries(deliveries), [])
+  expectEqual(
+    received.sort((a, b) => a.consumer - b.consumer),
+    model.judgeReceives(),
+  )
+}
+
+/** Takes over the order of the messages that died together, as far as they wait. */
+function followDeaths(machine: Machine, model: Model, effects: readonly Effect[]): void {
+  if (!effects.some(({ type }) => type === 'deadLettered')) return
+  for (const queue of model.queues) {
+    const died = model.waitingIn(queue, 'ready').filter(({ deaths }) => deaths[0]?.wallMs === model.wallMs)
+    if (died.length < 2) continue
+    const { indexes, positions, deaths } = machine.peek(queue.name, model.messages.length)!
+    const isAt = (i: number, each: ModelMessage) => {
+      return each.index === indexes[i] && each.position === positions[i] && isDeepStrictEqual(each.deaths, deaths[i])
+    }
+    followTies(
+      model,
+      queue,
+      indexes.flatMap((_, i) => died.filter((each) => isAt(i, each))),
+    )
+  }
+}
+
+function compareStates(machine: Machine, model: Model): void {
+  expectEqual(machine.brokenInvariants(), [])
+  compareQueues(machine, model)
+  compareUsers(machine, model)
+  compareSessions(machine, model)
+  expectConservation(machine, model)
+  const [timerMs, dueMs] = [machine.nextTimerMs(), model.dueMs()].map((each) => each ?? Number.POSITIVE_INFINITY)
+  if (timerMs! > dueMs!) expect(timerMs).toBeLessThanOrEqual(dueMs!)
+  const scheduledMs = model.scheduledMs()
+  if (scheduledMs !== undefined) expect(machine.nextScheduleMs()).toBeLessThanOrEqual(scheduledMs)
+}
+
+/** How long messages were held only matters to monitoring. */
+function withoutMeasures(effect: Effect): Effect {
+  if (effect.type !== 'settled') return effect
+  const { type, to, notice } = effect
+  return { type, to, notice }
+}
+
+/** Takes over the texts of refusals that the machine may word as it likes. The model's sessions keep these objects. */
+function followTexts(expected: readonly Effect[], effects: readonly Effect[]): void {
+  for (const [i, effect] of expected.entries()) {
+    const actual = effects[i]
+    if (effect.type === 'cancelled' && effect.reason === ANY_TEXT && actual?.type === 'cancelled') {
+      Object.assign(effect, { reason: actual.reason })
+    }
+    if (effect.type !== 'outcome' || effect.outcome.message !== ANY_TEXT || actual?.type !== 'outcome') continue
+    Object.assign(effect.outcome, { message: actual.outcome.message })
+  }
+}
+
+function compareQueues(machine: Machine, model: Model): void {
+  expectEqual(machine.queueNames(), model.queues.map((each) => each.name).sort())
+  for (const queue of model.queues) {
+    expectFields(machine.queueStats(queue.name)!, {
+      durable: queue.durable,
+      exclusive: queue.owner !== undefined,
+      ready: model.waitingIn(queue, 'ready').length,
+      unsettled: model.messages.filter((each) => each.queue === queue && each.state.is === 'open').length,
+      delayed: model.waitingIn(queue, 'delayed').length,
+      consumers: model.presentIn(queue).length,
+      bindings: [...queue.patterns].sort(),
+    })
+    if (model.machineVersion >= 4) compareNewFigures(machine, model, queue)
+  }
+}
+
+function compareNewFigures(machine: Machine, model: Model, queue: ModelQueue): void {
+  const settings = changeable.map((name) => [name, model.settingOf(queue, name)])
+  expectFields(machine.queueStats(queue.name)!, {
+    ...Object.fromEntries(settings),
+    deadLettered: queue.deadLettered,
+    paused: queue.pausedUntilMs !== undefined,
+    redrives: redrivesOf(model, queue),
+  })
+  const kinds = new Map<string, number>()
+  for (const { deaths } of deadLettersIn(model, queue)) {
+    const kind = `${deaths[0]!.queue} ${deaths[0]!.reason}`
+    kinds.set(kind, (kinds.get(kind) ?? 0) + 1)
+  }
+  const counted = machine
+    .deadLetters(queue.name)
+    .map((each) => [`${each.queue} ${each.reason}`, each.messages] as const)
+  expectEqual(new Map(counted), kinds)
+}
+
+/** Undefined: none. */
+function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
+  const redrives = model.redrives
+    .filter((each) => each.queue === queue)
+    .map(({ id: redrive, to, origin, user, reason, perSecond, isMove, max, moved, isDone, stoppedBy }) => {
+      return {
+        redrive,
+        to: to?.name,
+        origin,
+        user,
+        reason,
+        perSecond,
+        isMove: isMove || undefined,
+        max,
+        moved,
+        isDone,
+        stoppedBy,
+      }
+    })
+  return redrives.length === 0 ? undefined : redrives
+}
+
+function compareUsers(machine: Machine, model: Model): void {
+  const users = machine.users().map(({ name, password, tokens, rights, denied, quotas }) => {
+    return { name, password, tokens: Object.fromEntries(tokens), rights, denied, quotas }
+  })
+  expectEqual(users, model.users)
+  for (const { name } of users) expectEqual(machine.usage(name), usageOf(model, name))
+}
+
+function compareSessions(machine: Machine, model: Model): void {
+  expectEqual([...machine.bootsOf()].sort(byNode), [...model.boots].sort(byNode))
+  for (const session of model.sessions) {
+    expectFields(machine.session(session.id)!, {
+      user: session.user,
+      attachment: session.to,
+      connection: session.connection,
+      lastSequence: session.lastSequence,
+      outcomes: session.outcomes.size,
+      unsettled: model.openOfSession(session).length,
+    })
+  }
+  for (const { node } of model.boots) {
+    const attached = model.sessions.filter(({ to }) => to?.node === node)
+    expectEqual([...machine.sessionsOf(node)].map((each) => each.session).sort(), attached.map(({ id }) => id).sort())
+  }
+  for (const topic of ['x.y', 'w', 'x.z.z']) {
+    const heard = model.listeners.filter(({ session, pattern }) => {
+      const isHeard = session.to !== undefined && matches(pattern.split('.'), topic.split('.'))
+      return isHeard && mayRespond(model, session, topic)
+    })
+    expectEqual(
+      machine.listeners(topic),
+      heard.map(({ id, session }) => ({ session: session.id, listener: id, to: session.to })),
+    )
+  }
+}
+
+/** Every copy that came into a queue is in one or has left it, by the machine's own count and by the model's. */
+function expectConservation(machine: Machine, model: Model): void {
+  const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped, failed, failedOften } = machine.totals
+  let held = 0
+  for (const name of machine.queueNames()) {
+    const { ready, unsettled, delayed } = machine.queueStats(name)!
+    held += ready + unsettled + delayed
+  }
+  expectEqual(held, routedCopies + joined - acked - rejected - died - redriven - moved - dropped)
+  expectEqual(
+    { routedCopies, joined, acked, rejected, died, redriven, moved, dropped, failed, failedOften },
+    model.totals,
+  )
+}
+
+function byNode(a: { node: string }, b: { node: string }): number {
+  return a.node < b.node ? -1 : 1
+}

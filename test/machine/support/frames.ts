@@ -1,0 +1,101 @@
+/** Frames as the tests think of them, and their bytes. */
+import { encodeEntry, encodeNodeCommand, type NodeCommand } from '../../../node/machine/index.ts'
+import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
+import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { refusePublishFrame } from '../../../wire/frames/refused-publish.ts'
+import { encodeSettleFrame, type SettleItem } from '../../../wire/frames/settle.ts'
+import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+
+/** Who sends a frame, under which attachment. */
+export interface Sender {
+  readonly session: number
+  readonly epoch: number
+}
+
+interface Published extends Sender {
+  readonly sequence: number
+  readonly seen: number
+  readonly topics: readonly string[]
+  /** The bytes of each message. */
+  readonly sizes?: readonly number[]
+  /** What all messages of the frame have, or a list with what each of them has. */
+  readonly attributes?: MessageAttributes | readonly MessageAttributes[]
+}
+
+export type TestFrame =
+  /** With `acks` it is a transaction. */
+  | ({ readonly kind: 'publish'; readonly acks?: readonly DeliveryAck[] | undefined } & Published)
+  /** What a leader makes of a publish frame when the disks are full. */
+  | ({ readonly kind: 'refused' } & Published)
+  | ({
+      readonly kind: 'control'
+      readonly sequence: number
+      readonly seen: number
+      readonly command: ControlCommand
+    } & Sender)
+  | ({
+      readonly kind: 'settle'
+      readonly tag: number
+      readonly seen: number
+      readonly items: readonly SettleItem[]
+    } & Sender)
+  | { readonly kind: 'node'; readonly command: NodeCommand }
+
+/** The errors of a settle frame, in the order in which its table has them. */
+export function errorsOf(items: readonly SettleItem[]): string[] {
+  return [...new Set(items.flatMap(({ error }) => (error === undefined ? [] : [error])))]
+}
+
+/** What message number `i` of the frame has. */
+export function attributesOf({ attributes = {} }: Pick<Published, 'attributes'>, i: number): MessageAttributes {
+  return 'length' in attributes ? attributes[i]! : attributes
+}
+
+/** The same messages, each in a frame of its own. A transaction has no parts. */
+export function partsOf(frame: TestFrame): TestFrame[] {
+  if (frame.kind !== 'publish' || frame.acks !== undefined) return [frame]
+  const { sequence, topics, sizes } = frame
+  return topics.map((topic, i) => ({
+    ...frame,
+    sequence: sequence + i,
+    topics: [topic],
+    attributes: [attributesOf(frame, i)],
+    ...(sizes && { sizes: [sizes[i]!] }),
+  }))
+}
+
+const message = Uint8Array.of(0, 1)
+
+export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
+  if (frame.kind === 'node') return encodeNodeCommand(group, frame.command)
+  const { session, epoch, seen } = frame
+  switch (frame.kind) {
+    case 'publish':
+    case 'refused': {
+      const builder = new PublishFrameBuilder(frame.kind === 'publish' ? frame.acks : undefined)
+      for (const [i, topic] of frame.topics.entries()) {
+        const size = frame.sizes?.[i]
+        builder.add(topic, size === undefined ? message : new Uint8Array(size), attributesOf(frame, i))
+      }
+      const published = builder.finish({ group, session, epoch, sequence: frame.sequence, seen })
+      return frame.kind === 'publish' ? published : refusePublishFrame(published, 'DiskFull')
+    }
+    case 'control':
+      return encodeControlFrame({ group, session, epoch, sequence: frame.sequence, seen }, frame.command)
+    case 'settle':
+      return encodeSettleFrame({ group, session, epoch, tag: frame.tag, seen }, frame.items)
+  }
+}
+
+/** The wall clock of the tests runs a fixed time ahead of the machine's. */
+export const WALL_AHEAD_MS = 1_700_000_000_000
+
+export function entryOf(
+  timeMs: number,
+  frames: readonly Uint8Array[],
+  clockMs = timeMs + WALL_AHEAD_MS,
+  wallMs = timeMs + WALL_AHEAD_MS,
+): Uint8Array {
+  return encodeEntry({ timeMs, wallMs, clockMs }, frames)
+}

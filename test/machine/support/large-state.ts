@@ -1,0 +1,131 @@
+/**
+ * A machine that has much of everything, and for each kind of frame and command the calls that make the most work of it. A
+ * command without a row here does not compile.
+ */
+
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
+import { DEAD_LETTERS, scene } from './scene.ts'
+import { resultOf, World } from './world.ts'
+
+type CommandOf<T> = Extract<ControlCommand, { readonly type: T }>
+const DAY_MS = 24 * 60 * 60 * 1000
+
+/** `size` is the number of queues, of consumers, of sessions, and of messages of each kind. At most 4,000. */
+export function largeState(size: number) {
+  const { world, client, configure, send } = scene(new World())
+  const each = <T>(make: (i: number) => T) => Array.from({ length: size }, (_, i) => make(i))
+  const run = (frames: readonly TestFrame[]) => {
+    for (let left = frames; left.length > 0; ) {
+      // The commands that an entry leaves over are sent again.
+      const gap = world.apply(...left).find((effect) => effect.type === 'gap')
+      left = gap === undefined ? [] : left.filter((frame) => 'sequence' in frame && frame.sequence >= gap.expected)
+    }
+  }
+  const control = (commands: readonly ControlCommand[]) => run(commands.map((command) => client.controlFrame(command)))
+  const consuming = { prefetch: 1, visibilityTimeoutMs: DAY_MS }
+
+  for (const queue of ['priorities', 'keys', 'target', 'busy', 'held']) configure(queue)
+  configure('limited', { maxBytes: 1, overflow: 'reject' })
+  configure('held', { deadLetter: { topic: 'wide' } })
+  client.control({ type: 'declareExchange', exchange: 'fan', kind: 'fanout' })
+  client.control({ type: 'setUser', user: 'ann', rights: { queues: ['#'] } })
+  control(
+    each((i) => ({
+      type: 'configureQueue',
+      queue: `many.${i}`,
+      settings: i === 0 ? {} : { deadLetter: `many.${i - 1}` },
+    })),
+  )
+  control(each((i) => ({ type: 'bind', queue: `many.${i}`, pattern: 'wide' })))
+  control(each((i) => ({ type: 'bindExchange', exchange: 'fan', queue: `many.${i}`, key: '' })))
+  const opening = {
+    type: 'openSession',
+    connection: 1,
+    name: 'c',
+    node: 'n2',
+    bootId: 1,
+    leaseMs: 1,
+    detachGraceMs: 0,
+    user: 'ann',
+  } as const
+  world.applyBytes(
+    entryOf(
+      world.timeMs,
+      each((nonce) => encodeFrame({ kind: 'node', command: { ...opening, nonce } })),
+    ),
+  )
+  const crowd = world.open()
+  run(each((i) => crowd.controlFrame({ type: 'consume', queue: 'busy', channel: 1, priority: i, ...consuming })))
+  send('priorities', ...each((i) => ({ priority: (7 * i) % 256, ttlMs: DAY_MS + i })))
+  send('keys', ...each((i) => ({ key: `${i}`, dedupId: `${i}`, dedupMs: DAY_MS })))
+  send('held', ...each((i) => ({ key: `${i}` })))
+  const holder = resultOf(
+    client.control({ type: 'consume', queue: 'held', prefetch: size, visibilityTimeoutMs: DAY_MS }),
+  ).consumer as number
+
+  const commands: { readonly [T in ControlCommand['type']]: readonly Omit<CommandOf<T>, 'type'>[] } = {
+    countQueue: [{ queue: 'busy' }],
+    consume: [{ queue: 'busy', priority: -1, ...consuming }],
+    receive: [{ queue: 'priorities', max: 100, waitMs: 0, visibilityTimeoutMs: 1 }],
+    limitChannel: [{ channel: 1, prefetch: 1 }],
+    declareQueue: [{ queue: 'new' }],
+    pauseQueue: [{ queue: 'busy' }],
+    resumeQueue: [{ queue: 'busy' }],
+    bind: [{ queue: 'target', pattern: 'wide' }],
+    unbind: [{ queue: 'target', pattern: 'wide' }],
+    listen: [{ pattern: 'wide' }],
+    unlisten: [{ listener: 1 }],
+    declareExchange: [{ exchange: 'other', kind: 'fanout' }],
+    bindExchange: [{ exchange: 'other', toExchange: 'fan', key: '' }],
+    unbindExchange: [{ exchange: 'other', toExchange: 'fan', key: '' }],
+    setUser: [{ user: 'ann', rights: { queues: [] } }],
+    removeUser: [{ user: 'ann' }],
+    move: [
+      { queue: 'priorities', to: 'target', max: size / 4 },
+      { queue: 'keys', to: 'target', max: size / 4, mayStop: true },
+    ],
+    configureQueue: [
+      { queue: 'keys', settings: { perKey: { concurrency: 2 } } },
+      { queue: `many.${size - 1}`, settings: {} },
+      { queue: 'priorities', settings: { maxLength: size / 2, overflow: 'drop-oldest' } },
+      { queue: 'priorities', settings: { ttlMs: 0 } },
+    ],
+    overrideSettings: [
+      { queues: 'many.*', settings: { maxAttempts: 3 } },
+      { queues: '#.none', settings: { maxAttempts: 3 } },
+    ],
+    redrive: [{ queue: DEAD_LETTERS, to: 'target' }],
+    endRedrive: [{ queue: DEAD_LETTERS, redrive: 1 }],
+    purgeQueue: [{ queue: 'keys' }],
+    deleteExchange: [{ exchange: 'fan' }],
+    cancel: [{ consumer: holder }],
+    deleteQueue: [{ queue: 'target' }, { queue: 'held' }],
+    closeSession: [{}],
+  }
+  const settle = (outcome: SettleOutcome, count: number) => () =>
+    client.settleFrame({ consumer: holder, firstDelivery: 1, count, outcome, ms: DAY_MS })
+  const frames: [name: string, make: () => TestFrame][] = [
+    ['publish', () => client.publishFrame('wide')],
+    [
+      'publish of many sizes',
+      () => ({ ...client.publishFrame(...Array(20).fill('wide')), sizes: each((i) => 2 + (i % 2)) }),
+    ],
+    ['publish to many consumers', () => client.publishFrame('#busy', '#busy')],
+    ['extend', settle(SettleOutcome.extended, size)],
+    ['reject', settle(SettleOutcome.rejected, 20)],
+    ['nodeLost', () => ({ kind: 'node', command: { type: 'nodeLost', node: 'n2', bootId: 1 } })],
+  ]
+  const byCommand = Object.entries(commands).flatMap(([type, rows]) => {
+    const sender = type === 'limitChannel' || type === 'closeSession' ? crowd : client
+    return rows.map((row): (typeof frames)[number] => [
+      `${type} ${JSON.stringify(row)}`,
+      () => sender.controlFrame({ type, ...row } as ControlCommand),
+    ])
+  })
+  const removals = byCommand.findIndex(([name]) => name.startsWith('deleteExchange'))
+  /** In an order in which each still finds what it is about. */
+  const calls = byCommand.toSpliced(removals, 0, ...frames)
+  return { world, calls, senders: [client, crowd] }
+}

@@ -1,0 +1,119 @@
+import { describe, expect, it } from 'vitest'
+import { silentLogger } from '../../node/logging/logger.ts'
+import { MachineUpgrade, RAISE_AFTER_MS } from '../../node/members/machine-upgrade.ts'
+import type { MembershipChange } from '../../raft/index.ts'
+import { HandClock } from '../checkpointing/support.ts'
+
+/** The leader of a cluster of three. Its own program knows version 5. */
+class Cluster {
+  readonly clock = new HandClock()
+  readonly changes: MembershipChange[] = []
+  role: 'leader' | 'follower' = 'leader'
+  inForce = 3
+  /** The versions that each linked member has reported. Undefined if it has reported none. */
+  readonly linked = new Map<string, number | undefined>([
+    ['n2', 5],
+    ['n3', 5],
+  ])
+  readonly upgrade: MachineUpgrade
+
+  constructor(allowed = 5) {
+    this.upgrade = new MachineUpgrade({
+      clock: this.clock,
+      logger: silentLogger,
+      own: 'n1',
+      known: 5,
+      allowed,
+      inForce: () => this.inForce,
+      membership: () => ({
+        clusterId: 'c',
+        voters: ['n1', 'n2', 'n3'].map((id) => ({ id, incarnation: 'a' })),
+        votersOutgoing: [],
+        learners: [],
+      }),
+      driver: {
+        status: () => ({ role: this.role, established: true }),
+        changeMembership: (change) => {
+          this.changes.push(change)
+          if (change.type === 'raise') this.inForce = change.machineVersion
+          return { index: 9 }
+        },
+      },
+      identities: (node) => {
+        if (!this.linked.has(node)) return []
+        const known = this.linked.get(node)
+        const machine = known === undefined ? undefined : { known, allowed: known, inForce: this.inForce }
+        return [{ node, incarnation: 'a', bootId: 1, clusterId: 'c', joined: true, machine }]
+      },
+    })
+    this.upgrade.start()
+  }
+
+  pass(ms: number): void {
+    for (let left = ms; left > 0; left -= 60_000) void this.clock.advance(Math.min(left, 60_000))
+  }
+}
+
+describe('the leader', () => {
+  it('raises the machine version an hour after the last older program was seen', () => {
+    const cluster = new Cluster()
+    cluster.linked.set('n3', undefined)
+    cluster.pass(2 * RAISE_AFTER_MS)
+    expect(cluster.changes).toEqual([])
+    cluster.linked.set('n3', 4)
+    cluster.pass(RAISE_AFTER_MS - 60_000)
+    expect(cluster.changes).toEqual([])
+    cluster.pass(120_000)
+    expect(cluster.changes).toEqual([{ type: 'raise', machineVersion: 4 }])
+  })
+
+  it('begins the hour again after a member could not be reached, since it may have an older program now', () => {
+    const cluster = new Cluster()
+    cluster.pass(RAISE_AFTER_MS - 60_000)
+    cluster.linked.delete('n2')
+    cluster.pass(60_000)
+    cluster.linked.set('n2', 5)
+    cluster.pass(RAISE_AFTER_MS - 60_000)
+    expect(cluster.changes).toEqual([])
+  })
+
+  it('decides alone, and followers do nothing', () => {
+    const cluster = new Cluster()
+    cluster.role = 'follower'
+    cluster.pass(2 * RAISE_AFTER_MS)
+    expect(cluster.changes).toEqual([])
+  })
+})
+
+describe('a new cluster', () => {
+  it('begins with the newest rules that all founders know', () => {
+    const cluster = new Cluster()
+    cluster.linked.set('n3', 4)
+    expect(cluster.upgrade.foundingVersion(['n1', 'n2', 'n3'])).toBe(4)
+  })
+
+  it('names no version if a founder knows only the first rules, since that program would stop', () => {
+    const cluster = new Cluster()
+    cluster.linked.set('n3', undefined)
+    expect(cluster.upgrade.foundingVersion(['n1', 'n2', 'n3'])).toBeUndefined()
+  })
+})
+
+describe('the status', () => {
+  it('names the members that hold the cluster back', () => {
+    const cluster = new Cluster()
+    cluster.linked.set('n2', undefined)
+    cluster.linked.delete('n3')
+    const { waitsFor, ...versions } = cluster.upgrade.status()
+    expect(versions).toEqual({ version: 3, known: 5 })
+    expect(waitsFor).toEqual([expect.stringMatching(/^n2 .*version 3/), expect.stringMatching(/^n3 cannot be reached/)])
+  })
+
+  it('names the node itself when its operator holds the cluster back', () => {
+    expect(new Cluster(3).upgrade.status()).toMatchObject({
+      version: 3,
+      known: 5,
+      waitsFor: [expect.stringMatching(/^n1 .*version 3/)],
+    })
+  })
+})

@@ -1,0 +1,223 @@
+/** Links between nodes where two processes have one name: real sockets on loopback, in this process. */
+import { afterEach, describe, expect, it } from 'vitest'
+import { WebSocket } from 'ws'
+import { systemClock } from '../../node/base/clock.ts'
+import { PeerDoor } from '../../node/listeners/peer-listener.ts'
+import type { Standing } from '../../node/peers/duplicate-id.ts'
+import { Dialing, type PeerIdentity } from '../../node/peers/handshake.ts'
+import { Mesh } from '../../node/peers/mesh.ts'
+import { PeerClocks } from '../../node/peers/peer-clocks.ts'
+import { dialPeer } from '../../node/peers/peer-sockets.ts'
+import type { MeshNode } from '../../node/peers/ports.ts'
+import { eventually } from '../support/eventually.ts'
+import { type OpenDoors, openDoors } from '../support/listeners.ts'
+import { freePorts } from '../support/place.ts'
+
+const closers: (() => void)[] = []
+
+afterEach(() => {
+  for (const close of closers.splice(0).reverse()) close()
+})
+
+interface Line {
+  readonly text: string
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+/** A node that has links and nothing else. */
+class Station {
+  readonly warnings: Line[] = []
+  /** Starts of this node that peers knew of. */
+  readonly known: string[] = []
+  readonly mesh: Mesh
+  readonly #doors: Promise<OpenDoors>
+
+  /** `peers`: name and port of each other member. `standing`: what the log of this node says of directories, by incarnation. */
+  constructor(
+    self: Partial<PeerIdentity> & { readonly node: string },
+    port: number,
+    peers: Readonly<Record<string, number>>,
+    standing: Readonly<Record<string, Standing>> = {},
+    clockAheadMs = 0,
+  ) {
+    const quiet = () => {}
+    const clocks = new PeerClocks(() => Date.now() + clockAheadMs, systemClock.now)
+    const node: MeshNode = {
+      group: {
+        driver: { receive: quiet, peerDown: quiet, peerUp: quiet },
+        proposer: { gather: quiet },
+        router: { onRoute: quiet },
+        onPeerDown: quiet,
+      },
+      requests: { onRequests: quiet, onReplies: quiet, onNotes: quiet, onLost: quiet },
+      checkpointing: { onFetchRequest: quiet, onFetchResponse: quiet, onRoute: quiet },
+      space: { onNotes: quiet, onRoute: quiet },
+      keeper: {
+        standing: ({ incarnation }) => standing[incarnation] ?? 'unknown',
+        turnAway: () => undefined,
+        onReplaced: quiet,
+      },
+      doubting: {
+        knownBootOf: () => 7,
+        onKnownBoot: (from, bootId) => void this.known.push(`${from} ${bootId}`),
+      },
+    }
+    this.mesh = new Mesh({
+      cluster: 'mesh',
+      secret: 's3cret',
+      self: {
+        incarnation: self.node,
+        bootId: 1,
+        clusterId: undefined,
+        joined: false,
+        place: `port ${port}`,
+        ...self,
+      },
+      group: { id: 0, incarnation: 1 },
+      clock: systemClock,
+      random: Math.random,
+      dial: (url, timeoutMs, handlers) => dialPeer(url, timeoutMs, handlers, { clocks }),
+      peers: new Map(Object.entries(peers).map(([id, at]) => [id, `ws://127.0.0.1:${at}`])),
+      logger: {
+        debug: quiet,
+        info: quiet,
+        error: quiet,
+        warn: (text, fields = {}) => this.warnings.push({ text, fields }),
+      },
+      bufferBytesMax: 1024,
+      handshakeTimeoutMs: 5_000,
+      pingIntervalMs: 60_000,
+    })
+    this.mesh.start(node)
+    this.#doors = openDoors(port, new PeerDoor(this.mesh, { clocks }))
+    closers.push(() => this.stop())
+  }
+
+  stop(): void {
+    this.mesh.stop()
+    void this.#doors.then((doors) => doors.close())
+  }
+
+  /** The directories at the other ends of the links to that member. */
+  directories(id: string): string[] {
+    return this.mesh.identities(id).map(({ incarnation, bootId }) => `${incarnation}/${bootId}`)
+  }
+
+  async linked(id: string, directory: string): Promise<void> {
+    await eventually(() => this.directories(id).join() === [directory, directory].join())
+  }
+
+  async warned(why: RegExp): Promise<Line> {
+    await eventually(() => this.warnings.some(({ fields }) => why.test(String(fields.why))))
+    return this.warnings.find(({ fields }) => why.test(String(fields.why)))!
+  }
+}
+
+/** A process that greets a node as a peer and then does nothing: `silent`, it does not even answer a ping. */
+async function call(port: number, self: PeerIdentity, to: string, silent: boolean): Promise<WebSocket> {
+  const socket = new WebSocket(`ws://127.0.0.1:${port}/peer`, { autoPong: !silent })
+  closers.push(() => socket.terminate())
+  const dialing = new Dialing({ cluster: 'mesh', secret: 's3cret', self }, to)
+  await new Promise<void>((greeted) => {
+    socket.once('message', (challenge: Buffer) => {
+      socket.once('message', () => greeted())
+      socket.send(dialing.answer(challenge))
+    })
+  })
+  return socket
+}
+
+it('a node knows what the clocks of its peers show', async () => {
+  const [one, two] = (await freePorts(2)) as [number, number]
+  const identity = { clusterId: undefined, joined: false, bootId: 1 }
+  const node = new Station({ ...identity, node: 'n1', incarnation: 'a' }, one, { n2: two })
+  expect(node.mesh.clockOffset('n2')).toBeUndefined()
+  const yearMs = 365 * 24 * 3_600_000
+  const other = new Station({ ...identity, node: 'n2', incarnation: 'b' }, two, { n1: one }, {}, yearMs)
+  const shownBy = (mesh: Mesh, peer: string) => {
+    const offset = mesh.clockOffset(peer)
+    return offset && systemClock.now() + offset - Date.now()
+  }
+  const ahead = await eventually(() => shownBy(node.mesh, 'n2'))
+  expect(Math.abs(ahead - yearMs)).toBeLessThan(60_000)
+  await eventually(() => other.mesh.clockOffset('n1'))
+  expect(Math.abs(shownBy(other.mesh, 'n1')!)).toBeLessThan(60_000)
+})
+
+describe('a node that two processes of one name call', () => {
+  const n1 = (incarnation: string, bootId = 1): PeerIdentity => {
+    return { node: 'n1', incarnation, bootId, clusterId: undefined, joined: false }
+  }
+
+  it('keeps its links to the one that runs, and both sides are told who that is', async () => {
+    const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
+    const node = new Station({ node: 'n2' }, two, { n1: one })
+    new Station(n1('real'), one, { n2: two })
+    await node.linked('n1', 'real/1')
+    expect(node.known).toEqual(['n1 7', 'n1 7'])
+    const copy = new Station(n1('copy', 2), elsewhere, { n2: two })
+    const told = await copy.warned(/'n1' runs already: directory real, port/)
+    expect(told.fields).toMatchObject({ peer: 'n2', url: `ws://127.0.0.1:${two}` })
+    expect((await node.warned(/runs already/)).fields).toMatchObject({
+      peer: 'n1',
+      directory: 'copy',
+      place: `port ${elsewhere}`,
+    })
+    expect(node.directories('n1')).toEqual(['real/1', 'real/1'])
+  })
+
+  it('keeps the one that runs, though the other one began later on a copy of the same directory', async () => {
+    const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
+    const node = new Station({ node: 'n2' }, two, { n1: one })
+    new Station(n1('real'), one, { n2: two })
+    await node.linked('n1', 'real/1')
+    const copy = new Station(n1('real', 2), elsewhere, { n2: two })
+    await copy.warned(/runs already/)
+    expect(node.directories('n1')).toEqual(['real/1', 'real/1'])
+  })
+
+  it('lets a member in that has started again while its old link seems to be open', async () => {
+    const [one, two] = (await freePorts(2)) as [number, number]
+    const node = new Station({ node: 'n2' }, two, { n1: one })
+    await eventually(() => node.mesh.down('n1'))
+    await call(two, n1('real', 1), 'n2', true)
+    await eventually(() => node.directories('n1').join() === 'real/1')
+    await call(two, n1('real', 2), 'n2', false)
+    await eventually(() => node.directories('n1').join() === 'real/2')
+    expect(node.warnings.filter(({ fields }) => fields.directory !== 'real')).toEqual([])
+  })
+
+  it('prefers the one at the address that it has for the member while no cluster is founded', async () => {
+    const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
+    const node = new Station({ node: 'n2' }, two, { n1: one })
+    const stray = new Station(n1('stray'), elsewhere, { n2: two })
+    await eventually(() => node.directories('n1').join() === 'stray/1')
+    new Station(n1('real'), one, { n2: two })
+    await node.linked('n1', 'real/1')
+    await stray.warned(/'n1' (is directory real now|runs already: directory real)/)
+  })
+
+  it('prefers the directory that the members list, though another one answers at the address', async () => {
+    const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
+    const node = new Station({ node: 'n2' }, two, { n1: one }, { real: 'listed', stray: 'unlisted' })
+    const stray = new Station(n1('stray'), one, { n2: two })
+    await node.linked('n1', 'stray/1')
+    new Station(n1('real'), elsewhere, { n2: two })
+    await eventually(() => node.directories('n1').join() === 'real/1')
+    await stray.warned(/'n1' is directory real now/)
+  })
+
+  it('has no link to an empty directory that calls from elsewhere, also while the member is down', async () => {
+    const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
+    const node = new Station({ node: 'n2' }, two, { n1: one }, { real: 'listed', copy: 'unlisted', new: 'unlisted' })
+    const copy = new Station(n1('copy'), elsewhere, { n2: two })
+    await copy.warned(new RegExp(`'n1' is another directory, and yours does not answer at ws://127.0.0.1:${one}`))
+    expect(node.directories('n1')).toEqual([])
+    copy.stop()
+    // At the address of the member it is let in, and nobody is warned: the disk was replaced.
+    const warnings = node.warnings.length
+    const emptied = new Station(n1('new'), one, { n2: two })
+    await node.linked('n1', 'new/1')
+    expect([node.warnings.length, emptied.warnings]).toEqual([warnings, []])
+  })
+})

@@ -1,0 +1,25 @@
+/** Opens a port on loopback that has doors but no node behind them. */
+
+import { HttpPort } from '../../node/listeners/http-port.ts'
+import type { Door } from '../../node/listeners/listener.ts'
+import { silentLogger } from '../../node/logging/logger.ts'
+
+export interface OpenDoors {
+  readonly url: string
+  close(): Promise<void>
+}
+
+/** `port` may be 0 for any free port. */
+export async function openDoors(port: number, ...doors: readonly Door[]): Promise<OpenDoors> {
+  const http = new HttpPort({ headersTimeoutMs: 5_000, logger: silentLogger })
+  for (const door of doors) await door.start(http)
+  await http.listen({ host: '127.0.0.1', port })
+  return {
+    url: `ws://127.0.0.1:${http.address.port}`,
+    close: async () => {
+      const closed = http.close()
+      http.hangUp()
+      await closed
+    },
+  }
+}

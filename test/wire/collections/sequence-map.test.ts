@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest'
+import { NumberTable } from '../../../wire/collections/sequence-map.ts'
+import { fc } from '../../support/property.ts'
+
+const number = fc.oneof(
+  fc.integer({ min: 0, max: 300 }),
+  // These share the last bits, so they want the same place.
+  fc.integer({ min: 0, max: 40 }).map((n) => 2 ** 40 + 1024 * n),
+)
+const step = fc.record({ adds: fc.boolean(), number })
+
+it('holds what a Map holds, whatever comes and leaves', () => {
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
+      const table = new NumberTable<{ i: number }>()
+      const model = new Map<number, { i: number }>()
+      for (const [i, { adds, number }] of steps.entries()) {
+        if (adds) {
+          table.set(number, { i })
+          model.set(number, { i })
+        } else {
+          expect(table.delete(number)).toEqual(model.get(number))
+          model.delete(number)
+        }
+        expect(table.size).toBe(model.size)
+        expect(table.get(number)).toEqual(model.get(number))
+        expect(table.some((n) => n > 100)).toBe([...model.keys()].some((n) => n > 100))
+      }
+      const byNumber = ([a]: [number, unknown], [b]: [number, unknown]) => a - b
+      expect(table.entries()).toEqual([...model].sort(byNumber))
+    }),
+  )
+})

@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest'
+import { Rounds } from '../../../wire/collections/shuffled-round-robin.ts'
+import { boundedText } from '../../../wire/values/truncate.ts'
+
+/** Numbers that look random and are the same in each run. */
+function draws(): () => number {
+  let state = 1
+  return () => (state = (state * 48_271) % 2_147_483_647)
+}
+
+it('each taker gets one piece in each round', () => {
+  const draw = draws()
+  const rounds = new Rounds(['a', 'b', 'c'])
+  for (let round = 0; round < 100; round++) {
+    expect([1, 2, 3].map(() => rounds.next(draw())).sort()).toEqual(['a', 'b', 'c'])
+  }
+})
+
+it.each([2, 3, 4])('heavy pieces at every %ith place are shared too', (period) => {
+  const draw = draws()
+  const takers = Array.from({ length: period }, (_, i) => i)
+  const rounds = new Rounds(takers)
+  const heavy = takers.map(() => 0)
+  for (let i = 0; i < 3_000 * period; i++) {
+    const taker = rounds.next(draw())
+    if (i % period === 0) heavy[taker]!++
+  }
+  for (const count of heavy) expect(count / (3_000 / period)).toBeCloseTo(1, 0)
+})
+
+it.each([
+  ['fits', 'x'.repeat(100), 'x'.repeat(100)],
+  ['is too long', 'x'.repeat(101), `${'x'.repeat(70)}… (cut: 101 characters in all)`],
+  [
+    'is cut within a character',
+    `${'x'.repeat(69)}${'😀'.repeat(50)}`,
+    `${'x'.repeat(69)}… (cut: 169 characters in all)`,
+  ],
+  ['holds half a character', 'a\ud83d', 'a\ufffd'],
+])('a text that %s', (_, text, expected) => {
+  expect(boundedText(text, 100)).toBe(expected)
+  expect(expected.length).toBeLessThanOrEqual(100)
+})

@@ -1,0 +1,250 @@
+/**
+ * Deliver frames carry messages for one consumer, from the node to the client.
+ *
+ *      0 u8 kind   1 u8 version   2 u16 group   4 u32 count   8 f64 consumer   16 f64 first delivery   24 u32 bytes of the topics
+ *     28 topics: (u16 length, UTF-8)* | count × (f64 session, f64 sequence, f64 wallMs, u32 end, u16 topic, u16 attempt) | messages
+ *        | extras
+ *
+ * Delivery numbers are consecutive, from the first on. The publisher's session and sequence identify the message.
+ *
+ * Extras are facts that most messages do not have, in a MessagePack map. They are only there if the frame has such a
+ * fact. `fence` belongs to all messages of the frame. Each other extra is an array with a value for each row, which is
+ * null for messages without the fact. Clients ignore extras that they do not know, and clients of release dd7a707 do not
+ * read beyond the last message.
+ */
+import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
+import { decode, encode } from '../values/msgpack.ts'
+
+const HEADER_BYTES = 28
+const ROW_BYTES = 32
+/** The place of a message's end in its row. */
+const END_AT = 24
+const encoder = new TextEncoder()
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+const nothing = new Uint8Array(0)
+
+/** Why a message left a queue and became a dead letter. */
+export const deathReasons = ['rejected', 'failed', 'expired', 'length'] as const
+export type DeathReason = (typeof deathReasons)[number]
+
+/** The times that a message became a dead letter in one queue for one reason. */
+export interface Death {
+  /** The queue that the message was in. */
+  readonly queue: string
+  readonly reason: DeathReason
+  /** How often the message was delivered from that queue. */
+  readonly attempts: number
+  readonly wallMs: number
+  /** How often the message has died in this queue for this reason. All else is about the last time, but for the next fields. */
+  readonly count: number
+  /** When it died so for the first time, if that was not the last one. */
+  readonly firstWallMs?: number
+  /** True: no other death came before. */
+  readonly isFirst?: boolean
+  /** The topic or routing key with which the message had come to the queue then. */
+  readonly topic?: string
+  /** The exchange from which it had come, if it was one. */
+  readonly exchange?: string
+  /** The error of the handler that failed last or rejected the message, if there was one. */
+  readonly error?: string
+}
+
+export interface OutgoingDelivery {
+  readonly session: number
+  readonly sequence: number
+  readonly wallMs: number
+  /** The routing key if the message was published to an exchange. */
+  readonly topic: string
+  readonly attempt: number
+  readonly message: Uint8Array
+  /** The exchange that the message was published to. Undefined for messages on topics and for one queue. */
+  readonly exchange?: string | undefined
+  /** The newest one first. Undefined for most messages. */
+  readonly deaths?: readonly Death[] | undefined
+  /** As published. */
+  readonly key?: string | undefined
+  readonly priority?: number | undefined
+  /**
+   * Of a message that came from another queue, if no binding of this queue matches its topic: the topic by which a client
+   * chooses the subscription. It is the one that the message had in this queue before, or else the name of the queue.
+   */
+  readonly dispatchTopic?: string | undefined
+}
+
+export interface IncomingDelivery extends OutgoingDelivery {
+  readonly delivery: number
+  /** Rises with each new consumer of a queue that has one at a time. Undefined for other queues. */
+  readonly fence?: number | undefined
+}
+
+/** The extras that a row may have, each with the check of its value. */
+const rowExtras = {
+  deaths: Array.isArray,
+  key: (value: unknown) => typeof value === 'string',
+  priority: Number.isInteger,
+  exchange: (value: unknown) => typeof value === 'string',
+  dispatchTopic: (value: unknown) => typeof value === 'string',
+} as const
+type RowExtra = keyof typeof rowExtras
+const rowExtraNames = Object.keys(rowExtras) as RowExtra[]
+
+export function encodeDeliverFrame(
+  group: number,
+  consumer: number,
+  firstDelivery: number,
+  deliveries: readonly OutgoingDelivery[],
+  fence?: number,
+): Uint8Array {
+  const topics = new Map<string, number>()
+  const topicBytes: Uint8Array[] = []
+  let topicsSize = 0
+  let messagesSize = 0
+  for (const { topic, message } of deliveries) {
+    messagesSize += message.length
+    if (topics.has(topic)) continue
+    const bytes = encoder.encode(topic)
+    topics.set(topic, topics.size)
+    topicBytes.push(bytes)
+    topicsSize += 2 + bytes.length
+  }
+  const rows = HEADER_BYTES + topicsSize
+  const messages = rows + ROW_BYTES * deliveries.length
+  const extras = encodeExtras(deliveries, fence)
+  const frame = new Uint8Array(messages + messagesSize + extras.length)
+  frame.set(extras, messages + messagesSize)
+  const view = viewOf(frame)
+  view.setUint8(0, FrameKind.deliver)
+  view.setUint8(1, PROTOCOL_VERSION)
+  view.setUint16(2, group, true)
+  view.setUint32(4, deliveries.length, true)
+  view.setFloat64(8, consumer, true)
+  view.setFloat64(16, firstDelivery, true)
+  view.setUint32(24, topicsSize, true)
+  let at = HEADER_BYTES
+  for (const bytes of topicBytes) {
+    view.setUint16(at, bytes.length, true)
+    frame.set(bytes, at + 2)
+    at += 2 + bytes.length
+  }
+  let end = 0
+  for (const delivery of deliveries) {
+    frame.set(delivery.message, messages + end)
+    end += delivery.message.length
+    view.setFloat64(at, delivery.session, true)
+    view.setFloat64(at + 8, delivery.sequence, true)
+    view.setFloat64(at + 16, delivery.wallMs, true)
+    view.setUint32(at + END_AT, end, true)
+    view.setUint16(at + 28, topics.get(delivery.topic)!, true)
+    view.setUint16(at + 30, delivery.attempt, true)
+    at += ROW_BYTES
+  }
+  return frame
+}
+
+/** The facts that most messages do not have. Each but the fence has a value for each row. */
+type Extras = { fence?: number } & { [name in RowExtra]?: unknown[] }
+
+function encodeExtras(deliveries: readonly OutgoingDelivery[], fence: number | undefined): Uint8Array {
+  const extras: Extras = fence === undefined ? {} : { fence }
+  const { length } = deliveries
+  for (let row = 0; row < length; row++) {
+    const { deaths, key, priority, exchange, dispatchTopic } = deliveries[row]!
+    if ((deaths ?? key ?? priority ?? exchange ?? dispatchTopic) === undefined) continue
+    if (deaths !== undefined) extras.deaths = withFact(extras.deaths, length, row, deaths)
+    if (key !== undefined) extras.key = withFact(extras.key, length, row, key)
+    if (priority !== undefined) extras.priority = withFact(extras.priority, length, row, priority)
+    if (exchange !== undefined) extras.exchange = withFact(extras.exchange, length, row, exchange)
+    if (dispatchTopic !== undefined) extras.dispatchTopic = withFact(extras.dispatchTopic, length, row, dispatchTopic)
+  }
+  return Object.keys(extras).length === 0 ? nothing : encode(extras)
+}
+
+/** Puts the fact into its column. The first fact makes the column. */
+function withFact(known: unknown[] | undefined, rows: number, row: number, fact: unknown): unknown[] {
+  const column = known ?? new Array(rows).fill(null)
+  column[row] = fact
+  return column
+}
+
+/** Throws RangeError if the bytes are not a deliver frame. Messages are views of `frame`. */
+export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliveries: IncomingDelivery[] } {
+  const view = viewOf(frame)
+  const count = view.getUint32(4, true)
+  const consumer = view.getFloat64(8, true)
+  const firstDelivery = view.getFloat64(16, true)
+  const rows = HEADER_BYTES + view.getUint32(24, true)
+  const messages = rows + ROW_BYTES * count
+  if (messages > frame.length) throw new RangeError('the deliver frame is cut short')
+  const topics: string[] = []
+  for (let at = HEADER_BYTES; at < rows; ) {
+    const length = view.getUint16(at, true)
+    topics.push(decoder.decode(frame.subarray(at + 2, at + 2 + length)))
+    at += 2 + length
+  }
+  const lastEnd = count === 0 ? 0 : view.getUint32(messages - ROW_BYTES + END_AT, true)
+  const extras = messages + lastEnd < frame.length ? readExtras(frame.subarray(messages + lastEnd)) : undefined
+  const deliveries: IncomingDelivery[] = []
+  let start = messages
+  for (let i = 0, at = rows; i < count; i++, at += ROW_BYTES) {
+    const end = messages + view.getUint32(at + END_AT, true)
+    const topic = topics[view.getUint16(at + 28, true)]
+    if (topic === undefined || end < start || end > frame.length) throw new RangeError('the deliver frame is cut short')
+    const delivery = firstDelivery + i
+    const session = view.getFloat64(at, true)
+    const sequence = view.getFloat64(at + 8, true)
+    const wallMs = view.getFloat64(at + 16, true)
+    const attempt = view.getUint16(at + 30, true)
+    const message = frame.subarray(start, end)
+    // One object with all fields takes a tenth of the time and memory that a copy with further fields takes.
+    deliveries.push(
+      extras === undefined
+        ? { delivery, session, sequence, wallMs, topic, attempt, message }
+        : {
+            delivery,
+            session,
+            sequence,
+            wallMs,
+            topic,
+            attempt,
+            message,
+            fence: extras.fence,
+            deaths: factOf(extras.deaths, i),
+            key: factOf(extras.key, i),
+            priority: factOf(extras.priority, i),
+            exchange: factOf(extras.exchange, i),
+            dispatchTopic: factOf(extras.dispatchTopic, i),
+          },
+    )
+    start = end
+  }
+  return { consumer, deliveries }
+}
+
+/** The value for the row in a column that was checked. */
+function factOf<T>(column: readonly unknown[] | undefined, row: number): T | undefined {
+  return (column?.[row] ?? undefined) as T | undefined
+}
+
+function readExtras(bytes: Uint8Array): Extras {
+  let extras: Partial<Record<string, unknown>> | null | undefined
+  try {
+    extras = decode(bytes) as typeof extras
+  } catch {
+    extras = undefined
+  }
+  if (typeof extras !== 'object' || extras === null) {
+    throw new RangeError('the deliver frame has something behind its messages that is no map')
+  }
+  const { fence } = extras
+  if (fence !== undefined && !Number.isSafeInteger(fence))
+    throw new RangeError('the fence of a deliver frame is no number')
+  for (const name of rowExtraNames) {
+    const column = extras[name]
+    if (column === undefined) continue
+    const isRight = rowExtras[name]
+    if (!Array.isArray(column) || !column.every((value) => value === null || value === undefined || isRight(value))) {
+      throw new RangeError(`the extra '${name}' of a delivery makes no sense`)
+    }
+  }
+  return extras as Extras
+}

@@ -1,0 +1,386 @@
+/**
+ * Publish frames: messages of one session with consecutive sequences.
+ *
+ *     header | topics: (u16 length, UTF-8)*  | u16[count] topic of each message | u32[count] end of each message
+ *            | attributes (wire/message/attributes.ts) | acknowledged deliveries (transaction-acks.ts) | messages
+ *
+ * A message for one queue alone has the queue as its topic (wire/model/destination.ts).
+ *
+ * `tableBytes` in the header is the size of the topics in its lower 21 bits. The other bits say which attributes the
+ * messages have, and the highest one marks a transaction. Ends are counted from the first byte of the first message. Only
+ * the two SDKs read the bytes of a message (wire/message/message.ts).
+ *
+ * Only a transaction has acknowledged deliveries. If it publishes nothing, it has one empty message with an empty topic,
+ * because its outcome needs a sequence.
+ */
+
+import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'
+import { limits } from '../limits.ts'
+import {
+  ATTRIBUTE_BITS,
+  AttributeReader,
+  AttributeWriter,
+  type CommonAttributes,
+  type MessageAttributes,
+} from '../message/attributes.ts'
+import { amqpPartsOf } from '../message/raw-message.ts'
+import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
+import { acksEnd, acksSize, type DeliveryAck, readAcks, TRANSACTION_MARK, writeAcks } from './transaction-acks.ts'
+
+const encoder = new TextEncoder()
+const decoder = new TextDecoder('utf-8', { fatal: true })
+
+/** What a frame says of each message besides its bytes: the columns in their order, with the size of one value. */
+const columns = { topic: 2, end: 4 } as const
+const ROW_BYTES = columns.topic + columns.end
+
+/** The topics of a frame take fewer bytes than this. */
+const TABLE_BYTES_END = 2 ** 21
+/** `tableBytes` is below this in frames that have no other attributes than those of today. */
+const TABLE_BYTES_KNOWN = TABLE_BYTES_END * (ATTRIBUTE_BITS + 1)
+/** The table of a frame whose only topic is the empty one. */
+const EMPTY_TOPIC_BYTES = 2
+
+/** Offsets of the columns, and of what follows them: the attributes, or else the messages. */
+type Places = { readonly [column in keyof typeof columns | 'columnsEnd']: number }
+
+function placesOf(at: number, count: number, tableBytes: number): Places {
+  const topic = at + LOG_HEADER_BYTES + (tableBytes % TABLE_BYTES_END)
+  const end = topic + columns.topic * count
+  return { topic, end, columnsEnd: end + columns.end * count }
+}
+
+/** Gathers messages into one frame. `finish` writes the header, since the sequence is known only then. */
+export class PublishFrameBuilder {
+  readonly #topics = new Map<string, number>()
+  readonly #topicBytes: Uint8Array[] = []
+  #topicsSize = 0
+  readonly #topicOf: number[] = []
+  readonly #messages: Uint8Array[] = []
+  #bytes = 0
+  /** The topic that was added last, and its number. The next message mostly has the same topic. */
+  #lastTopic: string | undefined
+  #lastNumber = 0
+  /** Undefined while no message has attributes. */
+  #attributes: AttributeWriter | undefined
+  /** Undefined: the frame is no transaction. */
+  readonly #acks: readonly DeliveryAck[] | undefined
+
+  /** `acks` makes the frame a transaction. */
+  constructor(acks?: readonly DeliveryAck[]) {
+    this.#acks = acks
+  }
+
+  get count(): number {
+    return this.#messages.length
+  }
+
+  /** The bytes of the messages gathered so far. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Whether one more message of this size still fits. An empty frame takes any message. Topics and columns count too. */
+  fits(topic: string, size: number): boolean {
+    if (this.count === 0) return true
+    return (
+      this.length - LOG_HEADER_BYTES + size <= limits.frameBytesTarget &&
+      this.count < limits.frameMessagesMax &&
+      (topic === this.#lastTopic || this.#topics.has(topic) || this.#topics.size < limits.frameTopicsMax)
+    )
+  }
+
+  /** The bytes of the frame that `finish` returns. */
+  get length(): number {
+    return this.#messagesAt + this.#bytes
+  }
+
+  get #messagesAt(): number {
+    const attributes = this.#attributes?.size(this.count) ?? 0
+    const acks = this.#acks === undefined ? 0 : acksSize(this.#acks.length)
+    return LOG_HEADER_BYTES + this.#topicsSize + ROW_BYTES * this.count + attributes + acks
+  }
+
+  /** Keeps `message` until `finish`, without copying it. */
+  add(topic: string, message: Uint8Array, attributes?: MessageAttributes): void {
+    if (attributes !== undefined) {
+      this.#attributes ??= new AttributeWriter()
+      this.#attributes.add(this.count, attributes)
+    }
+    if (topic !== this.#lastTopic) {
+      this.#lastTopic = topic
+      this.#lastNumber = this.#numberOf(topic)
+    }
+    this.#topicOf.push(this.#lastNumber)
+    this.#messages.push(message)
+    this.#bytes += message.length
+  }
+
+  #numberOf(topic: string): number {
+    const known = this.#topics.get(topic)
+    if (known !== undefined) return known
+    const number = this.#topics.size
+    const bytes = encoder.encode(topic)
+    this.#topics.set(topic, number)
+    this.#topicBytes.push(bytes)
+    this.#topicsSize += 2 + bytes.length
+    return number
+  }
+
+  finish(stamp: { group: number; session: number; epoch: number; sequence: number; seen: number }): Uint8Array {
+    const count = this.count
+    const mark = this.#acks === undefined ? 0 : TRANSACTION_MARK
+    const tableBytes = mark + (this.#attributes?.bits ?? 0) * TABLE_BYTES_END + this.#topicsSize
+    const places = placesOf(0, count, tableBytes)
+    const messages = this.#messagesAt
+    const length = this.length
+    const frame = new Uint8Array(length)
+    const view = viewOf(frame)
+    writeLogHeader(view, 0, { kind: FrameKind.publish, ...stamp, count, tableBytes }, length)
+    let at = LOG_HEADER_BYTES
+    for (const bytes of this.#topicBytes) {
+      view.setUint16(at, bytes.length, true)
+      frame.set(bytes, at + 2)
+      at += 2 + bytes.length
+    }
+    this.#attributes?.write(frame, view, places.columnsEnd, count)
+    if (this.#acks !== undefined) writeAcks(view, messages - acksSize(this.#acks.length), this.#acks)
+    let end = 0
+    for (let i = 0; i < count; i++) {
+      const message = this.#messages[i]!
+      view.setUint16(places.topic + columns.topic * i, this.#topicOf[i]!, true)
+      frame.set(message, messages + end)
+      end += message.length
+      view.setUint32(places.end + columns.end * i, end, true)
+    }
+    return frame
+  }
+}
+
+function attributesAt(bytes: Uint8Array, view: DataView, at: number, count: number, tableBytes: number) {
+  const bits = Math.floor((tableBytes % TRANSACTION_MARK) / TABLE_BYTES_END)
+  return bits === 0 ? undefined : new AttributeReader(bytes, view, at, count, bits)
+}
+
+/** Whether a publish frame with a whole header is a transaction that publishes nothing, so that it takes no space. */
+export function onlyAcknowledges(view: DataView, at: number): boolean {
+  return logHeader.count(view, at) === 1 && logHeader.tableBytes(view, at) === TRANSACTION_MARK + EMPTY_TOPIC_BYTES
+}
+
+/**
+ * A publish frame, read in place. The machine, the delivery of messages and the client look into such frames through
+ * this class alone. `readPublishFrame` makes it for a frame that may be damaged. Call the constructor only for a frame
+ * that the machine has accepted.
+ */
+export class PublishFrame {
+  /** Number of messages. */
+  readonly count: number
+  readonly #bytes: Uint8Array
+  readonly #view: DataView
+  readonly #topicColumn: number
+  readonly #endColumn: number
+  readonly #columnsEnd: number
+  readonly #attributes: AttributeReader | undefined
+  /** Offset of the acknowledged deliveries. Undefined: the frame is no transaction. */
+  readonly #acks: number | undefined
+  readonly #messages: number
+  /** The first topics of the table, as far as they were needed. */
+  readonly #topics: string[] = []
+  /** Offset of the next topic in the table. */
+  #topicAt: number
+
+  constructor(bytes: Uint8Array, view: DataView, at: number) {
+    this.count = logHeader.count(view, at)
+    this.#bytes = bytes
+    this.#view = view
+    const tableBytes = logHeader.tableBytes(view, at)
+    const { topic, end, columnsEnd } = placesOf(at, this.count, tableBytes)
+    this.#topicColumn = topic
+    this.#endColumn = end
+    this.#columnsEnd = columnsEnd
+    this.#attributes = attributesAt(bytes, view, columnsEnd, this.count, tableBytes)
+    const attributesEnd = this.#attributes?.end ?? columnsEnd
+    this.#acks = tableBytes >= TRANSACTION_MARK ? attributesEnd : undefined
+    this.#messages = this.#acks === undefined ? attributesEnd : acksEnd(view, attributesEnd)
+    this.#topicAt = at + LOG_HEADER_BYTES
+  }
+
+  /** The deliveries that the frame acknowledges. Undefined: it is no transaction. */
+  get acks(): DeliveryAck[] | undefined {
+    return this.#acks === undefined ? undefined : readAcks(this.#view, this.#acks)
+  }
+
+  /** Number of the topic of message `i` in the frame's table. */
+  topicNumber(i: number): number {
+    return this.#view.getUint16(this.#topicColumn + columns.topic * i, true)
+  }
+
+  /**
+   * Number of the first message behind message `i` that has another topic or other attributes, or `count`. Key, priority and
+   * `dedupId` do not matter, since they mostly differ from message to message.
+   */
+  runEnd(i: number): number {
+    const view = this.#view
+    const topic = this.topicNumber(i)
+    let at = this.#topicColumn + columns.topic * (i + 1)
+    const attributes = this.#attributes
+    if (attributes === undefined) {
+      while (at < this.#endColumn && view.getUint16(at, true) === topic) at += columns.topic
+      return (at - this.#topicColumn) / columns.topic
+    }
+    let next = i + 1
+    for (; at < this.#endColumn && view.getUint16(at, true) === topic; at += columns.topic, next++) {
+      if (!attributes.isAlike(next, i)) break
+    }
+    return next
+  }
+
+  /**
+   * Number of the first message behind message `i` that has another key or another priority, or `end`. A message with a
+   * `dedupId` is always alone.
+   */
+  orderedEnd(i: number, end: number): number {
+    const attributes = this.#attributes
+    if (attributes === undefined) return end
+    let next = i + 1
+    while (next < end && attributes.isOrderedAlike(next, i)) next++
+    return next
+  }
+
+  /** The attributes that message `i` has. Undefined if no message of the frame has any. */
+  attributesOf(i: number): MessageAttributes | undefined {
+    return this.#attributes?.of(i)
+  }
+
+  /** The same without those that `runEnd` leaves out. */
+  commonAttributesOf(i: number): CommonAttributes | undefined {
+    return this.#attributes?.commonOf(i)
+  }
+
+  /** From now on, keys and ids are read without a leading byte-order mark, as machine version 4 reads them. */
+  dropByteOrderMarks(): void {
+    if (this.#attributes !== undefined) this.#attributes.dropsByteOrderMarks = true
+  }
+
+  keyOf(i: number): string | undefined {
+    return this.#attributes?.keyOf(i)
+  }
+
+  priorityOf(i: number): number | undefined {
+    return this.#attributes?.priorityOf(i)
+  }
+
+  /** Whether messages of the frame may have a key or a priority. */
+  get isOrdered(): boolean {
+    return this.#attributes?.isOrdered ?? false
+  }
+
+  get hasDedupIds(): boolean {
+    return this.#attributes?.hasDedupIds ?? false
+  }
+
+  hasDedupId(i: number): boolean {
+    return this.#attributes?.hasDedupId(i) ?? false
+  }
+
+  /** Copies the `dedupId` of message `i`, which must have one, in UTF-8 to `at`. Returns the offset behind it. */
+  copyDedupId(i: number, to: Uint8Array, at: number): number {
+    return this.#attributes!.copyDedupId(i, to, at)
+  }
+
+  /** The topic with this number. Each is decoded once, however often the topic changes from one message to the next. */
+  topic(number: number): string {
+    while (this.#topics.length <= number) this.#readTopic()
+    return this.#topics[number]!
+  }
+
+  /** Message `i`, whose bytes are not copied. */
+  message(i: number): Uint8Array {
+    const start = i === 0 ? 0 : this.#end(i - 1)
+    return this.#bytes.subarray(this.#messages + start, this.#messages + this.#end(i))
+  }
+
+  /** The number of bytes in message `i`. */
+  size(i: number, count = 1): number {
+    return this.#end(i + count - 1) - (i === 0 ? 0 : this.#end(i - 1))
+  }
+
+  /**
+   * The bytes with which message `i` counts in its queues: all of them, but for a message of AMQP those of its body alone, as
+   * its clients expect.
+   */
+  weight(i: number): number {
+    return amqpPartsOf(this.message(i))?.body.length ?? this.size(i)
+  }
+
+  /** Whether the frame ends at `end` and each number and offset in it is right. Never throws, whatever the bytes are. */
+  isWhole(end: number, topicBytesMax: number, messageBytesMax: number, ttlMsMax: number): boolean {
+    if (this.#messages > end || !this.#hasTopics(topicBytesMax)) return false
+    // Most of the machine's time is spent here, so the loop reads the columns itself.
+    const view = this.#view
+    const topics = this.#topics.length
+    let topicAt = this.#topicColumn
+    let previous = 0
+    for (let endAt = this.#endColumn; endAt < this.#columnsEnd; endAt += columns.end) {
+      const next = view.getUint32(endAt, true)
+      if (next < previous || next - previous > messageBytesMax) return false
+      if (view.getUint16(topicAt, true) >= topics) return false
+      topicAt += columns.topic
+      previous = next
+    }
+    return this.#messages + previous === end && (this.#attributes?.isWhole(ttlMsMax) ?? true)
+  }
+
+  #end(i: number): number {
+    return this.#view.getUint32(this.#endColumn + columns.end * i, true)
+  }
+
+  /** Reads the whole table. */
+  #hasTopics(bytesMax: number): boolean {
+    const end = this.#topicColumn
+    while (this.#topicAt < end) {
+      if (this.#topicAt + 2 > end || this.#topics.length === limits.frameTopicsMax) return false
+      const length = this.#view.getUint16(this.#topicAt, true)
+      if (this.#topicAt + 2 + length > end || length > bytesMax) return false
+      try {
+        this.#readTopic()
+      } catch {
+        return false
+      }
+    }
+    return true
+  }
+
+  #readTopic(): void {
+    const start = this.#topicAt + 2
+    this.#topicAt = start + this.#view.getUint16(this.#topicAt, true)
+    this.#topics.push(decoder.decode(this.#bytes.subarray(start, this.#topicAt)))
+  }
+}
+
+/**
+ * Reads the frame of `length` bytes at `at`, and checks every count and offset. Returns undefined if the frame is not
+ * whole. Never throws, whatever the bytes are. Whether the topics are allowed is checked elsewhere. Machine version 3
+ * knows no attributes, and only shorter topics and messages. Version 4 has a lower `ttlMsMax`.
+ */
+export function readPublishFrame(
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+  length: number,
+  isFirstVersion = false,
+  ttlMsMax: number = limits.ttlMsMax,
+): PublishFrame | undefined {
+  if (length < LOG_HEADER_BYTES || at + length > bytes.length) return undefined
+  if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
+  const tableBytes = logHeader.tableBytes(view, at)
+  if (tableBytes >= TABLE_BYTES_END && (isFirstVersion || tableBytes % TRANSACTION_MARK >= TABLE_BYTES_KNOWN)) {
+    return undefined
+  }
+  const frame = new PublishFrame(bytes, view, at)
+  if (frame.count === 0 || frame.count > limits.frameMessagesMax) return undefined
+  const isWhole = isFirstVersion
+    ? frame.isWhole(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)
+    : frame.isWhole(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax, ttlMsMax)
+  return isWhole ? frame : undefined
+}

@@ -1,0 +1,76 @@
+/**
+ * Refused publish frames. A leader proposes one in place of a publish frame that the cluster cannot store now. The
+ * sequences of the messages are used up, their bodies never reach the log, and each message gets the code as its
+ * outcome.
+ *
+ *     header | u8 code
+ *
+ * The header is that of the publish frame, except for kind, length and `tableBytes`, which only says whether the frame
+ * is a transaction. Only a leader makes such frames.
+ */
+import {
+  FrameKind,
+  LOG_FRAME_VERSION,
+  LOG_HEADER_BYTES,
+  type LogHeader,
+  logHeader,
+  viewOf,
+  writeLogHeader,
+} from '../frame.ts'
+import { limits } from '../limits.ts'
+import { TRANSACTION_MARK } from './transaction-acks.ts'
+
+const FRAME_BYTES = LOG_HEADER_BYTES + 1
+
+/** The reasons for refusing a publish, by number. Never renumber: log frames are on disk. */
+const codeNumbers = { DiskFull: 1 } as const
+export type RefusedPublishCode = keyof typeof codeNumbers
+const codes: ReadonlyMap<number, RefusedPublishCode> = new Map(
+  Object.entries(codeNumbers).map(([code, number]) => [number, code as RefusedPublishCode]),
+)
+
+/** Makes the frame to propose in place of a publish frame. That frame's header must be whole. Its content is not read. */
+export function refusePublishFrame(frame: Uint8Array, code: RefusedPublishCode): Uint8Array {
+  const view = viewOf(frame)
+  const header: LogHeader = {
+    kind: FrameKind.refusedPublish,
+    group: logHeader.group(view, 0),
+    session: logHeader.session(view, 0),
+    epoch: logHeader.epoch(view, 0),
+    sequence: logHeader.sequence(view, 0),
+    seen: logHeader.seen(view, 0),
+    count: logHeader.count(view, 0),
+    tableBytes: logHeader.tableBytes(view, 0) >= TRANSACTION_MARK ? TRANSACTION_MARK : 0,
+  }
+  const refused = new Uint8Array(FRAME_BYTES)
+  writeLogHeader(viewOf(refused), 0, header, FRAME_BYTES)
+  refused[LOG_HEADER_BYTES] = codeNumbers[code]
+  return refused
+}
+
+export interface RefusedPublish {
+  readonly count: number
+  readonly code: RefusedPublishCode
+  /** The messages are refused together, with one outcome. */
+  readonly isTransaction: boolean
+}
+
+/**
+ * Returns how many messages are refused, and why. Undefined if the frame of `length` bytes at `at` is not whole. Never
+ * throws. Machine version 3 knows no transactions.
+ */
+export function readRefusedPublishFrame(
+  view: DataView,
+  at: number,
+  length: number,
+  isFirstVersion = false,
+): RefusedPublish | undefined {
+  if (length !== FRAME_BYTES || at + length > view.byteLength) return undefined
+  if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
+  const count = logHeader.count(view, at)
+  const code = codes.get(view.getUint8(at + LOG_HEADER_BYTES))
+  if (code === undefined || count === 0 || count > limits.frameMessagesMax) return undefined
+  const tableBytes = logHeader.tableBytes(view, at)
+  const isTransaction = tableBytes === TRANSACTION_MARK && !isFirstVersion
+  return tableBytes === 0 || isTransaction ? { count, code, isTransaction } : undefined
+}

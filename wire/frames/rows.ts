@@ -1,0 +1,65 @@
+/**
+ * Writes and reads lists of rows in MessagePack, such as the requests and replies of one turn. Thousands of rows may travel in a
+ * second. So they use the writer and the reader of bodies, which take less time for small values than msgpackr.
+ */
+import { encode } from '../values/msgpack.ts'
+import { TokenWriter } from '../values/token-writer.ts'
+import { readPlainValue } from '../values/value-reader.ts'
+import type { SessionFrames } from './session.ts'
+import { encodeSessionFrame } from './session.ts'
+
+type Rows = readonly (readonly unknown[])[]
+
+export type RowFrameKind = {
+  [K in keyof SessionFrames]: SessionFrames[K] extends Rows ? K : never
+}[keyof SessionFrames]
+
+const NIL = 0xc0
+const FALSE = 0xc2
+const TRUE = 0xc3
+
+const writer = new TokenWriter()
+
+/** The same bytes as those of `encodeSessionFrame`, up to the width of numbers. */
+export function encodeRowFrame<K extends RowFrameKind>(kind: K, rows: SessionFrames[K]): Uint8Array {
+  writer.begin(0, Number.POSITIVE_INFINITY)
+  writer.byte(kind)
+  return writeRows(rows) ? writer.end() : encodeSessionFrame(kind, rows)
+}
+
+export function encodeRows(rows: Rows): Uint8Array {
+  writer.begin(0, Number.POSITIVE_INFINITY)
+  return writeRows(rows) ? writer.end() : encode(rows)
+}
+
+/** Returns the rows behind the kind byte, without checking them. Throws if the bytes are not MessagePack. */
+export function decodeRowFrame(frame: Uint8Array): unknown {
+  return readPlainValue(frame, 1)
+}
+
+/** Whether a decoded value is a list of rows. A sparse array is not accepted. */
+export function isRows(value: unknown): value is unknown[][] {
+  if (!Array.isArray(value)) return false
+  for (const row of value) if (!Array.isArray(row)) return false
+  return true
+}
+
+/** Returns false, and has written nothing, if a row has an object in it. Only a few rows of errors do. */
+function writeRows(rows: Rows): boolean {
+  writer.arrayHeader(rows.length)
+  for (const row of rows) {
+    writer.arrayHeader(row.length)
+    for (const field of row) {
+      if (typeof field === 'string') writer.string(field)
+      else if (typeof field === 'number') writer.number(field)
+      else if (field instanceof Uint8Array) writer.binary(field)
+      else if (field === null) writer.byte(NIL)
+      else if (typeof field === 'boolean') writer.byte(field ? TRUE : FALSE)
+      else {
+        writer.undo()
+        return false
+      }
+    }
+  }
+  return true
+}

@@ -1,0 +1,168 @@
+/**
+ * Settle frames: what became of deliveries, in runs of delivery numbers. They are not sequenced. An item names the
+ * consumer's incarnation and the deliveries, so applying it twice changes nothing (trap 40). `sequence` in the header
+ * is a tag that the answer repeats.
+ *
+ *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32 error)
+ *            | errors: (u16 length, UTF-8)*
+ *
+ * An item names its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the size of
+ * the table. Errors exist since machine version 4. The machine does not read their texts, but says where they are.
+ */
+import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'
+import { limits } from '../limits.ts'
+
+const SETTLE_ITEM_BYTES = 32
+const encoder = new TextEncoder()
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+
+/** Never renumber. */
+export const SettleOutcome = {
+  /** The message is done (ack). */
+  accepted: 1,
+  /** The message goes back to its place in the queue, after `ms` (nack). This is a failure. */
+  released: 2,
+  /** The message is never delivered again, and becomes a dead letter (reject). */
+  rejected: 3,
+  /** The delivery is not settled. It stays open for `ms` more, counted from this entry's time. */
+  extended: 4,
+  /** As `released`, but no failure: the handler cannot work on the message now. Since machine version 4. */
+  postponed: 5,
+  /**
+   * As `released`, but the queue's rule for retries says how long the pause is. Without a rule it is `ms`. Since machine
+   * version 4.
+   */
+  failed: 6,
+  /** As `extended`, and the delivery stays open even if its client is away. Since machine version 4. */
+  kept: 7,
+  /**
+   * The delivery is not settled. A handler has started it, so it is a failure if its time runs out. This outcome and the
+   * next ones are only for consumers with `reportsStarts`.
+   */
+  started: 8,
+  /** No handler had the message, and none is free. It goes back as if never delivered, and the consumer is suspended. */
+  returned: 9,
+  /** The suspended consumer takes messages again. The item names no delivery: its `count` is 0. */
+  resumed: 10,
+} as const
+export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome]
+
+/** Whether an item with this outcome leaves its deliveries open. */
+export function staysOpen(outcome: SettleOutcome): boolean {
+  return outcome === SettleOutcome.extended || outcome === SettleOutcome.kept || outcome === SettleOutcome.started
+}
+
+export interface SettleItem {
+  /** The consumer's incarnation: the number that the cluster gave it. */
+  readonly consumer: number
+  readonly firstDelivery: number
+  /** Deliveries in the run: firstDelivery … firstDelivery + count - 1. */
+  readonly count: number
+  readonly outcome: SettleOutcome
+  /** The delay of a release, or the length of an extension; 0 otherwise. */
+  readonly ms: number
+  /** Why the handler failed or rejected the message. Only since machine version 4. */
+  readonly error?: string | undefined
+}
+
+/** An item as it is read. Instead of the error's text it has the number in the table of the frame. */
+export type ReadSettleItem = Omit<SettleItem, 'error'> & { readonly error: number }
+
+export function encodeSettleFrame(
+  stamp: { group: number; session: number; epoch: number; tag: number; seen: number },
+  items: readonly SettleItem[],
+): Uint8Array {
+  const errors = new ErrorTable()
+  for (const { error } of items) if (error !== undefined) errors.add(error)
+  const itemsEnd = LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * items.length
+  const length = itemsEnd + errors.size
+  const frame = new Uint8Array(length)
+  const view = viewOf(frame)
+  const { tag, ...rest } = stamp
+  const header = { kind: FrameKind.settle, ...rest, sequence: tag, count: items.length, tableBytes: errors.size }
+  writeLogHeader(view, 0, header, length)
+  let at = LOG_HEADER_BYTES
+  for (const item of items) {
+    view.setFloat64(at, item.consumer, true)
+    view.setFloat64(at + 8, item.firstDelivery, true)
+    view.setUint32(at + 16, item.count, true)
+    view.setUint8(at + 20, item.outcome)
+    view.setUint32(at + 24, item.ms, true)
+    view.setUint32(at + 28, item.error === undefined ? 0 : errors.numberOf(item.error), true)
+    at += SETTLE_ITEM_BYTES
+  }
+  errors.write(frame, view, itemsEnd)
+  return frame
+}
+
+/** The distinct errors of a frame. */
+class ErrorTable {
+  readonly #numbers = new Map<string, number>()
+  readonly #texts: Uint8Array[] = []
+  size = 0
+
+  add(error: string): void {
+    if (this.#numbers.has(error)) return
+    const bytes = encoder.encode(error)
+    this.#texts.push(bytes)
+    this.#numbers.set(error, this.#texts.length)
+    this.size += 2 + bytes.length
+  }
+
+  numberOf(error: string): number {
+    return this.#numbers.get(error)!
+  }
+
+  write(frame: Uint8Array, view: DataView, start: number): void {
+    let at = start
+    for (const bytes of this.#texts) {
+      view.setUint16(at, bytes.length, true)
+      frame.set(bytes, at + 2)
+      at += 2 + bytes.length
+    }
+  }
+}
+
+/**
+ * Returns the number of items in the frame at `at`. Undefined if the frame is not whole. Never throws. Before machine
+ * version 4 a frame with errors is not whole.
+ */
+export function settleItemCount(
+  view: DataView,
+  at: number,
+  length: number,
+  mayHaveErrors: boolean,
+): number | undefined {
+  if (length < LOG_HEADER_BYTES || at + length > view.byteLength) return undefined
+  if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
+  const count = logHeader.count(view, at)
+  const tableBytes = mayHaveErrors ? logHeader.tableBytes(view, at) : 0
+  const isWhole = length === LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * count + tableBytes
+  return count > limits.frameSettlesMax || !isWhole ? undefined : count
+}
+
+/** Returns item `i` of a frame whose count was read before. Its values are not checked. */
+export function readSettleItem(view: DataView, at: number, i: number): ReadSettleItem {
+  const offset = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * i
+  return {
+    consumer: view.getFloat64(offset, true),
+    firstDelivery: view.getFloat64(offset + 8, true),
+    count: view.getUint32(offset + 16, true),
+    outcome: view.getUint8(offset + 20) as SettleOutcome,
+    ms: view.getUint32(offset + 24, true),
+    error: view.getUint32(offset + 28, true),
+  }
+}
+
+/** Returns the error with this number in the frame at `at`, or undefined if there is none. Never throws. */
+export function settleError(bytes: Uint8Array, view: DataView, at: number, number: number): string | undefined {
+  const end = at + logHeader.length(view, at)
+  let textAt = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at)
+  for (let i = 1; textAt + 2 <= end; i++) {
+    const start = textAt + 2
+    textAt = start + view.getUint16(textAt, true)
+    if (textAt > end) return undefined
+    if (i === number) return decoder.decode(bytes.subarray(start, textAt))
+  }
+  return undefined
+}

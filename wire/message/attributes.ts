@@ -1,0 +1,326 @@
+/**
+ * Attributes: what a publisher may say about a message besides its topic, such as a delay. A publish frame has a column
+ * for an attribute only if one of its messages uses the attribute, so other messages cost nothing more. Attributes exist
+ * since machine version 4.
+ *
+ *     f64[count] for each attribute that the frame has | u32 bytes of the texts | texts: (u16 length, UTF-8)*
+ *
+ * The texts are only there if an attribute is a text. A column has 0 for messages without the attribute. Otherwise it has
+ * the value plus 1, or the number of the text, from 1 on.
+ */
+import { limits } from '../limits.ts'
+import {
+  afterByteOrderMark,
+  checkText,
+  copyText,
+  type ReadyText,
+  readFrequentText,
+  readText,
+  readyText,
+  writeText,
+} from '../values/utf8.ts'
+
+export interface MessageAttributes {
+  /** How long the message may stay in a queue, milliseconds. */
+  readonly ttlMs?: number | undefined
+  /** How long after its publication the message joins its queues, milliseconds. */
+  readonly delayMs?: number | undefined
+  /** The wall-clock time at which the message joins its queues, milliseconds. */
+  readonly deliverAtMs?: number | undefined
+  /** Messages with a higher one are handed out first. */
+  readonly priority?: number | undefined
+  /** 1: the message is refused if no queue takes it. */
+  readonly requireQueue?: number | undefined
+  /** Messages with the same key are handed out one after the other. */
+  readonly key?: string | undefined
+  /** A message whose id the cluster remembers is not stored again. */
+  readonly dedupId?: string | undefined
+  /** How long the cluster remembers the id, milliseconds. */
+  readonly dedupMs?: number | undefined
+}
+
+/** Messages that follow each other mostly differ in these, and have the other attributes in common. */
+type OwnAttribute = 'key' | 'priority' | 'dedupId'
+export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
+
+type AttributeName = keyof MessageAttributes
+
+interface AttributeType {
+  /** A text has at most so many bytes, and a number is at most as high. */
+  readonly max: number
+  readonly isText?: true
+}
+
+/** The order gives the bits in the header of frames, so new attributes go to the end. */
+const types: Readonly<Record<AttributeName, AttributeType>> = {
+  ttlMs: { max: limits.ttlMsMax },
+  delayMs: { max: limits.ageMsMax },
+  deliverAtMs: { max: Number.MAX_SAFE_INTEGER - 1 },
+  priority: { max: limits.priorityMax },
+  requireQueue: { max: 1 },
+  key: { max: limits.nameBytesMax, isText: true },
+  dedupId: { max: limits.nameBytesMax, isText: true },
+  dedupMs: { max: limits.dedupMsMax },
+}
+const names = Object.keys(types) as AttributeName[]
+const VALUE_BYTES = 8
+const TEXTS_HEADER_BYTES = 4
+
+const noColumns = Object.fromEntries(names.map((name) => [name, 0])) as Record<AttributeName, number>
+
+/** All bits that stand for an attribute. */
+export const ATTRIBUTE_BITS = 2 ** names.length - 1
+
+/** The number of each attribute. */
+const places = Object.fromEntries(names.map((name, place) => [name, place])) as Record<AttributeName, number>
+
+/** Gathers the attributes of the messages of one frame. */
+export class AttributeWriter {
+  /** In the order of `types`. Undefined for attributes that no message has. 0 for messages without the attribute. */
+  readonly #columns: (number[] | undefined)[] = []
+  #bits = 0
+  /** The number of columns. */
+  #width = 0
+  /** The numbers of the keys, which come again and again. */
+  readonly #keys = new Map<string, number>()
+  readonly #textBytes: ReadyText[] = []
+  #textsSize = 0
+
+  /** A loop over the names would take several times as long. */
+  add(message: number, attributes: MessageAttributes): void {
+    const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs } = attributes
+    if (ttlMs !== undefined) this.#put(message, places.ttlMs, ttlMs + 1)
+    if (delayMs !== undefined) this.#put(message, places.delayMs, delayMs + 1)
+    if (deliverAtMs !== undefined) this.#put(message, places.deliverAtMs, deliverAtMs + 1)
+    if (priority !== undefined) this.#put(message, places.priority, priority + 1)
+    if (requireQueue !== undefined) this.#put(message, places.requireQueue, requireQueue + 1)
+    if (key !== undefined) this.#put(message, places.key, this.#numberOf(key))
+    if (dedupId !== undefined) this.#put(message, places.dedupId, this.#addText(dedupId))
+    if (dedupMs !== undefined) this.#put(message, places.dedupMs, dedupMs + 1)
+  }
+
+  #put(message: number, place: number, value: number): void {
+    const column = this.#columns[place] ?? this.#addColumn(place)
+    while (column.length < message) column.push(0)
+    column.push(value)
+  }
+
+  #addColumn(place: number): number[] {
+    const column: number[] = []
+    this.#columns[place] = column
+    this.#bits += 2 ** place
+    this.#width++
+    return column
+  }
+
+  #numberOf(key: string): number {
+    const known = this.#keys.get(key)
+    if (known !== undefined) return known
+    const number = this.#addText(key)
+    this.#keys.set(key, number)
+    return number
+  }
+
+  /** Returns the number of the text. */
+  #addText(text: string): number {
+    const bytes = readyText(text)
+    this.#textsSize += 2 + bytes.length
+    return this.#textBytes.push(bytes)
+  }
+
+  get bits(): number {
+    return this.#bits
+  }
+
+  /** The bytes that the attributes of `count` messages take. */
+  size(count: number): number {
+    const texts = this.#textsSize === 0 ? 0 : TEXTS_HEADER_BYTES + this.#textsSize
+    return VALUE_BYTES * this.#width * count + texts
+  }
+
+  write(frame: Uint8Array, view: DataView, start: number, count: number): void {
+    let at = start
+    for (const column of this.#columns) {
+      if (column === undefined) continue
+      for (let i = 0; i < column.length; i++) view.setFloat64(at + VALUE_BYTES * i, column[i]!, true)
+      at += VALUE_BYTES * count
+    }
+    if (this.#textsSize === 0) return
+    view.setUint32(at, this.#textsSize, true)
+    at += TEXTS_HEADER_BYTES
+    for (const text of this.#textBytes) {
+      view.setUint16(at, text.length, true)
+      writeText(frame, at + 2, text)
+      at += 2 + text.length
+    }
+  }
+}
+
+/** The attributes in a frame, read in place. Only `isWhole` may be called for a frame that was not checked. */
+export class AttributeReader {
+  /** Offset behind the attributes. */
+  readonly end: number
+  readonly #bytes: Uint8Array
+  readonly #view: DataView
+  readonly #count: number
+  readonly #names: readonly AttributeName[]
+  /** Offset of the column of each attribute. 0: the frame has none. */
+  readonly #columns: Record<AttributeName, number> = { ...noColumns }
+  /** The columns of the attributes that messages mostly have in common. */
+  readonly #common: readonly number[]
+  readonly #textsAt: number
+  /** Offsets of the first texts, as far as they were needed, and of the one behind them. */
+  #textStarts: number[]
+  /** Whether keys and ids are read without a leading byte-order mark. */
+  dropsByteOrderMarks = false
+
+  constructor(bytes: Uint8Array, view: DataView, start: number, count: number, bits: number) {
+    this.#bytes = bytes
+    this.#view = view
+    this.#count = count
+    this.#names = names.filter((_, i) => (bits & (1 << i)) !== 0)
+    let columnsEnd = start
+    let hasTexts = false
+    for (const name of this.#names) {
+      this.#columns[name] = columnsEnd
+      columnsEnd += VALUE_BYTES * count
+      hasTexts ||= types[name].isText === true
+    }
+    const { key, priority, dedupId, ...common } = this.#columns
+    this.#common = Object.values(common).filter((column) => column > 0)
+    this.#textsAt = columnsEnd + (hasTexts ? TEXTS_HEADER_BYTES : 0)
+    this.#textStarts = [this.#textsAt]
+    const isCut = this.#textsAt > view.byteLength
+    this.end = this.#textsAt + (hasTexts && !isCut ? view.getUint32(columnsEnd, true) : 0)
+  }
+
+  /** Whether the two messages have the same attributes, apart from key, priority and `dedupId`. */
+  isAlike(message: number, other: number): boolean {
+    for (const column of this.#common) if (!this.#isSameIn(column, message, other)) return false
+    return true
+  }
+
+  /** Whether the two messages have the same key and the same priority, and neither has a `dedupId`. */
+  isOrderedAlike(message: number, other: number): boolean {
+    const { key, priority } = this.#columns
+    if (key !== 0 && !this.#isSameIn(key, message, other)) return false
+    if (priority !== 0 && !this.#isSameIn(priority, message, other)) return false
+    return !this.hasDedupId(message) && !this.hasDedupId(other)
+  }
+
+  #isSameIn(column: number, message: number, other: number): boolean {
+    const value = this.#view.getFloat64(column + VALUE_BYTES * message, true)
+    return value === this.#view.getFloat64(column + VALUE_BYTES * other, true)
+  }
+
+  of(message: number): MessageAttributes {
+    return {
+      ...this.commonOf(message),
+      priority: this.priorityOf(message),
+      key: this.keyOf(message),
+      dedupId: this.#textIn(this.#columns.dedupId, message),
+    } satisfies Record<AttributeName, unknown>
+  }
+
+  /** Saves the time for the others. */
+  commonOf(message: number) {
+    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs } = this.#columns
+    return {
+      ttlMs: this.#numberIn(ttlMs, message),
+      delayMs: this.#numberIn(delayMs, message),
+      deliverAtMs: this.#numberIn(deliverAtMs, message),
+      requireQueue: this.#numberIn(requireQueue, message),
+      dedupMs: this.#numberIn(dedupMs, message),
+    } satisfies Record<keyof CommonAttributes, unknown>
+  }
+
+  /** Whether messages may have a key or a priority. */
+  get isOrdered(): boolean {
+    return this.#columns.key + this.#columns.priority > 0
+  }
+
+  get hasDedupIds(): boolean {
+    return this.#columns.dedupId > 0
+  }
+
+  hasDedupId(message: number): boolean {
+    return this.#numberIn(this.#columns.dedupId, message) !== undefined
+  }
+
+  keyOf(message: number): string | undefined {
+    const number = this.#numberIn(this.#columns.key, message)
+    return number === undefined ? undefined : readFrequentText(this.#bytes, this.#startOf(number), this.#endOf(number))
+  }
+
+  priorityOf(message: number): number | undefined {
+    return this.#numberIn(this.#columns.priority, message)
+  }
+
+  /** Copies the `dedupId` of a message that has one, in UTF-8 to `at`. Returns the offset behind it. */
+  copyDedupId(message: number, to: Uint8Array, at: number): number {
+    const number = this.#numberIn(this.#columns.dedupId, message)!
+    return copyText(this.#bytes, this.#startOf(number), this.#endOf(number), to, at)
+  }
+
+  #numberIn(column: number, message: number): number | undefined {
+    const value = column === 0 ? 0 : this.#view.getFloat64(column + VALUE_BYTES * message, true)
+    return value === 0 ? undefined : value - 1
+  }
+
+  #textIn(column: number, message: number): string | undefined {
+    const number = this.#numberIn(column, message)
+    return number === undefined ? undefined : readText(this.#bytes, this.#startOf(number), this.#endOf(number))
+  }
+
+  /** Whether each value is allowed. The bytes up to `end` must be there. Never throws. */
+  isWhole(ttlMsMax: number): boolean {
+    let texts: number
+    try {
+      texts = this.#checkTexts()
+    } catch {
+      return false
+    }
+    for (const name of this.#names) {
+      const max = types[name].isText ? texts : (name === 'ttlMs' ? ttlMsMax : types[name].max) + 1
+      const end = this.#columns[name] + VALUE_BYTES * this.#count
+      for (let at = this.#columns[name]; at < end; at += VALUE_BYTES) {
+        const value = this.#view.getFloat64(at, true)
+        if (!Number.isInteger(value) || value < 0 || value > max) return false
+      }
+    }
+    return true
+  }
+
+  #startOf(text: number): number {
+    this.#findTexts(text)
+    const start = this.#textStarts[text]! + 2
+    return this.dropsByteOrderMarks ? afterByteOrderMark(this.#bytes, start, this.#endOf(text)) : start
+  }
+
+  #endOf(text: number): number {
+    return this.#textStarts[text + 1]!
+  }
+
+  /** Finds one text without decoding the others, since a frame may have thousands and be read for one message. */
+  #findTexts(last: number): void {
+    const starts = this.#textStarts
+    while (starts.length <= last + 1) {
+      const start = starts[starts.length - 1]!
+      starts.push(start + 2 + this.#view.getUint16(start, true))
+    }
+  }
+
+  /** Returns the number of the texts. Throws if the bytes are not a list of texts. */
+  #checkTexts(): number {
+    const starts = [this.#textsAt]
+    for (let at = this.#textsAt; at < this.end; starts.push(at)) {
+      const start = at + 2
+      if (start > this.end) throw new RangeError('a text is cut short')
+      at = start + this.#view.getUint16(at, true)
+      if (at > this.end || at - start > limits.nameBytesMax) throw new RangeError('a text is cut short, or too long')
+      checkText(this.#bytes, start, at)
+    }
+    this.#textStarts = starts
+    return starts.length - 1
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * Bodies in the formats of other languages. Their publisher sent bytes, and named the format by its MIME type. The SDK
+ * decodes JSON, text and MessagePack, and hands out the bytes of all other types.
+ */
+import { readForeignValue } from '../values/value-reader.ts'
+
+type Format = 'json' | 'text' | 'messagePack' | 'bytes'
+
+/** How to read the bodies of one content type. */
+interface Reading {
+  readonly contentType: string
+  readonly format: Format
+  /** The `charset` of the type, or UTF-8. */
+  readonly charset: string
+}
+
+/** Most messages in a row have the same type. */
+let latest: Reading = { contentType: '', format: 'bytes', charset: '' }
+
+/** Throws if the bytes are not what the type says, or if the platform does not know its charset. */
+export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
+  if (latest.contentType !== contentType) latest = readingOf(contentType)
+  const { format, charset } = latest
+  switch (format) {
+    case 'json':
+      return JSON.parse(textOf(bytes, charset))
+    case 'text':
+      return textOf(bytes, charset)
+    case 'messagePack':
+      return readForeignValue(bytes)
+    case 'bytes':
+      return bytes
+  }
+}
+
+function readingOf(contentType: string): Reading {
+  const [type = ''] = contentType.toLowerCase().split(';', 1)
+  const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(contentType)?.[1] ?? 'utf-8'
+  return { contentType, format: formatOf(type.trim()), charset }
+}
+
+function formatOf(type: string): Format {
+  if (/^application\/(?:[^/]+\+)?json$/.test(type)) return 'json'
+  if (/^application\/(?:x-|vnd\.)?msgpack$/.test(type)) return 'messagePack'
+  return type.startsWith('text/') ? 'text' : 'bytes'
+}
+
+function textOf(bytes: Uint8Array, charset: string): string {
+  return new TextDecoder(charset, { fatal: true }).decode(bytes)
+}

@@ -1,0 +1,101 @@
+/**
+ * The bytes of one message: `u8 flags, [u32 length, properties], body`. Body and properties are MessagePack, as
+ * wire/values/value-writer.ts writes it. Only publishers and consumers read them, but for the headers of dead letters (header-reader.ts).
+ */
+import { viewOf } from '../frame.ts'
+import { limits } from '../limits.ts'
+import { readValue } from '../values/value-reader.ts'
+import { ValueWriter } from '../values/value-writer.ts'
+import { HAS_PROPERTIES, PROPERTIES_AT } from './layout.ts'
+
+/** Headers of a message. Their values are of any kind that a body can have. */
+// biome-ignore lint/suspicious/noExplicitAny: programs of the first release read headers as strings, without a check
+export type Headers = Readonly<Record<string, any>>
+
+export interface MessageProperties {
+  readonly headers?: Headers
+  readonly correlationId?: string
+  readonly replyTo?: string
+  /** The MIME type of a body that is bytes. The consumer decodes some types (content-type.ts). */
+  readonly contentType?: string
+  /**
+   * The properties that a client of AMQP gave the message, as AMQP encodes them. They are only there if the others here
+   * do not say the same.
+   */
+  readonly amqp?: Uint8Array
+}
+
+/** Undefined while the writer is in use: a getter or a toJSON of the user's may encode another message meanwhile. */
+let idleWriter: ValueWriter | undefined
+
+/**
+ * Throws MeshError Validation, which names the place of a value that cannot be sent, or PayloadTooLarge. The result may
+ * share its buffer with other messages.
+ */
+export function encodeMessage(
+  body: unknown,
+  properties: MessageProperties | undefined,
+  bytesMax: number = limits.messageBytesMax,
+): Uint8Array {
+  const writer = idleWriter ?? new ValueWriter()
+  idleWriter = undefined
+  try {
+    if (properties === undefined) {
+      const message = writer.write(body, 'body', 1, bytesMax)
+      message[0] = 0
+      return message
+    }
+    const encodedProperties = writer.write(properties, 'options', PROPERTIES_AT, bytesMax)
+    const encodedBody = writer.write(body, 'body', 0, bytesMax)
+    const message = new Uint8Array(encodedProperties.length + encodedBody.length)
+    message.set(encodedProperties)
+    message.set(encodedBody, encodedProperties.length)
+    message[0] = HAS_PROPERTIES
+    viewOf(message).setUint32(1, encodedProperties.length - PROPERTIES_AT, true)
+    return message
+  } finally {
+    idleWriter = writer
+  }
+}
+
+/** Encodes properties alone, for raw-message.ts. Throws as `encodeMessage` does. */
+export function encodeProperties(properties: MessageProperties): Uint8Array {
+  const writer = idleWriter ?? new ValueWriter()
+  idleWriter = undefined
+  try {
+    return writer.write(properties, 'options', 0, limits.messageBytesMax)
+  } finally {
+    idleWriter = writer
+  }
+}
+
+/** Returns the body, still encoded, and the properties. Throws if the bytes are not a message. */
+export function decodeMessage(message: Uint8Array): { body: Uint8Array; properties: MessageProperties | undefined } {
+  if (message.length === 0) throw new RangeError('the message is empty')
+  if ((message[0]! & HAS_PROPERTIES) === 0) return { body: message.subarray(1), properties: undefined }
+  if (message.length < PROPERTIES_AT) throw new RangeError('the message is cut short')
+  const bodyAt = PROPERTIES_AT + viewOf(message).getUint32(1, true)
+  if (bodyAt > message.length) throw new RangeError('the message is cut short')
+  return { properties: readProperties(message.subarray(PROPERTIES_AT, bodyAt)), body: message.subarray(bodyAt) }
+}
+
+/** Decodes a body. Throws if the bytes are not a value. Byte arrays in the result are views of the input. */
+export function decodeBody(body: Uint8Array): unknown {
+  return readValue(body)
+}
+
+/**
+ * The first release sent the options of a call as its caller gave them. `publish(topic, body, tenant && { headers })`
+ * could send null, false, 0 or an empty string here, and headers could be any value. Such a message must still reach
+ * its consumer.
+ */
+function readProperties(bytes: Uint8Array): MessageProperties | undefined {
+  const properties = readValue(bytes)
+  if (!properties) return undefined
+  if (!isFields(properties)) throw new RangeError('the properties are not an object')
+  return properties
+}
+
+function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+}

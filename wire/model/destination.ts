@@ -1,0 +1,56 @@
+/**
+ * The destination of a published message: a topic, one queue alone, or an exchange. Each is one text in a publish frame.
+ * No topic begins with `#` or `*`, so these marks tell the three apart. Queues and exchanges as destinations exist since
+ * machine version 4.
+ *
+ *     orders.created                  a topic
+ *     #jobs                           the queue `jobs`
+ *     *EXCHANGE␀KEY                   an exchange, with the routing key of the message
+ *     *EXCHANGE␀KEY␀HEADERS␀KEY…      the same with the message's headers (wire/message/header-text.ts) and further keys
+ *
+ * ␀ is the character NUL, which neither names nor keys may have. HEADERS is empty if the publisher does not tell them.
+ */
+const QUEUE_MARK = '#'
+const EXCHANGE_MARK = '*'
+const SEPARATOR = '\0'
+
+/** The most bytes of a destination, in UTF-8. Its length has 16 bits in a publish frame. */
+export const DESTINATION_BYTES_MAX = 2 ** 16 - 1
+
+export interface ExchangeDestination {
+  readonly exchange: string
+  /** The routing keys. The message has one, unless its publisher adds others. A queue gets one copy, whatever they match. */
+  readonly keys: readonly string[]
+  /** A text from `headersText`. Undefined: the publisher does not tell the headers. Only headers exchanges need them. */
+  readonly headers?: string | undefined
+}
+
+export function queueDestination(queue: string): string {
+  return QUEUE_MARK + queue
+}
+
+/** Returns the name of the queue, or undefined if the destination is none. */
+export function destinedQueue(destination: string): string | undefined {
+  return destination.startsWith(QUEUE_MARK) ? destination.slice(QUEUE_MARK.length) : undefined
+}
+
+export function exchangeDestination({ exchange, keys, headers }: ExchangeDestination): string {
+  const [key = '', ...others] = keys
+  const tail = headers === undefined && others.length === 0 ? [] : [headers ?? '', ...others]
+  return EXCHANGE_MARK + [exchange, key, ...tail].join(SEPARATOR)
+}
+
+/** Returns the exchange with the keys, or undefined if the destination is a topic or a queue. */
+export function destinedExchange(destination: string): ExchangeDestination | undefined {
+  if (!destination.startsWith(EXCHANGE_MARK)) return undefined
+  const [exchange = '', key = '', headers = '', ...others] = destination.slice(EXCHANGE_MARK.length).split(SEPARATOR)
+  return { exchange, keys: [key, ...others], headers: headers === '' ? undefined : headers }
+}
+
+/** What a consumer is told of the destination: the topic, or the first routing key with its exchange. */
+export function toldDestination(destination: string): { readonly topic: string; readonly exchange?: string } {
+  const way = destinedExchange(destination)
+  // A message for one queue alone has the queue's name as its topic.
+  if (way === undefined) return { topic: destinedQueue(destination) ?? destination }
+  return { topic: way.keys[0]!, exchange: way.exchange }
+}

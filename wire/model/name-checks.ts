@@ -1,0 +1,145 @@
+/**
+ * The SDK's check of names, before anything is sent. It applies the rules of names.ts, as every replica does, and two
+ * more: a name must survive the way to the cluster, and a pattern must not contain a wildcard of another system. The
+ * errors say what is wrong and what is allowed.
+ *
+ * The replicated machine must not use this file, since the texts of its refusals are part of the replicated state.
+ */
+
+import { MeshError } from '../errors.ts'
+import { limits } from '../limits.ts'
+import { DESTINATION_BYTES_MAX, destinedExchange, destinedQueue } from './destination.ts'
+import { exchangeNameProblem, patternProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
+
+const encoder = new TextEncoder()
+/** Half of a character that takes two units in a string. UTF-8 cannot encode it. */
+const loneSurrogate = /\p{Surrogate}/u
+// biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what it looks for
+const forbidden = /[\s\u0000-\u001f\u007f*#]/u
+const allowed = "a word may have all characters but white space, control characters, '*' and '#'"
+const charNames: Readonly<Record<string, string>> = { ' ': 'a space', '\t': 'a tab', '\n': 'a line break' }
+/** How much of a long name an error shows, characters. */
+const SHOWN_CHARS_MAX = 80
+
+/** Throws MeshError Validation unless this is a topic: words between dots. */
+export function checkTopic(topic: unknown): void {
+  check('topic', topic, topicProblem)
+}
+
+/** Throws MeshError Validation unless this is a queue name. It has the same form as a topic. */
+export function checkQueueName(name: unknown): void {
+  check('queue name', name, queueNameProblem)
+}
+
+/** Throws MeshError Validation unless this is the name of an exchange. It has the same form as a topic. */
+export function checkExchangeName(name: unknown): void {
+  check('exchange name', name, exchangeNameProblem)
+}
+
+/** Throws MeshError Validation unless this is a destination: a topic, or what destination.ts makes of queues and exchanges. */
+export function checkDestination(destination: string): void {
+  const queue = destinedQueue(destination)
+  if (queue !== undefined) return checkQueueName(queue)
+  const way = destinedExchange(destination)
+  if (way === undefined) return checkTopic(destination)
+  // The default exchange has the empty name.
+  if (way.exchange !== '') checkExchangeName(way.exchange)
+  for (const key of way.keys) {
+    const problem = hasHalfCharacter(key)
+      ? `the routing key ${shown(key)} has half of a character`
+      : routingKeyProblem(key)
+    if (problem !== undefined) refuse(problem)
+  }
+  const bytes = encoder.encode(destination).length
+  if (bytes > DESTINATION_BYTES_MAX) {
+    refuse(`the routing keys and headers have ${bytes} bytes; at most ${DESTINATION_BYTES_MAX} are allowed`)
+  }
+}
+
+/**
+ * Throws MeshError Validation unless this is a pattern: a topic whose words may be `*` (one word) or `#` (any number of
+ * words). The words `>` and `+` are wildcards of NATS and MQTT, and are refused. As plain words they match next to
+ * nothing, and their user would wait for ever.
+ */
+export function checkPattern(pattern: unknown): void {
+  checkOldPattern(pattern)
+  for (const word of (pattern as string).split('.')) {
+    if (word !== '>' && word !== '+') continue
+    const [wildcard, matches] = word === '>' ? ['#', 'any number of words'] : ['*', 'one word']
+    const problem = `the pattern ${shown(pattern as string)} has the word '${word}', which is no wildcard here`
+    refuse(`${problem}; '${wildcard}' matches ${matches}`)
+  }
+}
+
+/** The same check for a pattern that may have been bound long ago, when `>` and `+` were accepted as plain words. */
+export function checkOldPattern(pattern: unknown): void {
+  check('pattern', pattern, patternProblem)
+}
+
+/**
+ * Throws MeshError Validation unless this is a text that can be an attribute of a message, such as a key. All characters
+ * are allowed. Returns the text.
+ */
+export function checkText(noun: string, text: unknown): string {
+  if (typeof text !== 'string') refuse(`${noun} must be a string, not ${text === null ? 'null' : typeof text}`)
+  if (text === '') refuse(`${noun} is empty`)
+  if (hasHalfCharacter(text)) refuse(`${noun} has half of a character, such as an emoji that was cut in two by slice()`)
+  // A character takes three bytes at most, or four if its length is two.
+  if (3 * text.length <= limits.nameBytesMax) return text
+  const bytes = encoder.encode(text).length
+  if (bytes > limits.nameBytesMax) {
+    refuse(`${noun} ${shown(text)} has ${bytes} bytes in UTF-8; at most ${limits.nameBytesMax} are allowed`)
+  }
+  return text
+}
+
+/** Whether the text contains half of a character. Such a text does not survive the way to the cluster. */
+export function hasHalfCharacter(text: string): boolean {
+  // Most texts have no character that takes two units. For short ones the loop takes less time than the expression.
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0xd800) return loneSurrogate.test(text)
+  return false
+}
+
+function check(noun: string, name: unknown, problemOf: (name: string) => string | undefined): void {
+  if (typeof name !== 'string') refuse(`the ${noun} must be a string, not ${name === null ? 'null' : typeof name}`)
+  if (hasHalfCharacter(name)) {
+    refuse(`the ${noun} ${shown(name)} has half of a character, such as an emoji that was cut in two by slice()`)
+  }
+  const problem = problemOf(name)
+  if (problem !== undefined) refuse(explain(noun, name) ?? problem)
+}
+
+/** Explains why the name is refused, in more detail than the cluster does. Undefined if this check knows no more. */
+function explain(noun: string, name: string): string | undefined {
+  if (name === '') return `the ${noun} is empty`
+  const bytes = encoder.encode(name).length
+  if (bytes > limits.nameBytesMax) {
+    return `the ${noun} ${shown(name)} has ${bytes} bytes in UTF-8; at most ${limits.nameBytesMax} are allowed`
+  }
+  const words = name.split('.')
+  if (words.length > limits.topicWordsMax) {
+    return `the ${noun} ${shown(name)} has ${words.length} words; at most ${limits.topicWordsMax} are allowed`
+  }
+  if (words.includes('')) return `the ${noun} ${shown(name)} has an empty word: single dots stand between words only`
+  for (const word of words) {
+    const char = forbidden.exec(word)?.[0]
+    if (char === undefined) continue
+    if (char !== '*' && char !== '#') return `the ${noun} ${shown(name)} has ${charName(char)} in it; ${allowed}`
+    if (noun !== 'pattern')
+      return `the ${noun} ${shown(name)} has the wildcard '${char}' in it; only patterns have wildcards`
+    if (word !== char) return `the pattern ${shown(name)} has '${char}' within a word; a wildcard must be a whole word`
+  }
+  return undefined
+}
+
+function charName(char: string): string {
+  return charNames[char] ?? `the character U+${char.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}`
+}
+
+function shown(name: string): string {
+  return `'${name.length > SHOWN_CHARS_MAX ? `${name.slice(0, SHOWN_CHARS_MAX)}…` : name}'`
+}
+
+function refuse(problem: string): never {
+  throw new MeshError('Validation', problem)
+}

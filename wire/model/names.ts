@@ -1,0 +1,66 @@
+/**
+ * The rules for topics, patterns and queue names. The replicated machine applies them, so they never throw and do not
+ * depend on a locale. Their texts are part of the replicated state.
+ */
+import { limits } from '../limits.ts'
+
+/** One word: no dot, wildcard, white space or control character. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what it refuses
+const word = /^[^.*#\s\u0000-\u001f\u007f]+$/u
+/** The same words, with single dots between them. */
+const words = new RegExp(`^${word.source.slice(1, -1)}(?:\\.${word.source.slice(1, -1)})*$`, 'u')
+/** A name with up to this many characters has neither too many bytes nor too many words. */
+const SHORT_CHARS_MAX = Math.min(Math.floor(limits.nameBytesMax / 3), 2 * limits.topicWordsMax)
+const encoder = new TextEncoder()
+
+/** Says why this is not a topic: dot-separated words, none empty, no wildcard. Undefined if it is one. */
+export function topicProblem(topic: string): string | undefined {
+  return wordsProblem(topic, 'topic', (part) => word.test(part))
+}
+
+/**
+ * Says why this is not a pattern: a topic whose words may be `*` (one word) or `#` (zero or more). Undefined if it is
+ * one.
+ */
+export function patternProblem(pattern: string): string | undefined {
+  return wordsProblem(pattern, 'pattern', (part) => part === '*' || part === '#' || word.test(part))
+}
+
+/** Says why this is not a queue name. It has the same form as a topic. Undefined if it is one. */
+export function queueNameProblem(name: string): string | undefined {
+  return wordsProblem(name, 'queue name', (part) => word.test(part))
+}
+
+/** Says why no exchange can have this name. It has the same form as a topic. Undefined if one can. */
+export function exchangeNameProblem(name: string): string | undefined {
+  return wordsProblem(name, 'exchange name', (part) => word.test(part))
+}
+
+/** Says why no message or binding of an exchange can have this key. All characters but NUL are allowed. */
+export function routingKeyProblem(key: string): string | undefined {
+  if (isTooLong(key)) {
+    return `the routing key is longer than ${limits.nameBytesMax} bytes`
+  }
+  return key.includes('\0') ? 'the routing key has the character NUL in it' : undefined
+}
+
+/** Only a name that may be too long is encoded. A character takes three bytes at most, or four if its length is two. */
+function isTooLong(name: string): boolean {
+  if (3 * name.length <= limits.nameBytesMax) return false
+  return name.length > limits.nameBytesMax || encoder.encode(name).length > limits.nameBytesMax
+}
+
+function wordsProblem(name: string, what: string, allowed: (part: string) => boolean): string | undefined {
+  // Nodes check each topic that is new to them, so the check of an ordinary name must be quick.
+  if (name.length <= SHORT_CHARS_MAX && words.test(name)) return undefined
+  if (name === '') return `the ${what} is empty`
+  if (isTooLong(name)) {
+    return `the ${what} is longer than ${limits.nameBytesMax} bytes`
+  }
+  const parts = name.split('.')
+  if (parts.length > limits.topicWordsMax) return `the ${what} has more than ${limits.topicWordsMax} words`
+  for (const part of parts) {
+    if (!allowed(part)) return `the ${what} '${name}' has the forbidden word '${part}'`
+  }
+  return undefined
+}

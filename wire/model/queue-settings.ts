@@ -1,0 +1,308 @@
+/**
+ * The settings of queues. Each is described once: its type, whether it can change, and the machine version that brought
+ * it. The SDK's type, the checks and the rows of checkpoints follow from this. Tests compare it with docs/GUIDE.md.
+ *
+ * The replicated machine reads this file, and the texts of its refusals are part of the replicated state. So the
+ * meaning of a setting and these texts never change once their version is released.
+ */
+import { limits } from '../limits.ts'
+import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
+
+export interface QueueSettings {
+  /** False: the queue is deleted with its last consumer. Default true. */
+  readonly durable?: boolean
+  /** True: the queue is for this session alone, and is deleted with the session. Default false. */
+  readonly exclusive?: boolean
+  /**
+   * A message whose holder is silent for this long is delivered again, unless its consumer names another time.
+   * Milliseconds; default 30 000.
+   */
+  readonly visibilityTimeoutMs?: number
+  /**
+   * A message that has failed this often becomes a dead letter. Default: it is tried again without end. A failure is a
+   * handler that throws, a `nack`, or a holder that stays silent.
+   */
+  readonly maxAttempts?: number
+  /**
+   * The pause before a failed message comes again. Default: the client's own pauses, and with `maxAttempts` 1 s,
+   * doubling up to 1 hour.
+   */
+  readonly retry?: RetryRule
+  /**
+   * Where messages go that were rejected, have failed too often, are too old or are too many. The name of a queue, which
+   * must exist; default: `meshmq.dead-letters`. With false, these messages are deleted,
+   * but for failed ones where an operator has set `maxAttempts`. A `DeadLetterRoute` publishes them again, or deletes all
+   * of them.
+   */
+  readonly deadLetter?: string | false | DeadLetterRoute
+  /**
+   * A message that has been in the queue for this long becomes a dead letter. One that a consumer holds is judged when it
+   * comes back. A change also applies to the messages that wait. Milliseconds, up to ten years; default: messages stay. With
+   * 0, a message becomes a dead letter unless a consumer can have it at once.
+   */
+  readonly ttlMs?: number
+  /** The most messages that may wait in the queue. Those that a consumer holds do not count, nor do delayed ones. */
+  readonly maxLength?: number
+  /** The most bytes of messages that may wait in the queue. Messages count that were published while any queue had this setting. */
+  readonly maxBytes?: number
+  /**
+   * What happens above `maxLength` or `maxBytes`, which need this setting. `reject`: publishes fail with `QueueFull`.
+   * `drop-oldest`: the oldest messages that wait become dead letters. `reject-dead-letter`: publishes fail as with
+   * `reject`, and their messages become dead letters.
+   */
+  readonly overflow?: 'reject' | 'drop-oldest' | 'reject-dead-letter'
+  /**
+   * What applies to each key by itself. By default the messages with the same key are handed out one after the other, in
+   * their order, and keys take turns.
+   */
+  readonly perKey?: PerKeyRule
+  /** The queue hands out no more messages than this. Default: no limit. */
+  readonly rate?: Rate
+  /**
+   * True: one consumer gets all messages. Another one follows when the first is gone and the messages that it held are
+   * back. Default false.
+   */
+  readonly singleActive?: boolean
+  /**
+   * The highest priority in this queue. Messages with a higher one count as having this one, and messages without a
+   * priority have the lowest, 0. So with 0 all messages are equal. Default: the priorities of the messages as they are.
+   */
+  readonly maxPriority?: number
+  /**
+   * The queue is deleted, with its messages, when it was not used for this long: it had no consumer, nobody received from
+   * it, and nobody declared it. Milliseconds, up to ten years; default: it stays.
+   */
+  readonly expiresMs?: number
+  /**
+   * What an AMQP client said about the queue and no other setting tells. Other AMQP clients that declare the queue must
+   * say the same.
+   */
+  readonly amqp?: AmqpDeclaration
+}
+
+/**
+ * What happens to dead letters instead of moving to one queue. `exchange`: they are published there again, with `key` or
+ * with the key that they have; the exchange '' leads to the queue whose name is the key. `topic`: they are published on
+ * the topic. Either way, a message that reaches no queue is deleted. `drop`: all of them are deleted.
+ */
+export type DeadLetterRoute =
+  | { readonly exchange: string; readonly key?: string }
+  | { readonly topic: string }
+  | { readonly drop: true }
+
+export type AmqpDeclaration = Readonly<Record<string, string | number | boolean>>
+
+/** At most `count` messages are handed out in any span of `perMs` milliseconds. */
+export interface Rate {
+  readonly count: number
+  readonly perMs: number
+}
+
+export interface PerKeyRule {
+  /** How many messages of a key may be in work or wait for their retry at the same time. Default 1. */
+  readonly concurrency?: number
+  readonly rate?: Rate
+}
+
+export type Overflow = NonNullable<QueueSettings['overflow']>
+const overflows: readonly unknown[] = ['reject', 'drop-oldest', 'reject-dead-letter'] satisfies Overflow[]
+
+/** The pause after the first failure is `initialMs`, and each further one is `factor` times as long, up to `maxMs`. */
+export interface RetryRule {
+  /** Milliseconds; default 1 000. Each pause is between half and the whole of this time. */
+  readonly initialMs?: number
+  /** A whole number; default 2. */
+  readonly factor?: number
+  /** Milliseconds; default 1 hour. */
+  readonly maxMs?: number
+}
+
+export const defaultRetryRule: Required<RetryRule> = { initialMs: 1000, factor: 2, maxMs: 60 * 60 * 1000 }
+
+export interface QueueSetting {
+  readonly type:
+    | 'boolean'
+    | 'milliseconds'
+    | 'count'
+    | 'retry rule'
+    | 'dead letters'
+    | 'time to live'
+    | 'age'
+    | 'length'
+    | 'bytes'
+    | 'overflow'
+    | 'rule per key'
+    | 'rate'
+    | 'priority'
+    | 'AMQP declaration'
+  /** True: the setting is given when the queue is created, and never changes. */
+  readonly isFixed: boolean
+  readonly machineVersion: number
+}
+
+export const queueSettings = {
+  durable: { type: 'boolean', isFixed: true, machineVersion: 3 },
+  exclusive: { type: 'boolean', isFixed: true, machineVersion: 3 },
+  visibilityTimeoutMs: { type: 'milliseconds', isFixed: false, machineVersion: 4 },
+  maxAttempts: { type: 'count', isFixed: false, machineVersion: 4 },
+  retry: { type: 'retry rule', isFixed: false, machineVersion: 4 },
+  deadLetter: { type: 'dead letters', isFixed: false, machineVersion: 4 },
+  ttlMs: { type: 'time to live', isFixed: false, machineVersion: 4 },
+  maxLength: { type: 'length', isFixed: false, machineVersion: 4 },
+  maxBytes: { type: 'bytes', isFixed: false, machineVersion: 4 },
+  overflow: { type: 'overflow', isFixed: false, machineVersion: 4 },
+  perKey: { type: 'rule per key', isFixed: false, machineVersion: 4 },
+  rate: { type: 'rate', isFixed: false, machineVersion: 4 },
+  singleActive: { type: 'boolean', isFixed: false, machineVersion: 4 },
+  maxPriority: { type: 'priority', isFixed: true, machineVersion: 4 },
+  expiresMs: { type: 'age', isFixed: false, machineVersion: 4 },
+  amqp: { type: 'AMQP declaration', isFixed: true, machineVersion: 4 },
+} as const satisfies Record<keyof QueueSettings, QueueSetting>
+
+export type QueueSettingName = keyof QueueSettings
+
+type FixedSettingName = {
+  [K in QueueSettingName]: (typeof queueSettings)[K]['isFixed'] extends true ? K : never
+}[QueueSettingName]
+
+/** The settings that are given when the queue is created. */
+export type FixedSettings = Pick<QueueSettings, FixedSettingName>
+
+/** The settings that can change while the queue exists. */
+export type ChangeableSettings = Omit<QueueSettings, FixedSettingName>
+
+/** The settings that a queue keeps as they were given. The others are facts of their own. */
+export type KeptSettings = Omit<QueueSettings, 'durable' | 'exclusive'>
+
+/** Changes of settings. Null takes a setting back, so that its default applies again. */
+export type SettingChanges = { readonly [K in keyof ChangeableSettings]?: ChangeableSettings[K] | null }
+
+const COUNT_MAX = 10_000
+const FACTOR_MAX = 100
+const BYTES_MAX = limits.queueMessagesMax * limits.smallMessageBytesMax
+/** Messages that come back are put in their places one by one, so this is not high. */
+const CONCURRENCY_MAX = 1000
+const RATE_COUNT_MAX = 1_000_000
+const AMQP_CHARACTERS_MAX = 1000
+
+export function isQueueSetting(name: string): name is QueueSettingName {
+  return Object.hasOwn(queueSettings, name)
+}
+
+/** Says why the setting cannot have this value. Undefined if it can. Older machine versions have a lower `ttlMsMax`. */
+export function queueSettingProblem(
+  name: QueueSettingName,
+  value: unknown,
+  ttlMsMax: number = limits.ttlMsMax,
+): string | undefined {
+  switch (queueSettings[name].type) {
+    case 'boolean':
+      return typeof value === 'boolean' ? undefined : `${name} must be true or false`
+    case 'milliseconds':
+      return numberProblem(name, value, 1, limits.delayMsMax)
+    case 'age':
+      return numberProblem(name, value, 1, ttlMsMax)
+    case 'time to live':
+      return numberProblem(name, value, 0, ttlMsMax)
+    case 'priority':
+      return numberProblem(name, value, 0, limits.priorityMax)
+    case 'count':
+      return numberProblem(name, value, 1, COUNT_MAX)
+    case 'length':
+      return numberProblem(name, value, 0, limits.queueMessagesMax)
+    case 'bytes':
+      return numberProblem(name, value, 0, BYTES_MAX)
+    case 'overflow':
+      return overflows.includes(value)
+        ? undefined
+        : `${name} must be ${overflows.map((each) => `'${each}'`).join(' or ')}`
+    case 'retry rule':
+      return retryProblem(name, value)
+    case 'dead letters':
+      return deadLetterProblem(name, value)
+    case 'AMQP declaration':
+      return amqpProblem(name, value)
+    case 'rate':
+      return rateProblem(name, value)
+    case 'rule per key':
+      return perKeyProblem(name, value)
+  }
+}
+
+function deadLetterProblem(name: string, value: unknown): string | undefined {
+  if (value === false) return undefined
+  if (typeof value === 'string') return queueNameProblem(value)
+  const route = isMap(value) ? value : {}
+  switch (Object.keys(route).sort().join()) {
+    case 'exchange':
+    case 'exchange,key':
+      return exchangeRouteProblem(name, route)
+    case 'topic':
+      return typeof route.topic === 'string' ? topicProblem(route.topic) : `${name}.topic must be a topic`
+    case 'drop':
+      return route.drop === true ? undefined : `${name}.drop must be true`
+    default:
+      return `${name} must be the name of a queue, false, { exchange, key }, { topic } or { drop: true }`
+  }
+}
+
+function amqpProblem(name: string, value: unknown): string | undefined {
+  if (!isMap(value)) return `${name} must be a map`
+  const isPlain = (told: unknown) => typeof told === 'string' || typeof told === 'boolean' || Number.isSafeInteger(told)
+  if (!Object.values(value).every(isPlain))
+    return `${name} must have texts, whole numbers, true and false, and nothing else`
+  return JSON.stringify(value).length > AMQP_CHARACTERS_MAX
+    ? `${name} must have at most ${AMQP_CHARACTERS_MAX} characters as JSON`
+    : undefined
+}
+
+/** The exchange '' is the default exchange of AMQP. */
+function exchangeRouteProblem(
+  name: string,
+  { exchange, key = '' }: Readonly<Record<string, unknown>>,
+): string | undefined {
+  if (typeof exchange !== 'string') return `${name}.exchange must be the name of an exchange`
+  if (typeof key !== 'string') return `${name}.key must be a routing key`
+  return (exchange === '' ? undefined : exchangeNameProblem(exchange)) ?? routingKeyProblem(key)
+}
+
+function rateProblem(name: string, value: unknown): string | undefined {
+  if (!isMap(value) || Object.keys(value).sort().join() !== 'count,perMs') {
+    return `${name} must have count and perMs, and nothing else`
+  }
+  return (
+    numberProblem(`${name}.count`, value.count, 1, RATE_COUNT_MAX) ??
+    numberProblem(`${name}.perMs`, value.perMs, 1, limits.delayMsMax)
+  )
+}
+
+function perKeyProblem(name: string, value: unknown): string | undefined {
+  const fields = isMap(value) ? Object.keys(value) : []
+  if (fields.length === 0 || fields.some((field) => field !== 'concurrency' && field !== 'rate')) {
+    return `${name} must have concurrency or rate, and nothing else`
+  }
+  const { concurrency = 1, rate } = value as { readonly [field: string]: unknown }
+  const problem = numberProblem(`${name}.concurrency`, concurrency, 1, CONCURRENCY_MAX)
+  return problem ?? (rate === undefined ? undefined : rateProblem(`${name}.rate`, rate))
+}
+
+function isMap(value: unknown): value is { readonly [field: string]: unknown } {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function retryProblem(name: string, value: unknown): string | undefined {
+  if (!isMap(value)) return `${name} must have initialMs, factor or maxMs`
+  const lowest = { initialMs: 0, factor: 1, maxMs: 1 }
+  for (const [field, given] of Object.entries(value)) {
+    if (!Object.hasOwn(lowest, field)) return `${name} must have initialMs, factor or maxMs and nothing else`
+    const highest = field === 'factor' ? FACTOR_MAX : limits.delayMsMax
+    const problem = numberProblem(`${name}.${field}`, given, lowest[field as keyof RetryRule], highest)
+    if (problem !== undefined) return problem
+  }
+  return undefined
+}
+
+function numberProblem(name: string, value: unknown, min: number, max: number): string | undefined {
+  const isIn = Number.isInteger(value) && (value as number) >= min && (value as number) <= max
+  return isIn ? undefined : `${name} must be a whole number from ${min} to ${max}`
+}

@@ -1,0 +1,172 @@
+/**
+ * What a user may do. The replicated machine judges log frames by these rules, and the nodes judge everything else by
+ * the same ones. So they never throw and do not depend on a locale, and their texts are part of the replicated state.
+ */
+import { limits } from '../limits.ts'
+import { patternProblem } from './names.ts'
+
+/** Rights with patterns, and what the patterns match. */
+export const patternRights = {
+  /** Publish and send requests on matching topics. */
+  publish: 'topic',
+  /** Bind queues to matching topics. */
+  subscribe: 'topic',
+  /** Respond to requests on matching topics. */
+  respond: 'topic',
+  /** Declare, fill, consume and read queues with matching names. */
+  queues: 'queue',
+} as const
+
+/** Rights that a user has or has not. */
+export const plainRights = {
+  /** Read the status, the metrics and the figures of all queues and connections. */
+  observe: 'to see the status and the figures of the cluster',
+  /** Purge, delete and pause queues, and override their settings. Includes `observe`. */
+  manage: 'to purge, delete, pause or override queues',
+  /** Change members and users. Includes `observe`. */
+  admin: 'to change members and users',
+} as const
+
+export type PatternRight = keyof typeof patternRights
+export type PlainRight = keyof typeof plainRights
+export type Right = PatternRight | PlainRight
+
+/** Lists of patterns, as in bindings: `*` stands for one word, `#` for any number. An absent right is not given. */
+export type UserRights = {
+  readonly [R in PatternRight]?: readonly string[]
+} & {
+  readonly [R in PlainRight]?: boolean
+}
+
+/** Exceptions from the rights with patterns: what one of these matches is refused, whatever the right says. */
+export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] }
+
+/** All that decides what a user may do. */
+export interface Permissions {
+  readonly rights: UserRights
+  readonly denied?: DeniedPatterns
+}
+
+/** What the cluster stores of a password: `hashPassword` makes it. */
+export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
+/** What the cluster stores of a token: `digestToken` makes it. */
+export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
+
+/** The most characters of the name of a user or a token. */
+const NAME_CHARS_MAX = 63
+/** HTTP puts a colon between a user and the password. */
+const loginName = /^[^\s\p{Control}\p{Surrogate}:]+$/u
+
+/** Says why no user or token can have this name. Undefined if one can. */
+export function loginNameProblem(noun: 'user' | 'token', name: string): string | undefined {
+  if (name === '') return `the name of the ${noun} is empty`
+  if (name.length > NAME_CHARS_MAX) return `the name of the ${noun} is longer than ${NAME_CHARS_MAX} characters`
+  if (loginName.test(name)) return undefined
+  return `the name of the ${noun} has a colon, white space or a control character in it`
+}
+
+export function isPatternRight(right: string): right is PatternRight {
+  return Object.hasOwn(patternRights, right)
+}
+
+export function isPlainRight(right: string): right is PlainRight {
+  return Object.hasOwn(plainRights, right)
+}
+
+/**
+ * Whether the rights include this one for the subject: a topic, the name of a queue, or a pattern of which every match
+ * must be allowed. Without a subject: for any at all.
+ */
+export function includesRight(rights: UserRights, right: Right, subject?: string): boolean {
+  if (right === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
+  if (isPlainRight(right)) return rights[right] === true
+  const patterns = rights[right] ?? []
+  return subject === undefined ? patterns.length > 0 : patterns.some((pattern) => covers(pattern, subject))
+}
+
+/** The same as `includesRight`, unless a denied pattern matches anything that the subject stands for. */
+export function isAllowed(user: Permissions | undefined, right: Right, subject?: string): boolean {
+  if (user === undefined || !includesRight(user.rights, right, subject)) return false
+  if (subject === undefined || !isPatternRight(right)) return true
+  return !user.denied?.[right]?.some((pattern) => overlaps(pattern, subject))
+}
+
+/** The text of the refusal. It names the right that is missing. */
+export function missingRight(user: string, right: Right, subject?: string): string {
+  if (isPlainRight(right)) return `the user '${user}' lacks the right '${right}', ${plainRights[right]}`
+  const what = subject === undefined ? `any ${patternRights[right]}` : `'${subject}'`
+  return `the user '${user}' lacks the right '${right}' for ${what}`
+}
+
+/** The text of the refusal for a user who has the right to the name of an exclusive queue. */
+export function exclusiveMessagesText(queue: string): string {
+  return `only the owner of the exclusive queue '${queue}' and admins may read its messages`
+}
+
+/** Says why a right cannot have this value. Undefined if it can. */
+export function rightProblem(right: string, value: unknown): string | undefined {
+  if (isPlainRight(right)) return typeof value === 'boolean' ? undefined : `the right '${right}' is not true or false`
+  if (!isPatternRight(right)) {
+    return `there is no such right; there are ${[...Object.keys(patternRights), ...Object.keys(plainRights)].join(', ')}`
+  }
+  if (!Array.isArray(value)) return `the right '${right}' is not a list of patterns`
+  if (value.length > limits.rightPatternsMax) {
+    return `the right '${right}' has more than ${limits.rightPatternsMax} patterns`
+  }
+  for (const pattern of value as readonly unknown[]) {
+    if (typeof pattern !== 'string') return `a pattern of the right '${right}' is not a string`
+    const problem = patternProblem(pattern)
+    if (problem !== undefined) return problem
+  }
+  return undefined
+}
+
+/** Says why these patterns cannot be denied. Undefined if they can. */
+export function deniedProblem(right: string, value: unknown): string | undefined {
+  if (isPatternRight(right)) return rightProblem(right, value)
+  return `only these rights have patterns to deny: ${Object.keys(patternRights).join(', ')}`
+}
+
+/** Whether there is a name that both patterns match. */
+export function overlaps(first: string, second: string): boolean {
+  const [a, b] = [first.split('.'), second.split('.')]
+  const width = b.length + 1
+  // Pairs of positions that the same words can lead to. The loop comes to those that it adds.
+  const reached = new Set([0])
+  for (const at of reached) {
+    const [x, y] = [a[Math.floor(at / width)], b[at % width]]
+    if (x === '#' || y === '#') {
+      // A `#` ends here, or takes the next word of the other pattern.
+      if (x !== undefined) reached.add(at + width)
+      if (y !== undefined) reached.add(at + 1)
+    } else if (x !== undefined && y !== undefined && (x === y || x === '*' || y === '*')) reached.add(at + width + 1)
+  }
+  return reached.has(a.length * width + b.length)
+}
+
+/**
+ * Whether the pattern matches everything that `subject` stands for. A subject without wildcards stands for itself, so
+ * this is a plain match. A subject with `#` may be covered in a way that this does not see, such as `#.*` by `*.#`. It
+ * then counts as not covered.
+ */
+export function covers(pattern: string, subject: string): boolean {
+  if (pattern === subject || pattern === '#') return true
+  const words = pattern.split('.')
+  // Positions in the pattern that the words so far can lead to. A `#` may stand for no word, so it can be skipped.
+  let reached = skipping(words, new Set([0]))
+  for (const word of subject.split('.')) {
+    const next = new Set<number>()
+    for (const at of reached) {
+      if (words[at] === '#') next.add(at)
+      else if (words[at] === word || (words[at] === '*' && word !== '#')) next.add(at + 1)
+    }
+    reached = skipping(words, next)
+  }
+  return reached.has(words.length)
+}
+
+/** Adds the positions behind each `#` that is reached. Sets are walked in the order of insertion, new items included. */
+function skipping(words: readonly string[], reached: Set<number>): Set<number> {
+  for (const at of reached) if (words[at] === '#') reached.add(at + 1)
+  return reached
+}

@@ -1,0 +1,313 @@
+/**
+ * Writes a JavaScript value so that value-reader.ts reads the same value, or refuses it and names the place. msgpackr,
+ * which encodes all other frames, promises neither. It silently changes -0, lone surrogates, functions and promises,
+ * and the types that it reads cannot be limited for bodies alone. docs/BODIES.md has the rules for users.
+ */
+import { errorText } from '../error-text.ts'
+import { MeshError } from '../errors.ts'
+import { TokenWriter, TooManyBytes } from './token-writer.ts'
+import { binaryTypes, Extension, MapForm } from './value-types.ts'
+
+/** The deepest nesting of a value. Deeper ones could overflow the stack of the clients that read them. */
+export const DEPTH_MAX = 1000
+/** How many steps an error shows of a place that lies deep. */
+const SHOWN_STEPS = 12
+
+/**
+ * One step on the way to a value: a field's name, an element's number or an entry of a Map. Undefined adds no step,
+ * since the value replaces the one before.
+ */
+type Step = string | number | { readonly key: string | undefined; readonly entry: number } | undefined
+type Fields = Readonly<Record<string, unknown>>
+
+/** Says why a value cannot be written. The text continues a sentence that begins with the place of the value. */
+class Refusal extends Error {}
+
+/** A value that is MessagePack already. Its bytes are written as they are. */
+export class EncodedValue {
+  readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes
+  }
+}
+
+export class ValueWriter {
+  readonly #tokens = new TokenWriter()
+  /** The first `#depth` elements are the steps to the value that is being written. */
+  readonly #path: Step[] = []
+  #depth = 0
+
+  /**
+   * The result begins with `reserved` bytes (at most 5), whose content is undefined. It may share its buffer with other
+   * results. Errors call the value by `name`. Throws MeshError Validation, and PayloadTooLarge as soon as there are
+   * more than `bytesMax` bytes.
+   */
+  write(value: unknown, name: string, reserved: number, bytesMax: number): Uint8Array {
+    this.#depth = 0
+    this.#tokens.begin(reserved, bytesMax)
+    try {
+      this.#value(value)
+      return this.#tokens.end()
+    } catch (error) {
+      this.#tokens.undo()
+      if (error instanceof TooManyBytes) {
+        throw new MeshError('PayloadTooLarge', `the message has ${error.message}, above the limit of ${bytesMax}`)
+      }
+      const place = placeOf(name, this.#path.slice(0, this.#depth))
+      if (error instanceof Refusal) throw new MeshError('Validation', `${place} ${error.message}`)
+      // A getter or a toJSON of the user's has thrown an error.
+      throw new MeshError('Validation', `${place} cannot be read: ${errorText(error)}`, { cause: error })
+    }
+  }
+
+  #value(value: unknown): void {
+    switch (typeof value) {
+      case 'string':
+        return this.#tokens.string(value)
+      case 'number':
+        return this.#tokens.number(value)
+      case 'object':
+        return value === null ? this.#tokens.byte(0xc0) : this.#object(value as Fields)
+      case 'boolean':
+        return this.#tokens.byte(value ? 0xc3 : 0xc2)
+      case 'undefined':
+        return this.#tokens.extensionOfByte(Extension.undefined, 0)
+      case 'bigint':
+        return this.#bigint(value)
+      default:
+        throw new Refusal(`is a ${typeof value}`)
+    }
+  }
+
+  #object(object: Fields): void {
+    if (object instanceof Uint8Array) return this.#tokens.binary(object)
+    if (typeof object.toJSON !== 'function') {
+      if (Object.getPrototypeOf(object) === Object.prototype) return this.#fields(object)
+      if (Array.isArray(object)) return this.#array(object)
+    }
+    this.#special(object)
+  }
+
+  #fields(object: Fields): void {
+    const opened = this.#tokens.openMap()
+    const depth = this.#descend()
+    let size = 0
+    for (const key in object) {
+      if (!Object.hasOwn(object, key)) continue
+      this.#path[depth] = key
+      if (key === '__proto__') throw new Refusal('has a name that a field cannot have')
+      this.#tokens.string(key)
+      this.#value(object[key])
+      size++
+    }
+    this.#depth--
+    this.#tokens.closeMap(opened, size)
+  }
+
+  #array(array: readonly unknown[]): void {
+    const { length } = array
+    this.#tokens.arrayHeader(length)
+    const depth = this.#descend()
+    for (let i = 0; i < length; i++) {
+      this.#path[depth] = i
+      const element = array[i]
+      if (element === undefined && !(i in array)) this.#tokens.extensionOfByte(Extension.undefined, 1)
+      else this.#value(element)
+    }
+    this.#depth--
+  }
+
+  /** Writes an object that is neither plain nor an array, or that has a toJSON. */
+  #special(object: Fields): void {
+    if (ArrayBuffer.isView(object)) return this.#view(object)
+    if (object instanceof EncodedValue) return this.#tokens.encoded(object.bytes)
+    const kind = kindOf(object)
+    if (kind === 'Date' && !hasOwnFormat(object)) return this.#date(Date.prototype.getTime.call(object))
+    if (typeof object.toJSON === 'function') return this.#converted(object, object.toJSON(this.#lastKey()))
+    if (Array.isArray(object)) return this.#array(object)
+    switch (kind) {
+      case 'Map':
+        return this.#map([...Map.prototype.entries.call(object)])
+      case 'Set':
+        this.#tokens.extensionOfByte(Extension.set, 0)
+        return this.#array([...Set.prototype.values.call(object)])
+      case 'RegExp':
+        this.#tokens.extensionOfByte(Extension.regExp, 0)
+        return this.#array([object.source, object.flags])
+      case 'ArrayBuffer':
+        return this.#binary(kind, new Uint8Array(object as unknown as ArrayBuffer))
+      case 'String':
+      case 'Number':
+      case 'Boolean':
+      case 'BigInt':
+        return this.#value(Reflect.apply(unboxed[kind], object, []))
+    }
+    if (kind === 'Error' || object instanceof Error) return this.#error(object as unknown as Error)
+    const problem = contentProblem(object)
+    if (problem !== undefined) throw new Refusal(problem)
+    this.#fields(object)
+  }
+
+  /** Writes what a toJSON has returned. If an object returned itself, its fields are written, as JSON.stringify does. */
+  #converted(object: Fields, json: unknown): void {
+    if (json === object) return Array.isArray(object) ? this.#array(object) : this.#fields(object)
+    // A toJSON may return an object with another toJSON, and so on without an end. So this counts as a level too.
+    this.#path[this.#descend()] = undefined
+    this.#value(json)
+    this.#depth--
+  }
+
+  #map(entries: readonly (readonly [unknown, unknown])[]): void {
+    const hasObjects = entries.some(([key]) => typeof key === 'object' && key !== null)
+    this.#tokens.extensionOfWords(Extension.map, [hasObjects ? MapForm.pairs : MapForm.map])
+    const opened = hasObjects ? undefined : this.#tokens.openMap()
+    if (hasObjects) this.#tokens.arrayHeader(entries.length)
+    const depth = this.#descend()
+    entries.forEach(([key, value], entry) => {
+      this.#path[depth] = { key: typeof key === 'string' ? key : undefined, entry }
+      if (hasObjects) this.#tokens.arrayHeader(2)
+      this.#value(key)
+      this.#value(value)
+    })
+    this.#depth--
+    if (opened !== undefined) this.#tokens.closeMap(opened, entries.length)
+  }
+
+  #error(error: Error): void {
+    const known = ['name', 'message', 'stack', 'cause']
+    const errors = error instanceof AggregateError ? error.errors : undefined
+    if (errors !== undefined) known.push('errors')
+    const names = Object.keys(error).filter((name) => !known.includes(name))
+    // Clients of the first release read three elements. They would take the message of an AggregateError for its errors.
+    const name = errors !== undefined && error.name === 'AggregateError' ? 'Error' : error.name
+    const parts: [Step, unknown][] = [
+      ['name', name],
+      ['message', error.message],
+      ['cause', error.cause],
+    ]
+    if (names.length > 0 || errors !== undefined) {
+      parts.push([undefined, Object.fromEntries(names.map((field) => [field, (error as unknown as Fields)[field]]))])
+    }
+    if (errors !== undefined) parts.push(['errors', errors])
+    this.#tokens.extensionOfByte(Extension.error, 0)
+    this.#tokens.arrayHeader(parts.length)
+    const depth = this.#descend()
+    for (const [step, part] of parts) {
+      this.#path[depth] = step
+      if ((step === 'name' || step === 'message') && typeof part !== 'string') throw new Refusal('is not a string')
+      this.#value(part)
+    }
+    this.#depth--
+  }
+
+  /** A value that a number can hold exactly arrives as a number. */
+  #bigint(value: bigint): void {
+    if (value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER) return this.#tokens.int64(value)
+    const bytes = bytesOfBigint(value)
+    this.#tokens.extension(Extension.bigint, bytes[0]!, bytes.subarray(1))
+  }
+
+  #date(ms: number): void {
+    if (Number.isNaN(ms)) return this.#tokens.extensionOfByte(Extension.date, 0xff)
+    const seconds = Math.floor(ms / 1000)
+    const nanoseconds = (ms - 1000 * seconds) * 1_000_000
+    if (seconds < 0 || seconds > 0xffffffff) {
+      return this.#tokens.extensionOfWords(Extension.date, [nanoseconds, Math.floor(seconds / 2 ** 32), seconds])
+    }
+    this.#tokens.extensionOfWords(Extension.date, nanoseconds === 0 ? [seconds] : [4 * nanoseconds, seconds])
+  }
+
+  #view(view: ArrayBufferView): void {
+    const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
+    // The type is read from the object itself. Its constructor may be a subclass, or belong to another page.
+    const type: string = viewType.call(view) ?? 'DataView'
+    if (type === 'Uint8Array') this.#tokens.binary(bytes)
+    else this.#binary(type, bytes)
+  }
+
+  #binary(type: string, bytes: Uint8Array): void {
+    const code = binaryTypes.indexOf(type)
+    if (code < 0) throw new Refusal(`is a ${type}, which other clients cannot read`)
+    this.#tokens.extension(Extension.binary, code, bytes)
+  }
+
+  /** Goes one level deeper. Returns the position in the path for the next step. */
+  #descend(): number {
+    if (this.#depth === DEPTH_MAX) throw new Refusal(`lies deeper than ${DEPTH_MAX} levels; does it contain itself?`)
+    return this.#depth++
+  }
+
+  #lastKey(): string {
+    const step = this.#depth === 0 ? undefined : this.#path[this.#depth - 1]
+    return typeof step === 'object' || step === undefined ? '' : String(step)
+  }
+}
+
+const viewType = Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), Symbol.toStringTag)!.get!
+const unboxed = {
+  String: String.prototype.valueOf,
+  Number: Number.prototype.valueOf,
+  Boolean: Boolean.prototype.valueOf,
+  BigInt: BigInt.prototype.valueOf,
+}
+
+/** What the language calls this kind of object, wherever the object comes from: `Map`, `Date`, `Promise`. */
+function kindOf(object: object): string {
+  return Object.prototype.toString.call(object).slice(8, -1)
+}
+
+/** Whether this is an instance of a subclass of Date that has its own toJSON. */
+function hasOwnFormat(date: Fields): boolean {
+  return !Object.hasOwn(Object.getPrototypeOf(date), 'getTime') && date.toJSON !== Date.prototype.toJSON
+}
+
+/**
+ * Says why the content of an object cannot be seen. The content is the object's fields, unless only its methods can
+ * reach it.
+ */
+function contentProblem(object: Fields): string | undefined {
+  if (typeof object.then === 'function') return 'is a promise; wait for its result'
+  if (Object.keys(object).length > 0) return undefined
+  for (let at = Object.getPrototypeOf(object); at !== null; at = Object.getPrototypeOf(at)) {
+    const isLast = Object.getPrototypeOf(at) === null
+    const members = Reflect.ownKeys(at).filter((name) => name !== 'constructor')
+    if (!isLast && members.length > 0) return `is a ${nameOf(object)}, which shows no fields and has no toJSON`
+  }
+  return undefined
+}
+
+function nameOf(object: Fields): string {
+  const kind = kindOf(object)
+  const type = object.constructor
+  return kind === 'Object' && typeof type === 'function' && type.name !== '' ? type.name : kind
+}
+
+/** Two's complement in as few bytes as possible, the highest byte first. */
+function bytesOfBigint(value: bigint): Uint8Array {
+  const isNegative = value < 0n
+  let digits = (isNegative ? ~value : value).toString(16)
+  if (digits.length % 2 === 1) digits = `0${digits}`
+  // The highest bit is the sign.
+  if (digits.charCodeAt(0) >= 0x38) digits = `00${digits}`
+  const bytes = new Uint8Array(digits.length / 2)
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16)
+    bytes[i] = isNegative ? ~byte : byte
+  }
+  return bytes
+}
+
+/** The place of a value, for errors: `body.items[3].done`. */
+export function placeOf(name: string, path: readonly Step[]): string {
+  const texts = path
+    .filter((step) => step !== undefined)
+    .map((step) => {
+      if (typeof step === 'number') return `[${step}]`
+      if (typeof step === 'string')
+        return /^[\p{ID_Start}$_][\p{ID_Continue}$]*$/u.test(step) ? `.${step}` : `[${JSON.stringify(step)}]`
+      return step.key !== undefined ? `.get(${JSON.stringify(step.key)})` : `[entry ${step.entry}]`
+    })
+  const shown = texts.length > SHOWN_STEPS ? [...texts.slice(0, SHOWN_STEPS), '…'] : texts
+  return `${name}${shown.join('')}`
+}
