@@ -25,7 +25,7 @@ import { HttpDoor } from './listeners/http-listener.ts'
 import { HttpPort } from './listeners/http-port.ts'
 import { HttpPublisher } from './listeners/http-publisher.ts'
 import { localSockets } from './listeners/in-process-socket.ts'
-import type { Door } from './listeners/listener.ts'
+import type { Listener } from './listeners/listener.ts'
 import { OriginGuard } from './listeners/origin-guard.ts'
 import { PeerDoor } from './listeners/peer-listener.ts'
 import type { Logger } from './logging/logger.ts'
@@ -61,7 +61,7 @@ export interface NodeExtras {
   /** Default: the real file system. */
   readonly files?: Files
   /** Further ways into the node. */
-  readonly doors?: (node: Node) => readonly Door[]
+  readonly doors?: (node: Node) => readonly Listener[]
 }
 
 /** What a start makes before there is a node. */
@@ -76,7 +76,7 @@ interface NodeParts {
   readonly repeatedLines: RepeatedLines
   /** Undefined: the node does not speak TLS. */
   readonly certificates: Certificates | undefined
-  readonly doors: (node: Node) => readonly Door[]
+  readonly doors: (node: Node) => readonly Listener[]
 }
 
 export class Node {
@@ -97,7 +97,7 @@ export class Node {
   readonly #mesh: Mesh
   readonly #core: NodeCore
   readonly #port: HttpPort
-  readonly #doors: readonly Door[]
+  readonly #doors: readonly Listener[]
   readonly #amqpDoor: AmqpDoor | undefined
   readonly #httpPublisher = new HttpPublisher((signal) => {
     return this.connect({ name: 'http', logger: false, signal })

@@ -8,13 +8,13 @@ import type { NodeConfig } from '../config/config.ts'
 import { fault, type Gateway } from '../gateway/gateway.ts'
 import { refuseUpgrade, WebFrameSocket } from '../net/frame-socket.ts'
 import type { HttpPort } from './http-port.ts'
-import type { Door } from './listener.ts'
+import type { Listener } from './listener.ts'
 import { OriginGuard } from './origin-guard.ts'
 
 /** A frame that is a little too large gets a coded fault, which says why. A larger one ends the socket at once. */
 const CLIENT_FRAME_BYTES_MAX = limits.frameBytesMax + 64 * 1024
 
-export class ClientDoor implements Door {
+export class ClientDoor implements Listener {
   readonly #config: NodeConfig
   readonly #gateway: Pick<Gateway, 'adopt' | 'connections'>
   readonly #origins: OriginGuard

@@ -1,9 +1,9 @@
 /** The door for people, probes and operators: plain HTTP (admin/http.ts). */
 import { type AdminOptions, type AdminSource, createAdminHandler, Dashboard } from '../admin/index.ts'
 import type { HttpPort } from './http-port.ts'
-import type { Door } from './listener.ts'
+import type { Listener } from './listener.ts'
 
-export class HttpDoor implements Door {
+export class HttpDoor implements Listener {
   readonly #source: AdminSource
   readonly #options: AdminOptions
 

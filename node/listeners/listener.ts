@@ -4,7 +4,7 @@
  */
 import type { HttpPort } from './http-port.ts'
 
-export interface Door {
+export interface Listener {
   /**
    * Lets callers in: at the node's port, which opens when all doors have started, or at a port of the door's own.
    * Rejects with MeshError when that port cannot be opened.

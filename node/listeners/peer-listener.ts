@@ -8,9 +8,9 @@ import { PEER_MESSAGE_BYTES_MAX } from '../peers/link.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import { PeerFrameSocket, type PeerSurroundings } from '../peers/peer-sockets.ts'
 import type { HttpPort } from './http-port.ts'
-import type { Door } from './listener.ts'
+import type { Listener } from './listener.ts'
 
-export class PeerDoor implements Door {
+export class PeerDoor implements Listener {
   readonly #mesh: Pick<Mesh, 'accept'>
   readonly #surroundings: PeerSurroundings
   readonly #server = new WebSocketServer({

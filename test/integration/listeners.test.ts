@@ -3,7 +3,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import { expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
-import type { Door } from '../../node/listeners/listener.ts'
+import type { Listener } from '../../node/listeners/listener.ts'
 import { Node } from '../../node/server.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -13,7 +13,7 @@ import { freePorts, realDiskFolder } from '../support/place.ts'
  * `pub TOPIC TEXT` is answered with `ok` when the message is confirmed. After `sub TOPIC`, each message comes as
  * `msg TOPIC TEXT`.
  */
-class LineDoor implements Door {
+class LineDoor implements Listener {
   readonly #node: Node
   readonly #port: number
   readonly #sockets = new Set<Socket>()

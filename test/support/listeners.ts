@@ -1,7 +1,7 @@
 /** Opens a port on loopback that has doors but no node behind them. */
 
 import { HttpPort } from '../../node/listeners/http-port.ts'
-import type { Door } from '../../node/listeners/listener.ts'
+import type { Listener } from '../../node/listeners/listener.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 
 export interface OpenDoors {
@@ -10,7 +10,7 @@ export interface OpenDoors {
 }
 
 /** `port` may be 0 for any free port. */
-export async function openDoors(port: number, ...doors: readonly Door[]): Promise<OpenDoors> {
+export async function openDoors(port: number, ...doors: readonly Listener[]): Promise<OpenDoors> {
   const http = new HttpPort({ headersTimeoutMs: 5_000, logger: silentLogger })
   for (const door of doors) await door.start(http)
   await http.listen({ host: '127.0.0.1', port })

@@ -9,7 +9,7 @@ import { packageVersion } from '../../base/version.ts'
 import { formatHostPort, type HostPort } from '../../config/address.ts'
 import type { NodeConfig } from '../../config/config.ts'
 import type { FarEnd } from '../../listeners/in-process-socket.ts'
-import type { Door } from '../../listeners/listener.ts'
+import type { Listener } from '../../listeners/listener.ts'
 import { refuseWith } from '../../listeners/tls-required.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
 import { TlsGate } from '../../net/tls/tls-gate.ts'
@@ -51,7 +51,7 @@ export interface AmqpDoorOptions {
   readonly isFull: () => boolean
 }
 
-export class AmqpDoor implements Door {
+export class AmqpDoor implements Listener {
   readonly #options: AmqpDoorOptions
   readonly #server: Server
   readonly #sockets = new Set<Socket>()

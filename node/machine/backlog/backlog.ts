@@ -14,7 +14,7 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
-import type { Pace } from '../base/rate-limiter.ts'
+import type { RateLimiter } from '../base/rate-limiter.ts'
 import type { DeadLetterLines } from './dead-letter-lists.ts'
 import type { KeyGroup } from './key-group.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
@@ -413,7 +413,7 @@ export class Backlog {
   }
 
   /** Takes over a key from a checkpoint. Its messages follow. */
-  restoreKey(key: string, turn: number, pace: Pace | undefined): void {
+  restoreKey(key: string, turn: number, pace: RateLimiter | undefined): void {
     this.#keys().addKey(key, turn, pace)
   }
 

@@ -1,6 +1,6 @@
 /** The messages of a queue that have the same key. keyed-messages.ts takes care of them, and key-round-robin.ts of their order. */
 
-import type { Pace } from '../base/rate-limiter.ts'
+import type { RateLimiter } from '../base/rate-limiter.ts'
 import type { MessageRun } from './order-key.ts'
 
 /** The messages with one key. The key is remembered while it has messages, is busy, or is held to a rate. */
@@ -11,7 +11,7 @@ export class KeyGroup {
   /** Messages that are delivered, wait for their retry, or must be handed out alone. */
   busy = 0
   /** Undefined if no rate applies, or if the key was not used for long enough. */
-  pace: Pace | undefined
+  pace: RateLimiter | undefined
   /** Messages that wait for this key only. */
   length = 0
   /** The first messages, while there are some. */

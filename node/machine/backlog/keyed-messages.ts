@@ -8,7 +8,7 @@
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import { Heap } from '../base/heap.ts'
 import { InvariantError } from '../base/invariant-error.ts'
-import { Pace } from '../base/rate-limiter.ts'
+import { RateLimiter } from '../base/rate-limiter.ts'
 import { KeyGroup } from './key-group.ts'
 import { KeyTurns } from './key-round-robin.ts'
 import { expiresMs, type History, isSameHistory } from './message-metadata.ts'
@@ -191,7 +191,7 @@ export class KeyedMessages {
     group.turn = turn
     group.busy++
     if (rate !== undefined) {
-      group.pace ??= new Pace()
+      group.pace ??= new RateLimiter()
       group.pace.use(1, rate, nowMs)
       this.#looks.put(group)
     }
@@ -298,7 +298,7 @@ export class KeyedMessages {
   }
 
   /** Remembers a key without messages. */
-  addKey(key: string, turn: number, pace?: Pace): KeyGroup {
+  addKey(key: string, turn: number, pace?: RateLimiter): KeyGroup {
     const group = new KeyGroup(key, turn)
     group.pace = pace
     this.#keys.set(key, group)

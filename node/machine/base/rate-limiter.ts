@@ -18,7 +18,7 @@ export interface Burst {
   readonly count: number
 }
 
-export class Pace {
+export class RateLimiter {
   #bursts: Burst[]
   /** True while nothing may be handed out. It ends when somebody looks at `lookMs` or later. */
   isResting: boolean

@@ -8,7 +8,7 @@
  */
 import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
-import type { Pace } from '../base/rate-limiter.ts'
+import type { RateLimiter } from '../base/rate-limiter.ts'
 import type { References } from '../entry/live-messages.ts'
 import { nextInTurn, takersOf } from '../state/consumer-ring.ts'
 import {
@@ -159,7 +159,7 @@ export class Capture {
   #keyRows(): Rows[] {
     const keys = new TableRows(Section.keys, 4, 0, 1)
     const bursts = new TableRows(Section.bursts, 5)
-    const put = (queue: Queue, key: number, pace: Pace | undefined) => {
+    const put = (queue: Queue, key: number, pace: RateLimiter | undefined) => {
       for (const { fromMs, untilMs, count } of pace?.bursts ?? []) {
         bursts.row()
         for (const value of [queue.id, key, fromMs, untilMs, count]) bursts.put(value)

@@ -12,7 +12,7 @@ import { isBehind, type MessageRun } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
 import { EntrySet } from '../base/index-set.ts'
 import type { Run } from '../base/ranges.ts'
-import { type Burst, Pace } from '../base/rate-limiter.ts'
+import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
 import { restoreTtl } from '../delivery/ttl.ts'
 import { countSettings } from '../lifecycle/queues.ts'
@@ -257,12 +257,12 @@ export class Restoration {
   }
 
   /** Makes the pace of the queue, or of the next one of its keys. Its bursts follow. */
-  #pace(queue: Queue, isResting: boolean, lookMs: number): Pace | undefined {
+  #pace(queue: Queue, isResting: boolean, lookMs: number): RateLimiter | undefined {
     const all = this.#bursts.get(queue) ?? []
     this.#bursts.set(queue, all)
     const bursts: Burst[] = []
     all.push(bursts)
-    return lookMs === Number.POSITIVE_INFINITY ? undefined : new Pace(bursts, isResting, lookMs)
+    return lookMs === Number.POSITIVE_INFINITY ? undefined : new RateLimiter(bursts, isResting, lookMs)
   }
 
   #burst(from: ChunkReader): void {

@@ -2,7 +2,7 @@
  * How the messages of a queue are shared out: the settings `perKey`, `rate` and `singleActive`. Backlog and credit need them
  * for each message, so they are looked up once, when they change.
  */
-import { Pace } from '../base/rate-limiter.ts'
+import { RateLimiter } from '../base/rate-limiter.ts'
 import { settingText } from '../base/setting-text.ts'
 import { type Queue, type Shares, type State, settingOf } from './state.ts'
 
@@ -46,7 +46,7 @@ export function roomOf({ shares, pace }: Queue, nowMs: number): number {
 export function countHandedOut(state: State, queue: Queue, count: number): void {
   const rate = queue.shares?.rate
   if (rate === undefined) return
-  queue.pace ??= new Pace()
+  queue.pace ??= new RateLimiter()
   queue.pace.use(count, rate, state.timeMs)
 }
 

@@ -18,7 +18,7 @@ import { Backlog } from '../backlog/backlog.ts'
 import { OpenDeliveries } from '../backlog/unacked.ts'
 import { Fifo } from '../base/fifo.ts'
 import type { Runs } from '../base/ranges.ts'
-import type { Pace } from '../base/rate-limiter.ts'
+import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, TimerHeap } from '../base/timers.ts'
 import { DedupIds } from './dedup-ids.ts'
@@ -283,7 +283,7 @@ export class Queue {
   /** Follow from the settings. Undefined for most queues. Only `applyShares` writes them. */
   shares: Shares | undefined
   /** Holds the queue to its rate. Undefined if it has none, or was not used for long enough. */
-  pace: Pace | undefined
+  pace: RateLimiter | undefined
   unsettled = 0
   /** Consumers with a pending return. */
   returning = 0
