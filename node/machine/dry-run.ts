@@ -1,7 +1,7 @@
 /**
- * Tries commands on a copy of what is set up: queues, exchanges, bindings, overrides and users, without any message. An
- * import of definitions learns by it whether the cluster would refuse a part, before it changes anything. The commands
- * themselves decide, so no rule is written twice.
+ * Applies commands to a copy of the definitions: queues, exchanges, bindings, overrides and users, without any message.
+ * An import of definitions uses it to learn whether the cluster would reject a part, before it changes anything. The
+ * real command handlers run, so no rule is written twice.
  */
 
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
@@ -16,7 +16,7 @@ import { Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
 import { Queue, Session, State } from './state/state.ts'
 
-/** The commands that set something up. */
+/** The commands that create or change definitions. */
 const COMMANDS: readonly unknown[] = [
   'configureQueue',
   'bind',
@@ -35,8 +35,8 @@ export class DryRun {
   }
 
   /**
-   * Makes the copy, and yields after each row. The cluster may work on in between: like every later change, that may
-   * make the result wrong.
+   * Makes the copy, and yields after each row. The state may change in between. Like any later change, that may make
+   * the result wrong.
    */
   static *of(state: State, session: Session): Generator<undefined, DryRun> {
     const run = new DryRun(session)

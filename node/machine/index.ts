@@ -1,4 +1,4 @@
-/** The only door of the queue machine. */
+/** The public interface of the state machine. Other folders import only this file. */
 export { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
 export type { Death } from './backlog/message-metadata.ts'
 export { EntrySet } from './base/index-set.ts'

@@ -1,10 +1,9 @@
 /**
- * What is true of every state between two entries: the invariants of the machine, each with a number, a sentence and a check. Comments and
- * messages cite them by number, so a number is never given to another sentence.
+ * The invariants that hold for every state between two entries, each with a number, a sentence and a check. Comments
+ * and messages cite them by number, so numbers are never reused.
  *
- * Tests and simulators call `Machine.brokenInvariants` after each entry. The check walks the whole state, so nodes do not run it.
- *
- * Never: a change of the state.
+ * Tests and simulators call `Machine.brokenInvariants` after each entry. The check scans the whole state, so nodes do
+ * not run it. A check must never change the state.
  */
 import { defaults } from '../../wire/limits.ts'
 import { hasKey } from './backlog/keyed-messages.ts'
@@ -21,7 +20,7 @@ import { type Consumer, inForce, Queue, queuedCopies, type Session, type State }
 interface Invariant {
   readonly number: number
   readonly sentence: string
-  /** Names what breaks it. */
+  /** Yields a description of each object that violates the invariant. */
   readonly breaches: (state: State) => Iterable<string>
 }
 
@@ -146,7 +145,7 @@ export const invariants: readonly Invariant[] = [
         const runs = delivered.get(queue) ?? []
         const waiting: MessageRun[] = []
         const { lines, keyed, suspects, delayed } = queue.backlog.capture()
-        // Delayed messages that have not joined have no place yet.
+        // Delayed messages that are not enqueued yet have no position in the queue.
         for (const messages of [...lines.map(({ returned }) => returned), ...suspects, delayed]) {
           while (messages !== undefined && messages.length > 0) runs.push(messages.take())
         }
@@ -187,7 +186,8 @@ export const invariants: readonly Invariant[] = [
         const takers = new Set<Consumer>()
         for (const first of turnsOf(queue)) {
           for (let next: Consumer | undefined = first; next !== undefined && !takers.has(next); next = next.next) {
-            // A boot that is over detaches its sessions one by one. Until then their consumers may still take turns.
+            // The sessions of an ended boot are detached one by one. Until then their consumers may still be in their
+            // rings.
             if (
               next.queue !== queue ||
               next.priority !== first.priority ||
@@ -243,7 +243,7 @@ export const invariants: readonly Invariant[] = [
       'a timer runs when the first delayed message of a queue is due, and no later than the first deadline of a consumer. Only a pause has a timer for its end',
     *breaches({ consumers, queues, timeMs, clockMs }) {
       for (const queue of queues.values()) {
-        // A timer that has more to do than one run may touch goes on a millisecond later.
+        // A timer with more work than one run allows continues a millisecond later.
         const isLate = queue.backlog.dueMs <= timeMs && queue.release.atMs <= timeMs + 1
         if (queue.release.atMs !== queue.backlog.dueMs && !isLate) yield nameOf(queue)
         if (queue.expiry.atMs > Math.max(queue.backlog.expiresMs, timeMs + 1)) yield nameOf(queue)
@@ -444,7 +444,7 @@ export const invariants: readonly Invariant[] = [
         characters += name.length
       }
       if (size !== dedup.size || characters !== dedup.characters) yield `${dedup.size} ids, not ${size}`
-      // A timer that has more to do than one run may touch goes on a millisecond later.
+      // A timer with more work than one run allows continues a millisecond later.
       const isLate = dedup.dueMs <= timeMs && forgetting.atMs <= timeMs + 1
       if (forgetting.atMs !== dedup.dueMs && !isLate) yield `a timer that runs at ${forgetting.atMs}`
     },
@@ -503,7 +503,7 @@ function groupOf({ history }: MessageRun): string | number {
   return history.key === undefined ? history.priority : `key ${history.key}`
 }
 
-/** Each invariant that the state breaks, with its first breach, as one line. */
+/** Returns one line for each violated invariant, with its first violation. */
 export function brokenInvariants(state: State): string[] {
   const broken: string[] = []
   for (const { number, sentence, breaches } of invariants) {
@@ -515,7 +515,7 @@ export function brokenInvariants(state: State): string[] {
   return broken
 }
 
-/** Consumers that are there, and ended ones whose deliveries have not returned yet. */
+/** Live consumers, and ended ones whose deliveries are not requeued yet. */
 function consumersOf({ consumers, work }: State): Set<Consumer> {
   const all = new Set(consumers.values())
   for (const item of work) if (item.type === 'return') all.add(item.about)

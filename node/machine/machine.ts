@@ -1,9 +1,9 @@
 /**
- * The queue machine: applies log entries to the state and says, as values, what the nodes shall do. The only class that the rest
- * of the node sees; what a frame does is in the files it calls.
+ * The replicated state machine: applies log entries to the state, and returns the effects that the nodes must perform.
+ * It is the only class that the rest of the node uses. The handlers of frames are in apply/.
  *
- * Deterministic: time, order and ids come from the log, decoding is total, bad bytes are a rejection (traps 31–42). Never: a clock,
- * dice, a socket, a promise, the body of a message.
+ * It is deterministic: time, order and ids come from the log, decoding never throws, and invalid bytes cause a
+ * rejection (traps 31–42). It uses no clock, randomness, socket or promise, and retains no message body.
  */
 import { FrameKind, LOG_FRAME_VERSION, logHeader } from '../../wire/frame.ts'
 import type { Definitions, ExchangeRow, ExchangeState, QueueConsumer } from '../../wire/frames/session.ts'
@@ -80,8 +80,8 @@ export class Machine {
   }
 
   /**
-   * Applies the entry at `index`, which is above every one before. Whatever the bytes, it does not throw; an entry that does not
-   * decode has no effect, a frame that does not is refused alone. `data` is not kept.
+   * Applies the entry at `index`, which must be above all earlier indexes. No content makes it throw: an entry that
+   * does not decode has no effect, and a frame that does not decode is rejected alone. `data` is not retained.
    */
   apply(index: number, _term: number, data: Uint8Array): Effect[] {
     const state = this.#state
@@ -113,12 +113,15 @@ export class Machine {
     return this.#lastStep?.used
   }
 
-  /** The rules that hold. */
+  /** The machine version in effect. */
   get version(): number {
     return this.#state.machineVersion
   }
 
-  /** From the next entry on these rules hold. A membership entry says so, hence on each replica at the same index. Throws on rules that this program lacks. */
+  /**
+   * Raises the machine version, from the next entry on. A membership entry triggers it, so each replica switches at the
+   * same index. Throws if this build does not know the version.
+   */
   raise(version: number): void {
     if (version > MACHINE_VERSION) {
       const known = `this program knows up to ${MACHINE_VERSION}`
@@ -152,8 +155,8 @@ export class Machine {
   }
 
   /**
-   * The machine time at which an `advance` is due; undefined: none. While work of former entries is left it is now, so that
-   * whoever proposes `advance` until it is in the future leaves nothing undone.
+   * The machine time at which an `advance` is due; undefined: none. While earlier entries have left work, it is the
+   * current time. So a leader that proposes `advance` until the result is in the future completes all work.
    */
   nextTimerMs(): number | undefined {
     const { work, unassigned, timers, waits, timeMs } = this.#state
@@ -187,7 +190,7 @@ export class Machine {
     }
   }
 
-  /** The latest boot of each node. `lost`: the leader lost sight of it, and nothing was attached to it since. */
+  /** The latest boot of each node. `lost`: the leader lost contact with it, and no session was attached to it since. */
   *bootsOf(): IterableIterator<Boot & { readonly lost: boolean }> {
     for (const { node, bootId, lost } of this.#state.boots.values()) yield { node, bootId, lost }
   }
@@ -202,12 +205,12 @@ export class Machine {
     return detachedListenersOf(this.#state, topic)
   }
 
-  /** Who gets messages and requests on the topic, and by which patterns. */
+  /** The queues and responders that get messages and requests on the topic, and by which patterns. */
   destinations(topic: string): Destinations {
     return destinationsOf(this.#state, topic)!
   }
 
-  /** Who gets a message that is published to an exchange. Undefined: there is no such exchange. */
+  /** The queues that get a message that is published to an exchange. Undefined: there is no such exchange. */
   destinationsFrom(message: ExchangeMessage, key: string): Destinations | undefined {
     return destinationsOf(this.#state, key, message)
   }
@@ -226,7 +229,7 @@ export class Machine {
     return queue === undefined ? undefined : statsOf(this.#state, queue)
   }
 
-  /** The same without the bindings. */
+  /** The statistics of the queue without its bindings. */
   queueFigures(name: string): QueueFigures | undefined {
     const queue = this.#state.queues.get(name)
     return queue === undefined ? undefined : figuresOf(this.#state, queue)
@@ -249,12 +252,12 @@ export class Machine {
     return queue !== undefined && queue.bindings.size > 0 && this.#state.bindings.match(topic).has(queue)
   }
 
-  /** How many dead letters the queue has, by origin and reason. Not those that a consumer holds, or that have a delay. */
+  /** The number of ready dead letters in the queue, by origin and reason. */
   deadLetters(name: string): readonly DeadLetterCount[] {
     return this.#state.queues.get(name)?.backlog.deadLetters?.counts() ?? []
   }
 
-  /** Returns the first messages that no consumer holds, at most `most`, and leaves them where they are. */
+  /** Returns the first ready messages, at most `most`, without taking them. */
   peek(name: string, most: number, filter?: DeadLetterFilter): PeekedMessages | undefined {
     const queue = this.#state.queues.get(name)
     return queue === undefined ? undefined : peek(queue, most, filter)
@@ -268,7 +271,7 @@ export class Machine {
 
   /**
    * Finds the queues that have the message at this position of an entry, as of the first call of `next`. Each further
-   * call looks at some thousands of messages more.
+   * call scans a few thousand messages.
    */
   find(index: number, position: number): Generator<undefined, MessageCopy[]> {
     return findCopies(this.#state, index, position)
@@ -280,7 +283,9 @@ export class Machine {
     return queue === undefined ? undefined : consumersOf(queue, most)
   }
 
-  /** What is set up: the first queues after the one of this name, and with the very first ones settings and users. */
+  /**
+   * Returns a page of definitions: the queues after the one of this name. The first page also has settings and users.
+   */
   definitions(after: string, most: number): Definitions {
     return definitionsOf(this.#state, after, most)
   }
@@ -327,7 +332,7 @@ export class Machine {
     return this.#state.users.withToken(digest)
   }
 
-  /** How much the user has of what quotas count. */
+  /** The user's current usage of each quota. */
   usage(user: string): QuotaUsage {
     return usageOf(this.#state, user)
   }
@@ -337,7 +342,7 @@ export class Machine {
     return this.#state.queues.get(queue)?.owner?.id
   }
 
-  /** Whether the queue is there to get the dead letters of others. */
+  /** Whether the queue is the dead-letter queue of other queues. */
   keepsDeadLetters(queue: string): boolean {
     return keepsDeadLetters(this.#state, queue)
   }
@@ -349,12 +354,15 @@ export class Machine {
     return sources.map((queue) => queue.name)
   }
 
-  /** Whether the user may have the dead letters that came from the queue `origin`, wherever they wait. */
+  /** Whether the user may access the dead letters that came from the queue `origin`, in whichever queue they are. */
   mayHaveDeadLettersOf(user: string, origin: string, formerOwner?: string): boolean {
     return mayHaveDeadLettersOf(this.#state, user, origin, formerOwner)
   }
 
-  /** Copies what is set up, a row for each call of `next`, to try commands of the session. Undefined: it has ended. */
+  /**
+   * Copies the definitions, a row for each call of `next`, for a dry run of the session's commands. Undefined: the
+   * session has ended.
+   */
   dryRun(id: number): Generator<undefined, DryRun> | undefined {
     const session = this.#state.sessions.get(id)
     return session && DryRun.of(this.#state, session)
@@ -365,12 +373,12 @@ export class Machine {
     return hashState(this.#state)
   }
 
-  /** What is wrong with the state, by the list in invariants.ts; empty when all is well. Walks the whole state, like `stateHash`. */
+  /** The violated invariants (invariants.ts), normally none. Scans the whole state, like `stateHash`. */
   brokenInvariants(): string[] {
     return brokenInvariants(this.#state)
   }
 
-  /** Captures the state as of the last entry applied; encoding it is for later, whatever is applied meanwhile. */
+  /** Captures the state as of the last applied entry. It can be encoded later, while further entries are applied. */
   checkpoint(): MachineCheckpoint {
     return new MachineCheckpoint(this.#state, this.#group)
   }
@@ -405,7 +413,7 @@ export class Machine {
     const { timeMs, wallMs, clockMs } = state
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
     state.appliedIndex = first
-    // Entries do a bounded amount of this work each.
+    // Each entry does a bounded amount of this work.
     while (state.work.length > 0 || state.unassigned.length > 0) this.apply(state.appliedIndex + 1, 0, advance)
     state.boots.clear()
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)
@@ -413,14 +421,17 @@ export class Machine {
   }
 
   /**
-   * What the sessions attached to this boot must be told when the machine was restored: for each of them `resumed`, then its open deliveries.
-   * To be used up before the next entry is applied.
+   * The effects for the sessions attached to this boot after a restore: for each session `resumed`, then its unacked
+   * deliveries. Consume the iterator before the next entry is applied.
    */
   resume(node: string, bootId: number): IterableIterator<Effect> {
     return resumeEffects(this.#state, node, bootId)
   }
 
-  /** What that session has open, as deliver effects; nothing when it is not attached. To be used up before the next entry is applied. */
+  /**
+   * The session's unacked deliveries as deliver effects; none if it is not attached. Consume them before the next entry
+   * is applied.
+   */
   owed(session: number): Iterable<Effect> {
     const known = this.#state.sessions.get(session)
     return known === undefined ? [] : owedEffects(known)

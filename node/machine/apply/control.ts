@@ -1,6 +1,7 @@
 /**
- * Applies control frames: one sequenced command of a client each. A command is judged once, under its sequence, and always has an outcome: a
- * rejection, a result, or plain success, which alone is not kept. What each command does is in commands/.
+ * Applies control frames, each with one sequenced command of a client. A command is applied once, under its sequence,
+ * and always has an outcome: a rejection, a result, or plain success. Only plain success is not retained. The commands
+ * themselves are in commands/.
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { auditOf } from '../commands/audit.ts'
@@ -32,7 +33,8 @@ export function applyControl(
   forgetSeen(step.state, session, logHeader.seen(view, at))
   const expected = session.lastSequence + 1
   if (sequence < expected) {
-    // What was kept, or plain success. Told even when the client has seen more: the sender's node waits for an effect of each frame.
+    // A duplicate gets the retained outcome, or plain success. It is sent even if the client has seen it, since the
+    // sender's node waits for an effect of each frame.
     tell(step, to, session.outcomes.get(sequence) ?? { sequence })
     return
   }
@@ -42,7 +44,7 @@ export function applyControl(
     return
   }
   session.lastSequence = sequence
-  // What came before the command in this entry must have had its effect.
+  // Earlier frames of this entry must have taken full effect before the command.
   settleArrivals(step)
   const command = commandOf(step, fields.type)
   const report = auditOf(step, session, to, fields)

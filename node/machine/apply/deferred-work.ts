@@ -1,14 +1,14 @@
 /**
- * Unfinished work: what frames and timers begin and one entry may be too small for. It is done in the order in which it began, right after the frame
- * that began it. It stops at the entry's bound, so that no detach or deletion, however large, stalls a replica. While some is left, the machine asks
- * for the next entry at once (`Machine.nextTimerMs`).
+ * Deferred work: work that a frame or timer starts and that may be too large for one entry. It runs in FIFO order,
+ * directly after the frame that started it. It stops at the entry's budget, so that no detach or deletion, however
+ * large, stalls a replica. While work remains, the next entry is due at once (`Machine.nextTimerMs`).
  */
 import { cancelConsumer, finishReturn } from '../lifecycle/consumers.ts'
 import { deleteNextExclusive, detachNext } from '../lifecycle/sessions.ts'
 import type { Step } from '../state/apply-context.ts'
 import type { Queue, SubjectOf, Work, WorkType } from '../state/state.ts'
 
-/** Does one unit of each kind of work and pays for it with `step.work`. Returns whether there is more to do. */
+/** Each rule does one unit of work and charges it to `context.work`. Returns whether there is more to do. */
 const rules: { readonly [T in WorkType]: (step: Step, about: SubjectOf<T>) => boolean } = {
   return(step, consumer) {
     step.work -= 1 + finishReturn(step, consumer)

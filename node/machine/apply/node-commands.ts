@@ -1,6 +1,6 @@
 /**
- * Applies node frames: what nodes ask about sessions and time (entry/node-command.ts). One that does not decode has no effect, unless it can
- * be told who asked for an attachment.
+ * Applies node frames: the nodes' commands about sessions and time (entry/node-command.ts). An invalid command has no
+ * effect, except that an identifiable requester of an attachment gets a rejection.
  */
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
@@ -28,7 +28,7 @@ const commands: Readonly<Record<NodeCommand['type'], (step: Step, fields: Fields
   detach,
   nodeStarted,
   nodeLost: (step, fields) => isBoot(fields) && loseBoot(step, fields.node, fields.bootId),
-  // Its stamp is all that it says, and the entry has brought that.
+  // Only the stamp of its entry matters, and that is applied already.
   advance: () => {},
 }
 

@@ -1,8 +1,7 @@
 /**
- * Applies publish frames. Most of the machine's work is here, so the cost must be low: it grows with the number of
- * frames and of runs of messages with the same topic. Each entry has a bound for the cost of its runs. When a frame
- * reaches this bound, its other messages are not judged. To their sender this looks like a gap, and the sender repeats
- * them.
+ * Applies publish frames. This is the machine's hot path: its cost grows with the number of frames and of runs of
+ * messages with the same topic. Each entry has a routing budget for its runs. When a frame exhausts it, the remaining
+ * messages are not applied. Their sender sees a gap, and sends them again.
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, readPublishFrame } from '../../../wire/frames/publish.ts'
@@ -33,8 +32,8 @@ import type { Queue, Route, Session } from '../state/state.ts'
 import { applyTransaction, refuseTransaction } from './transaction.ts'
 
 /**
- * Judges each message of a frame by itself. A repeated message is skipped, and a message with a bad topic is refused.
- * Every other message goes to all queues that are bound to its topic.
+ * Applies each message of a frame separately. A repeated message is skipped, and a message with an invalid topic is
+ * rejected. Every other message goes to all queues that are bound to its topic.
  */
 export function applyPublish(
   step: Step,
@@ -56,8 +55,8 @@ export function applyPublish(
 }
 
 /**
- * Refuses every message of a publish frame with the frame's code. The leader writes such frames when there is no room
- * on the disks.
+ * Rejects every message of a publish frame with the frame's code. The leader writes such frames when the disks are
+ * full.
  */
 export function applyRefusedPublish(
   step: Step,
@@ -78,8 +77,8 @@ export function applyRefusedPublish(
 }
 
 /**
- * Repeats the outcomes of messages that were judged before, judges the others, and confirms them. `judge` returns the
- * number of the first message that it did not judge. `count` is undefined if the frame cannot be decoded.
+ * Resends the outcomes of messages that were applied before, applies the others, and confirms them. `apply` returns the
+ * number of the first message that it did not apply. `count` is undefined if the frame cannot be decoded.
  */
 function judgeFrame(
   step: Step,
@@ -142,8 +141,8 @@ function publishFrom(step: Step, session: Session, to: Attachment, frame: Publis
 }
 
 /**
- * Judges messages that follow each other and go the same way. They have all attributes in common, but for key, priority and
- * `dedupId`. Returns the number of the first one that was not judged.
+ * Applies consecutive messages with the same route. They have all attributes in common, except key, priority and
+ * `dedupId`. Returns the number of the first one that was not applied.
  */
 function publishRun(
   step: Step,
@@ -159,7 +158,7 @@ function publishRun(
   const topic = frame.topic(frame.topicNumber(from))
   const attributes = frame.commonAttributesOf(from)
   const unfit = refusalOf(state, way, topic, attributes)
-  // A full queue may have room for the next message and not for this one. Delayed messages do not join it yet.
+  // A full queue may reject this message and accept the next one. Delayed messages are not enqueued yet.
   const mayBeFull = mayRefuse(state, queues) && !isLater(state, attributes)
   const isUsual = !mayBeFull && unfit === undefined && takeAsTheyCome(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupName(dedupPlace(way, topic)) : undefined
@@ -199,8 +198,8 @@ function publishRun(
 }
 
 /**
- * Takes messages as long as nothing is special about them, which is mostly so to the end of the run. Returns the number of the
- * first one that is left. There are thousands in a frame, so whatever is the same for all of them is done once.
+ * The fast path: stores messages until one needs special handling, which is usually the whole run. Returns the number
+ * of the first remaining message. A frame has thousands, so work that is the same for all of them is done once.
  */
 function publishUsual(
   step: Step,
@@ -237,8 +236,8 @@ function publishUsual(
 }
 
 /**
- * Refuses messages `from` to `end` as long as there is room for their outcomes. Returns the number of the first one
- * that was not refused.
+ * Rejects messages `from` to `end` while the session has capacity for their outcomes. Returns the number of the first
+ * one that was not rejected.
  */
 function refuse(
   step: Step,

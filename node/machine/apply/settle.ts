@@ -72,7 +72,7 @@ function startOf({ open }: Consumer, { firstDelivery }: ReadSettleItem): number 
   return row < open.endRow && open.isOpen(row) ? open.startAt(row) : 0
 }
 
-/** Of two machine times, where 0 stands for none. */
+/** Returns the earlier of two machine times, where 0 stands for none. */
 function earlier(a: number, b: number): number {
   return a === 0 || b === 0 ? a + b : Math.min(a, b)
 }

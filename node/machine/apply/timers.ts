@@ -1,9 +1,9 @@
 /**
- * What happens when time has passed: a rule for each kind of timer. An entry runs the timers that are due by its stamp, up to its bound.
+ * The rule for each kind of timer. An entry runs the timers that are due by its stamp, up to its work budget.
  *
- * A rule moves or stops its timer. If the timer is still due afterwards, there is more to do than one run may touch. The timer is then set to a
- * millisecond later, behind all that are due. It goes on in this entry if there is room left, or else in a later one. So work that lasts for many
- * entries, such as the return of a million delayed messages, holds up nothing but its own queue.
+ * A rule reschedules or stops its timer. If the timer is still due afterwards, it had more work than one run allows. It
+ * is then set to a millisecond later, after all due timers, and continues in this entry if budget remains, or else in a
+ * later one. So work that spans many entries, such as releasing a million delayed messages, delays only its own queue.
  */
 import { TIMER_RUN_MAX } from '../base/constants.ts'
 import { Fifo } from '../base/fifo.ts'
@@ -25,7 +25,7 @@ import { type Due, inForce, type Queue, type State } from '../state/state.ts'
 
 type DueOf<T extends Due['type']> = Extract<Due, { readonly type: T }>
 
-/** Each returns how much it touched. `most` is what a rule may touch that can go on later. */
+/** Each rule returns the work that it did. `most` limits the work of a resumable rule. */
 const rules: { readonly [T in Due['type']]: (step: Step, due: DueOf<T>, most: number) => number } = {
   lease(step, { session }) {
     const untilMs = keptUntilMs(step.state, session)
@@ -80,7 +80,7 @@ export function runDueTimers(step: Step): void {
 /** In order of time, kind and id. */
 function runTimers(step: Step, timers: TimerHeap<Due>, nowMs: number): void {
   const takeTurns = doTimersTakeTurns(step.state)
-  /** Timers that have had a turn and have more to do. */
+  /** Timers that have run and have work left. */
   const unfinished = new Fifo<Timer<Due>>()
   while (step.work > 0) {
     const first = timers.first
@@ -88,7 +88,7 @@ function runTimers(step: Step, timers: TimerHeap<Due>, nowMs: number): void {
     const timer = isDue ? first : unfinished.first
     if (timer === undefined) return
     if (!isDue) unfinished.shift()
-    // What ran since may have stopped it, by taking away what it is about.
+    // A timer that ran in between may have stopped this one, by deleting its subject.
     if (timer.slot < 0) continue
     step.work -= 1 + run(step, timer.due, takeTurns ? Math.min(step.work, TIMER_RUN_MAX) : step.work)
     if (!takeTurns || timer.atMs > nowMs) continue
@@ -97,7 +97,7 @@ function runTimers(step: Step, timers: TimerHeap<Due>, nowMs: number): void {
   }
 }
 
-/** In the first version a timer goes on until it has nothing more to do, and those behind it wait. */
+/** In the first machine version a timer runs to completion, and later timers wait. */
 function doTimersTakeTurns({ rules }: State): boolean {
   return rules.sharesTimerWork
 }
@@ -135,7 +135,7 @@ function releaseDelayed(step: Step, queue: Queue, most: number): number {
   return released
 }
 
-/** Forgets ids of messages whose time is over. */
+/** Removes expired dedup ids. */
 function forgetIds({ dedup, timers, forgetting, timeMs }: State, most: number): number {
   const forgotten = dedup.forget(timeMs, most)
   if (dedup.size === 0) timers.stop(forgetting)
@@ -143,7 +143,7 @@ function forgetIds({ dedup, timers, forgetting, timeMs }: State, most: number): 
   return forgotten
 }
 
-/** Takes out the messages that have been in the queue for too long. */
+/** Dead-letters the messages whose TTL is over. */
 function expireMessages(step: Step, queue: Queue, most: number): number {
   const { state } = step
   const { backlog } = queue
@@ -159,8 +159,8 @@ function expireMessages(step: Step, queue: Queue, most: number): number {
 }
 
 /**
- * Ends the receives whose time is over: they found nothing. This can be said only once everything that has come back is in its queue and
- * assigned. If that is not so, a later entry says it.
+ * Ends the receives that have timed out without a message. That is certain only after all pending requeues and
+ * dispatches are done. Otherwise a later entry ends them.
  */
 export function endWaits(step: Step): void {
   const { state } = step

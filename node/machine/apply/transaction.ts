@@ -1,7 +1,7 @@
 /**
- * Applies transactions: publish frames that also acknowledge deliveries. Everything is judged before anything is done,
- * with what the transaction itself adds. Then all of it happens in this entry, or nothing. A refused transaction has one
- * outcome, at its first sequence, and uses up all of its sequences.
+ * Applies transactions: publish frames that also acknowledge deliveries. The whole transaction is validated first,
+ * counting its own additions. Then it is applied atomically in this entry. A rejected transaction has one outcome, at
+ * its first sequence, and uses up all of its sequences.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -25,7 +25,7 @@ import { hasRoom, keep, type Rejection } from '../state/outcomes.ts'
 import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
 import { isHeld, settleRun } from './settle.ts'
 
-/** A message of the transaction, after it was judged. */
+/** A validated message of the transaction. */
 interface Judged {
   readonly queues: readonly Queue[]
   readonly attributes: MessageAttributes | undefined
@@ -35,7 +35,7 @@ interface Judged {
   readonly former: FirstMessage | undefined
 }
 
-/** Returns the number of the first message that was not judged: all of them are, or none. */
+/** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
 export function applyTransaction(
   step: Step,
   session: Session,
@@ -73,7 +73,7 @@ export function applyTransaction(
 /** A client that sends a part of its transaction again has changed it. */
 const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
 
-/** Refuses messages `from` to `count` together. Returns `from` if there is no room for the outcome, and else `count`. */
+/** Rejects messages `from` to `count` together. Returns `from` if the outcome cannot be retained, and else `count`. */
 export function refuseTransaction(
   step: Step,
   session: Session,
@@ -106,8 +106,8 @@ function problemWith(session: Session, acks: readonly DeliveryAck[]): Rejection 
 }
 
 /**
- * Judges the messages in their order, each behind those before it. Returns why one of them is refused, or what is to be
- * done. Undefined stands for no message, in a transaction that publishes nothing.
+ * Validates the messages in order, each as if those before it were stored. Returns the first rejection, or the
+ * validated messages. Undefined stands for the placeholder message of a transaction that publishes nothing.
  */
 function judge(
   step: Step,
@@ -168,13 +168,13 @@ function inTransaction({ code, message }: Rejection, i: number): Rejection {
   return { code, message: `message ${i + 1} of the transaction: ${message}` }
 }
 
-/** The room in queues, less what the messages take that were judged so far. */
+/** The capacity of queues, less what the messages validated so far will use. */
 class Room {
   readonly #step: Step
   /** Copies that the transaction adds to each queue, less those that it acknowledges. */
   readonly #copies = new Map<Queue, number>()
   #allCopies = 0
-  /** Of the added ones, those that join their queue at once. */
+  /** The added copies that are enqueued at once, without a delay. */
   readonly #ahead = new Map<Queue, Ahead>()
 
   constructor(step: Step, session: Session, acks: readonly DeliveryAck[]) {
@@ -182,7 +182,7 @@ class Room {
     for (const { consumer } of acks) this.#add(session.consumers.get(consumer)!.queue, -1)
   }
 
-  /** Returns why one of the queues has no room for the message. */
+  /** Reserves capacity for the message. Returns a rejection if one of the queues is full. */
   take(queues: readonly Queue[], bytes: number, joinsLater: boolean): Rejection | undefined {
     const { state } = this.#step
     if (!joinsLater && mayRefuse(state, queues)) {

@@ -1,14 +1,14 @@
 /**
- * The messages of one queue that no consumer holds. New messages join at the end, and messages leave from the front. A
- * message that is given back returns to its old place, at once or when its delay is over. Queues use their messages
- * only through this class, so a new kind of list is added here.
+ * The messages of one queue that are not in flight. New messages are appended, and messages are taken from the front. A
+ * requeued message returns to its original position, at once or after its delay. Queues access their messages only
+ * through this class, so a new kind of list is added here.
  *
- * Messages with a higher priority come first. Among those with the same priority, each key has its turn, and the messages
- * without a key have one turn together. Most queues have neither keys nor priorities, and just one list.
+ * Messages with a higher priority come first. Within one priority, keys are served round robin, and the messages
+ * without a key share one turn. Most queues have neither keys nor priorities, and just one list.
  *
- * All methods work on runs of messages that follow each other, so a frame costs about as much as a single message.
+ * All methods work on runs of consecutive messages, so a frame costs about as much as a single message.
  *
- * delivery/dispatch.ts decides who gets a message, and delivery/end-delivery.ts what a settle does.
+ * delivery/dispatch.ts chooses the consumer for a message, and delivery/end-delivery.ts handles settlements.
  */
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
@@ -27,19 +27,19 @@ import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
 export interface CapturedBacklog {
-  /** The line of ordinary messages, then the others. */
+  /** The list of ordinary messages, then the other lists. */
   readonly lines: readonly CapturedLine[]
   readonly keyed: CapturedKeyed | undefined
-  /** Messages that must be handed out alone. */
+  /** Suspected poison messages (`isSuspect`), which are delivered in isolation. */
   readonly suspects: readonly SortedMessages[]
   readonly delayed: SortedMessages | undefined
-  /** Messages that were published with a delay and have not joined. */
+  /** Messages that were published with a delay and are not enqueued yet. */
   readonly coming: SortedMessages | undefined
-  /** Messages that were published for a time of the wall clock and have not joined. */
+  /** Messages that were published for a wall-clock time and are not enqueued yet. */
   readonly scheduled: SortedMessages | undefined
 }
 
-/** A queue's TTL counts from when a message joined, or from `sinceMs` if that is later. */
+/** A queue's TTL counts from when a message was enqueued, or from `sinceMs` if that is later. */
 export interface QueueTtl {
   readonly ttlMs: number
   /** The machine time since which the queue has had a TTL without a break. */
@@ -47,32 +47,34 @@ export interface QueueTtl {
 }
 
 export class Backlog {
-  /** Messages without a key and with the usual priority. */
+  /** Messages without a key and with the default priority. */
   readonly #usual = new Rank(defaults.priority)
   /** Messages without a key, by priority. The highest comes first. */
   readonly #ranks: Rank[] = [this.#usual]
-  /** The same ranks, with their priorities as indexes. Empty while there is only the usual one. */
+  /** The same levels, indexed by priority. Empty while only the default level exists. */
   readonly #byPriority: Rank[] = []
-  /** Number of messages in all ranks but the usual one. */
+  /** Number of messages in all levels but the default one. */
   #inOtherRanks = 0
-  /** Undefined until somebody asks for the oldest message or the next expiry among several ranks. */
+  /** Created on the first lookup of the oldest message or the next expiry among several levels. */
   #rankOrder: RankOrder | undefined
-  /** The TTL of the queue, as far as it is not part of the messages' own. Undefined: there is none. */
+  /** The TTL of the queue, unless it is stored in the messages' metadata. Undefined: there is none. */
   #ttl: QueueTtl | undefined
   /** Undefined if no message ever had a key. */
   #keyed: KeyedMessages | undefined
   #rule: PerKeyRule = {}
   #waitingBytes = 0
-  /** The last turn that was given. 0 while all messages are in one rank, and so need no turns. */
+  /** The last round-robin turn that was assigned. 0 while all messages are in one level, and so need no turns. */
   #turns = 0
-  /** Messages that must be handed out alone, since holders have died with them. */
+  /** Suspected poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
   readonly #suspects = new Rank(defaults.priority)
-  /** Messages that came back with a delay. The delay is not over, or the machine has not yet got to this message. */
+  /**
+   * Messages that were requeued with a delay. The delay is not over, or the timer has not yet processed the message.
+   */
   readonly #delayed = new SortedMessages()
-  /** Messages that were published with a delay. They join the end of the queue when it is over. */
+  /** Messages that were published with a delay. They are appended to the queue when it is over. */
   readonly #coming = new SortedMessages()
   #unrouted = 0
-  /** Messages that were published for a time of the wall clock. Undefined if the queue never had one, as most queues. */
+  /** Messages that were published for a wall-clock time. Undefined if the queue never had one, as is usual. */
   #scheduled: SortedMessages | undefined
 
   get length(): number {
@@ -85,13 +87,13 @@ export class Backlog {
     return this.#usual.length + this.#inOtherRanks + (this.#keyed?.length ?? 0)
   }
 
-  /** Whether a consumer may get a message now, beside others. */
+  /** Whether a message other than a suspect can be delivered now. */
   get hasNext(): boolean {
     if (this.#usual.length > 0) return true
     return this.#turns > 0 && (this.#inOtherRanks > 0 || this.#keyed?.next !== undefined)
   }
 
-  /** The rank with the highest priority that has messages. */
+  /** The non-empty level with the highest priority. */
   get #firstRank(): Rank | undefined {
     if (this.#inOtherRanks === 0) return this.#usual.length > 0 ? this.#usual : undefined
     for (const rank of this.#ranks) if (rank.length > 0) return rank
@@ -108,7 +110,7 @@ export class Backlog {
     return this.#waitingBytes
   }
 
-  /** Number of messages that a consumer may get now, and that must be alone with it. */
+  /** Number of ready messages that must be delivered in isolation. */
   get suspects(): number {
     return this.#suspects.length
   }
@@ -117,7 +119,7 @@ export class Backlog {
     return this.#delayed.length + this.#coming.length + (this.#scheduled?.length ?? 0)
   }
 
-  /** Machine time at which the first message that was given back is due, or infinity if there is none. */
+  /** Machine time at which the first message that was requeued with a delay is due, or infinity if there is none. */
   get returnsMs(): number {
     return this.#delayed.length === 0 ? Number.POSITIVE_INFINITY : this.#delayed.dueMs
   }
@@ -127,7 +129,7 @@ export class Backlog {
     return this.#coming.length === 0 ? this.returnsMs : Math.min(this.returnsMs, this.#coming.dueMs)
   }
 
-  /** Wall-clock time at which the first scheduled message joins, or infinity if there is none. */
+  /** Wall-clock time at which the first scheduled message is due, or infinity if there is none. */
   get scheduledMs(): number {
     return this.#scheduled === undefined || this.#scheduled.length === 0
       ? Number.POSITIVE_INFINITY
@@ -139,12 +141,12 @@ export class Backlog {
     return this.#ttl === undefined ? this.#ownExpiresMs : Math.min(this.#ownExpiresMs, this.#oldestExpiresMs)
   }
 
-  /** The same by the TTLs of the messages alone. */
+  /** The next expiry by the per-message TTLs alone. */
   get #ownExpiresMs(): number {
     return this.#turns === 0 && this.#suspects.length === 0 ? this.#usual.expiresMs : this.#expiresFirst().expiresMs
   }
 
-  /** The same by the TTL of the queue alone. It is equal for all messages, so the oldest one expires first. */
+  /** The next expiry by the queue's TTL alone. That TTL is equal for all messages, so the oldest one expires first. */
   get #oldestExpiresMs(): number {
     const first = this.#isSuspectOldest ? this.firstSuspect : this.oldest
     return first === undefined ? Number.POSITIVE_INFINITY : this.#queueExpiresMs(first.history)
@@ -157,7 +159,7 @@ export class Backlog {
     return oldest === undefined || byOrder(firstSuspect, oldest) < 0
   }
 
-  /** Machine time at which a message that has joined expires, by its own TTL or by that of the queue. */
+  /** Machine time at which an enqueued message expires, by its own TTL or by that of the queue. */
   expiresMsOf(history: History | undefined): number {
     return Math.min(expiresMs(history), this.#queueExpiresMs(history))
   }
@@ -167,12 +169,12 @@ export class Backlog {
     return Math.max(history?.joinedMs ?? 0, this.#ttl.sinceMs) + (this.#ttl.ttlMs || MOMENT_MS)
   }
 
-  /** From now on this TTL applies to all messages, also to those that are there already. */
+  /** Sets the queue's TTL, which also applies to the messages that are already in the backlog. */
   setTtl(ttl: QueueTtl | undefined): void {
     this.#ttl = ttl
   }
 
-  /** Machine time at which `look` has something to do, or infinity. */
+  /** Machine time at which `check` must be called for the rate limit of a key, or infinity. */
   get lookMs(): number {
     return this.#keyed?.lookMs ?? Number.POSITIVE_INFINITY
   }
@@ -189,7 +191,7 @@ export class Backlog {
     return source instanceof Rank ? source.first : source?.head
   }
 
-  /** Number of dead letters among the coming messages. They wait for their routing (delivery/dead-letters.ts). */
+  /** Number of dead letters among the pending messages. They wait to be routed (delivery/dead-letters.ts). */
   get unrouted(): number {
     return this.#unrouted
   }
@@ -199,14 +201,14 @@ export class Backlog {
     return this.#suspects.first
   }
 
-  /** The dead letters, apart by where they came from. Undefined if there are none. */
+  /** The dead letters, grouped by source queue. Undefined if there are none. */
   get deadLetters(): DeadLetterLines | undefined {
     return this.#usual.deadLetters
   }
 
   /**
-   * Adds messages behind all others. Unless they are published into this queue right now, their order key comes from
-   * `Step.join`.
+   * Appends messages. Unless they are being published into this queue, their order key comes from
+   * `ApplyContext.nextOrderKey`.
    */
   append(run: MessageRun): void {
     this.#weigh(run, 1)
@@ -220,13 +222,13 @@ export class Backlog {
     if (this.#turns > 0) this.#count(rank, run, 1)
   }
 
-  /** Keeps messages that were published with a delay until they join. */
+  /** Holds messages that were published with a delay until they are due. */
   postpone(run: MessageRun, dueMs: number): void {
     this.#coming.push(dueMs, run)
     if (run.history?.isDead) this.#unrouted += run.count
   }
 
-  /** Keeps messages that were published for a time of the wall clock until they join. */
+  /** Holds messages that were published for a wall-clock time until they are due. */
   schedule(run: MessageRun, atMs: number): void {
     this.#scheduled ??= new SortedMessages()
     this.#scheduled.push(atMs, run)
@@ -238,11 +240,11 @@ export class Backlog {
   }
 
   /**
-   * Puts messages that were delivered back in their places: now, or at `dueMs` if that is not 0. `isUndone`: they were
-   * handed out in vain, so their keys come next.
+   * Returns delivered messages to their original positions: now, or at `dueMs` if that is not 0. `isUndone`: the
+   * delivery does not count, so the keys of the messages are served next.
    */
   giveBack(run: MessageRun, dueMs = 0, isUndone = false): void {
-    // Their key stays busy until these messages are back.
+    // Their key stays busy until the delay is over.
     if (dueMs !== 0) this.#delayed.push(dueMs, run)
     else if (isSuspect(run.history)) this.#suspects.giveBack(run)
     else {
@@ -258,7 +260,7 @@ export class Backlog {
     }
   }
 
-  /** Messages with this history that were taken have left the queue. */
+  /** Frees the key, if any, of messages that were taken and have now left the queue. */
   release(history: History | undefined, count: number): void {
     if (hasKey(history)) this.#keyed!.release(history!, count)
   }
@@ -268,12 +270,12 @@ export class Backlog {
     return this.#keyed !== undefined
   }
 
-  /** Takes a message that was given back and is due. There must be one. */
+  /** Takes a message whose requeue delay is over. There must be one. */
   takeReturned(): MessageRun {
     return this.#delayed.take()
   }
 
-  /** Takes messages that are due to join, at most `most`. Undefined if there are none. */
+  /** Takes messages whose publish delay is over, at most `most`. Undefined if there are none. */
   takeComing(nowMs: number, most: number): MessageRun | undefined {
     if (this.#coming.length === 0 || this.#coming.dueMs > nowMs) return undefined
     const run = takeJoining(this.#coming, most)
@@ -291,7 +293,7 @@ export class Backlog {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
   }
 
-  /** The same, but for the messages of keys that are busy: in another queue they would overtake the one that is away. */
+  /** Like `takeOldest`, but skips busy keys: in another queue their messages would overtake the one in flight. */
   takeMovable(most: number): MessageRun {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldestIdle)!, most)
   }
@@ -306,7 +308,7 @@ export class Backlog {
     return this.#weigh(this.#count(this.#usual, this.deadLetters!.takeOf(origin, reason, most), -1), -1)
   }
 
-  /** Returns where the message is that has waited for longest: among those without a key, or with this one. */
+  /** Returns the priority level with the oldest message without a key, or `group` if its first message is older. */
   #oldestIn(group: KeyGroup | undefined): Rank | KeyGroup | undefined {
     const rank = this.#ranks.length === 1 ? this.#firstRank : this.#sortedRanks.oldest
     return group !== undefined && (rank === undefined || byOrder(group.head, rank.first!) < 0) ? group : rank
@@ -340,29 +342,29 @@ export class Backlog {
     return run
   }
 
-  /** Takes one message that must be handed out alone. There must be one. */
+  /** Takes one suspect. There must be one. */
   takeSuspect(): MessageRun {
     return this.#suspects.take(1)
   }
 
-  /** Looks at keys that are held to a rate and whose time has come, at most `most`. Returns their number. */
+  /** Updates the rate limiters of the keys that are due, at most `most`. Returns their number. */
   look(nowMs: number, most: number): number {
     return this.#keyed?.look(nowMs, most) ?? 0
   }
 
-  /** From now on this rule applies to all keys. Without a time nobody looks whether keys must rest now. */
+  /** Sets the rule for all keys. Without `nowMs`, the rate limiters of the keys are not updated. */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     this.#keyed?.setRule(rule, nowMs)
   }
 
-  /** What `clear` and `setRule` look at one by one: keys, and messages that keep their keys busy. */
+  /** The work of `clear` and `setRule`: the number of keys, and of messages that keep their keys busy. */
   get keyRows(): number {
     const keys = this.#keyed?.size ?? 0
     return keys === 0 ? 0 : keys + this.#suspects.length + this.#delayed.length
   }
 
-  /** Dead letters that wait for their routing stay, since they are on their way to other queues. */
+  /** Removes all messages, except dead letters that wait to be routed to other queues. */
   clear(): void {
     for (const rank of this.#ranks) rank.clear()
     this.#inOtherRanks = 0
@@ -397,12 +399,12 @@ export class Backlog {
     }
   }
 
-  /** Messages with a key that wait. The `most` that have waited for longest are among them. */
+  /** Returns ready messages with a key. The result includes the `most` oldest ones. */
   longestKeyed(most: number): readonly MessageRun[] {
     return this.#keyed?.longestWaiting(most) ?? []
   }
 
-  /** The last turn that was given, and the messages without a key by priority. */
+  /** The last round-robin turn that was assigned, and the priority levels. */
   get turns(): { readonly last: number; readonly ranks: readonly Rank[] } {
     return { last: this.#turns, ranks: this.#turns === 0 ? [] : this.#ranks }
   }
@@ -412,35 +414,35 @@ export class Backlog {
     return this.#keyed?.keys ?? []
   }
 
-  /** Takes over a key from a checkpoint. Its messages follow. */
+  /** Restores a key from a checkpoint. Its messages are restored later. */
   restoreKey(key: string, turn: number, pace: RateLimiter | undefined): void {
     this.#keys().addKey(key, turn, pace)
   }
 
-  /** Takes over messages with keys from a checkpoint, in their order. */
+  /** Restores messages with keys from a checkpoint, in their order. */
   restoreKeyed(run: MessageRun): void {
     this.#weigh(run, 1)
     this.#keys().restore(run)
   }
 
-  /** Takes over the turn of a rank from a checkpoint, when all messages are there. */
+  /** Restores the turn of a priority level from a checkpoint, after all messages. */
   restoreTurn(priority: number, turn: number, last: number): void {
     this.#rankOfPriority(priority).turn = turn
     this.#turns = last
   }
 
-  /** Messages from a checkpoint are not in their key's list, but count for the key. */
+  /** Marks the key of restored messages as busy. The messages are in flight, delayed or suspects. */
   hold(run: MessageRun): void {
     if (hasKey(run.history)) this.#keys().hold(run)
   }
 
-  /** Counts the bytes of messages that begin to wait, or no longer wait. */
+  /** Updates the size in bytes of the ready messages. */
   #weigh(run: MessageRun, change: 1 | -1): MessageRun {
     if (run.history !== undefined) this.#waitingBytes += change * run.count * run.history.bytes
     return run
   }
 
-  /** Counts messages that have joined or left the rank. */
+  /** Updates the counts after messages were added to or removed from the level. */
   #count(rank: Rank, run: MessageRun, change: 1 | -1): MessageRun {
     if (rank !== this.#usual) this.#inOtherRanks += change * run.count
     this.#rankOrder?.changed(rank)
@@ -485,8 +487,9 @@ export class Backlog {
 }
 
 /**
- * Each run with a key uses a turn when it joins, and each run of dead letters is routed once. A checkpoint splits runs, so
- * such messages join one by one. Then all nodes count the same turns and the same work.
+ * Takes keyed messages and dead letters one at a time. Each run with a key uses a turn when it is enqueued, each run of
+ * dead letters is routed once, and a checkpoint splits runs. Taking single messages makes all replicas count the same
+ * turns and the same work.
  */
 function takeJoining(messages: SortedMessages, most: number): MessageRun {
   const { history } = messages.first!

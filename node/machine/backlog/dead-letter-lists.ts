@@ -1,7 +1,7 @@
 /**
- * The dead letters among the lines of a queue. They have a line for each queue that they came from and each reason. So
- * they can be counted and sent back by origin, however many others there are. Those that live for another time have
- * another line, so the first one of a line expires first.
+ * The dead letters among the ready lists of a queue. There is one list for each source queue and reason, so dead
+ * letters can be counted and redriven by source without a scan. Each TTL also has its own list, so the first message of
+ * a list expires first.
  */
 import { type DeathReason, deathReasons } from '../../../wire/frames/deliver.ts'
 import type { History } from './message-metadata.ts'
@@ -17,7 +17,7 @@ export interface DeadLetterCount {
 
 const MARK = 'dead'
 
-/** The key of the line for this dead letter. */
+/** The key of the list for this dead letter. */
 export function deadLetterKey({ deaths, ttlMs }: History): string {
   return prefixOf(deaths[0]!.queue, deaths[0]!.reason) + ttlMs
 }
@@ -42,7 +42,7 @@ export class DeadLetterLines {
 
   /** Returns the next queue that dead letters came from, in the order of names. */
   originAfter(origin: string): string | undefined {
-    // Reasons consist of letters, which stand before '~'. No name of a queue has a space in it.
+    // Reasons consist of letters, which sort before '~'. Queue names contain no spaces.
     const [mark, next] = (this.#lines.keyAfter(origin === '' ? MARK : `${MARK} ${origin} ~`) ?? '').split(' ')
     return mark === MARK ? next : undefined
   }

@@ -1,31 +1,34 @@
-/** The messages of a queue that have the same key. keyed-messages.ts takes care of them, and key-round-robin.ts of their order. */
+/**
+ * The messages of a queue that have the same key. keyed-messages.ts manages the groups, and key-round-robin.ts orders
+ * them.
+ */
 
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import type { MessageRun } from './order-key.ts'
 
-/** The messages with one key. The key is remembered while it has messages, is busy, or is held to a rate. */
+/** The messages with one key. The group exists while it has messages, is busy, or has a rate limiter. */
 export class KeyGroup {
   readonly key: string
-  /** Among keys with the same priority, the one with the lowest turn comes next. 0: a message came back unhandled. */
+  /** Among keys with the same priority, the lowest turn is served next. 0: a message was requeued unhandled. */
   turn: number
-  /** Messages that are delivered, wait for their retry, or must be handed out alone. */
+  /** Number of messages that are in flight, wait for a retry, or are suspects. */
   busy = 0
   /** Undefined if no rate applies, or if the key was not used for long enough. */
   pace: RateLimiter | undefined
-  /** Messages that wait for this key only. */
+  /** Number of ready messages with this key. */
   length = 0
-  /** The first messages, while there are some. */
+  /** The first run of messages. Valid while `length` is above 0. */
   head!: MessageRun
-  /** The priority of these. It is asked for often. */
+  /** The priority of `head`, cached because it is read often. */
   priority = 0
   /** The rows of the other messages in the pool. 0: there are none. */
   firstRow = 0
   lastRow = 0
-  /** The neighbours among the keys that have come in the order of their turns (key-round-robin.ts). */
+  /** Links of the list of keys that were added in the order of their turns (key-round-robin.ts). */
   isInLine = false
   before: KeyGroup | undefined
   after: KeyGroup | undefined
-  /** Places in the heaps that the key may be in. -1: it is not there. */
+  /** Positions in the heaps that may contain the key. -1: not in that heap. */
   turnPlace = -1
   lookPlace = -1
   agePlace = -1

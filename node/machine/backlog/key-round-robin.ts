@@ -1,20 +1,20 @@
 /**
- * The keys from which a consumer may get a message, in the order of their turns. Higher priorities come first.
+ * The keys that have a deliverable message, in round-robin order. Higher priorities come first.
  *
- * Mostly a key that joins has the last turn that was given. Such keys stand in a line, where joining and leaving take no
- * search. A heap has those that belong between others.
+ * An added key usually has the latest turn. Such keys are in a linked list, with insertion and removal in constant
+ * time. Keys that are added out of order are in a heap.
  */
 import { Heap } from '../base/heap.ts'
 import type { KeyGroup } from './key-group.ts'
 import { byOrder } from './order-key.ts'
 
-/** Two keys have the same turn only if both are to come first. */
+/** Two keys have the same turn only if both have turn 0. */
 function isBefore(a: KeyGroup, b: KeyGroup): boolean {
   return (b.priority - a.priority || a.turn - b.turn || byOrder(a.head, b.head)) < 0
 }
 
 export class KeyTurns {
-  /** The ends of the line. Each key in it knows its neighbours. */
+  /** The ends of the doubly linked list. */
   #first: KeyGroup | undefined
   #last: KeyGroup | undefined
   readonly #heap = new Heap<KeyGroup>(
@@ -34,7 +34,7 @@ export class KeyTurns {
     return first === undefined || (next !== undefined && isBefore(next, first)) ? next : first
   }
 
-  /** Adds the key. Without effect if it is there. Before its order changes it must be removed. */
+  /** Adds the key unless it is present. A key must be removed before its sort order changes. */
   put(group: KeyGroup): void {
     if (group.isInLine || group.turnPlace >= 0) return
     const last = this.#last

@@ -1,9 +1,9 @@
 /**
- * The messages of a queue that have a key. Each key has a list of its own. A key that is busy gives out nothing, so its
- * messages stay in order, and no consumer has to search behind them.
+ * The messages of a queue that have a key. Each key has its own list. A busy key delivers nothing, so its messages stay
+ * in order, and dispatch never has to scan past them.
  *
- * Most keys have one run of messages at a time, so the first run of a key is with the key itself. The others share a pool. Heaps
- * have the keys that are held to a rate, by the time at which each must be looked at, and the messages that expire.
+ * Most keys have one run of messages at a time, so the first run is stored in the `KeyGroup`. The other runs share a
+ * pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
  */
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import { Heap } from '../base/heap.ts'
@@ -49,7 +49,7 @@ function expiresBefore(a: MessageRun, b: MessageRun): boolean {
   return (expiresMs(a.history) - expiresMs(b.history) || byOrder(a, b)) < 0
 }
 
-/** Whether the key has messages, and all of them wait. */
+/** Whether the key has messages, and all of them are ready. */
 function isIdle({ length, busy }: KeyGroup): boolean {
   return length > 0 && busy === 0
 }
@@ -70,9 +70,9 @@ export class KeyedMessages {
     },
     (a, b) => a.pace!.lookMs < b.pace!.lookMs || (a.pace!.lookMs === b.pace!.lookMs && a.key < b.key),
   )
-  /** The keys by the age of their first messages. Undefined until somebody asks for the oldest message. */
+  /** The keys by the age of their first messages. Created on the first lookup of the oldest message. */
   #byAge: Heap<KeyGroup> | undefined
-  /** The same for keys that are not busy. Undefined until a move asks for them. */
+  /** The same for keys that are not busy. Created when a move first needs it. */
   #idleByAge: Heap<KeyGroup> | undefined
   /** Keys whose first messages expire. */
   readonly #expiringHeads = new Heap<KeyGroup>(
@@ -101,7 +101,7 @@ export class KeyedMessages {
     return this.#length
   }
 
-  /** The key that comes next. Undefined if no key may give out a message now. */
+  /** The key that is served next. Undefined if no key has a deliverable message. */
   get next(): KeyGroup | undefined {
     return this.#turns.first
   }
@@ -142,7 +142,7 @@ export class KeyedMessages {
     return row === undefined ? headMs : Math.min(headMs, expiresMs(this.#pool.runAt(row).history))
   }
 
-  /** Machine time at which a key must be looked at, because of its rate. Infinity if there is none. */
+  /** Machine time at which the rate limiter of a key must be checked next. Infinity if there is none. */
   get lookMs(): number {
     return this.#looks.first?.pace?.lookMs ?? Number.POSITIVE_INFINITY
   }
@@ -165,7 +165,7 @@ export class KeyedMessages {
     this.#append(this.#known(run.history), run)
   }
 
-  /** Puts a message that was delivered back in its place. */
+  /** Returns a delivered message to its original position. */
   giveBack(run: MessageRun): void {
     const group = this.#known(run.history)
     if (group.length === 0) return this.#append(group, run)
@@ -218,14 +218,14 @@ export class KeyedMessages {
     return partOf(run!, 0, count)
   }
 
-  /** The messages count for their key, though they are not in its list. */
+  /** Counts messages that are outside the key's list, such as those in flight, as keeping the key busy. */
   hold({ history, count }: MessageRun): void {
     const group = this.#known(history)
     group.busy += count
     this.#changed(group)
   }
 
-  /** Messages have left the queue, or go back to the list of their key. If `isFirst`, the key comes next. */
+  /** Stops counting messages as keeping their key busy. If `isFirst`, the key is served next. */
   release(history: History, count: number, isFirst = false): void {
     const group = this.#known(history)
     group.busy -= count
@@ -236,14 +236,14 @@ export class KeyedMessages {
     this.#changed(group)
   }
 
-  /** Looks at keys whose time has come, at most `most`. Returns their number. */
+  /** Updates the rate limiters of the keys that are due, at most `most`. Returns their number. */
   look(nowMs: number, most: number): number {
     let looked = 0
     for (; looked < most && this.lookMs <= nowMs; looked++) this.#look(this.#looks.first!, nowMs)
     return looked
   }
 
-  /** From now on this rule applies to all keys. Without a time nobody looks whether they must rest now. */
+  /** Sets the rule for all keys. Without `nowMs`, the rate limiters are not updated. */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     for (const group of this.#keys.values()) {
@@ -252,7 +252,7 @@ export class KeyedMessages {
     }
   }
 
-  /** Returns the keys that are busy or held to a rate, without any message. This object must not be used afterwards. */
+  /** Returns a copy with the busy and rate-limited keys, and no messages. This object must not be used afterwards. */
   cleared(): KeyedMessages {
     const cleared = new KeyedMessages()
     cleared.#rule = this.#rule
@@ -262,7 +262,7 @@ export class KeyedMessages {
     return cleared
   }
 
-  /** Returns messages without taking them. The `most` that have waited for longest are among them. */
+  /** Returns messages without taking them. The result includes the `most` oldest ones. */
   longestWaiting(most: number): MessageRun[] {
     let groups: KeyGroup[] = []
     // Each of these messages belongs to one of the keys whose first messages have waited for longest.
@@ -297,7 +297,7 @@ export class KeyedMessages {
     return new CapturedKeyed(this.#pool.capture(), heads, firstRows, this.#length)
   }
 
-  /** Remembers a key without messages. */
+  /** Adds a key without messages. */
   addKey(key: string, turn: number, pace?: RateLimiter): KeyGroup {
     const group = new KeyGroup(key, turn)
     group.pace = pace
@@ -328,7 +328,7 @@ export class KeyedMessages {
     this.#count(group, run.count)
   }
 
-  /** These are the first messages of the key from now on. */
+  /** Makes the run the first one of the key. */
   #begin(group: KeyGroup, head: MessageRun): void {
     // The order among the keys depends on the first message.
     this.#turns.remove(group)
@@ -341,7 +341,7 @@ export class KeyedMessages {
   /** Puts the messages into the pool, behind the row `before`, or behind the first run if `before` is 0. */
   #insert(group: KeyGroup, run: MessageRun, before: number): void {
     const after = before === 0 ? group.firstRow : this.#pool.next(before)
-    // Messages of one key mostly share their history, so that each key costs one object.
+    // Messages of one key mostly share one metadata object.
     const { history } = group.head
     const isCopy = history !== run.history && isSameHistory(history, run.history)
     const row = this.#pool.add(isCopy ? withHistory(run, history) : run)
@@ -352,7 +352,7 @@ export class KeyedMessages {
     if (expiresMs(run.history) !== Number.POSITIVE_INFINITY) this.#expiringRows.put(row)
   }
 
-  /** Removes the first messages of the key, at most as many as belong together. */
+  /** Removes the first messages of the key, at most its first run. */
   #removeHead(group: KeyGroup, count: number): void {
     const { head, firstRow } = group
     if (count < head.count) this.#begin(group, afterFirst(head, count))
@@ -380,14 +380,14 @@ export class KeyedMessages {
     this.#pool.free(row)
   }
 
-  /** The key has `more` messages now, or fewer. */
+  /** Changes the key's message count by `more`, which may be negative. */
   #count(group: KeyGroup, more: number): void {
     group.length += more
     this.#length += more
     this.#changed(group)
   }
 
-  /** Lets the key give out messages, or not, as it is now. Forgets the key if nothing is left of it. */
+  /** Updates the key's membership in the round robin and the heaps. Deletes the key if it is unused. */
   #changed(group: KeyGroup): void {
     const { concurrency = 1 } = this.#rule
     if (group.length > 0) this.#byAge?.put(group)
@@ -401,7 +401,7 @@ export class KeyedMessages {
   }
 }
 
-/** Whether messages with this history belong to a key. Dead letters are handed out by age alone. */
+/** Whether messages with this metadata belong to a key. Dead letters are delivered by age alone. */
 export function hasKey(history: History | undefined): boolean {
   return history !== undefined && history.key !== undefined && !history.isDead
 }

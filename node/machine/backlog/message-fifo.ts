@@ -34,9 +34,9 @@ interface Block {
   /** Undefined while each message of the block is an ordinary one. */
   rare: RareColumns | undefined
   /**
-   * Three numbers for each row: `ttlMs`, `expiresMs` and `joinedMs`. Runs whose histories differ in nothing else share one history, and
-   * have their own times here. This saves one object for each run. If the column is undefined, or `expiresMs` is 0,
-   * the history has the times.
+   * Three numbers for each row: `ttlMs`, `expiresMs` and `enqueuedMs`. Runs whose metadata differs only in these times
+   * share one metadata object, which saves an object for each run. If the column is undefined, or `expiresMs` is 0, the
+   * times are those in the metadata.
    */
   times: Float64Array | undefined
   /** The first row that is not written yet. */
@@ -109,7 +109,7 @@ export class ReadyMessages {
    */
   capture(): CapturedMessages | undefined {
     if (this.#length === 0) return undefined
-    // Only the last block can be kept for the next frame, so only that one needs the mark.
+    // Only the last block can be reused for the next frame, so only that one needs the flag.
     this.#last!.captured = true
     return new CapturedMessages(this.#first!, this.#head, this.#taken, this.#length)
   }
@@ -171,7 +171,7 @@ function historyAt({ rare, times }: Block, row: number): History | undefined {
   return withTimes(history!, times[TIMES * row]!, times[TIMES * row + 1]!, times[TIMES * row + 2]!)
 }
 
-/** Whether the messages have the same past as the run in `row`, and come directly behind it in the queue. */
+/** Whether the messages have the same metadata as the run in `row`, and directly follow it in the queue. */
 function isAlike(block: Block, row: number, run: MessageRun): boolean {
   const { rare, counts } = block
   if (rare === undefined) return !isRare(run)

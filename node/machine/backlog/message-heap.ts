@@ -3,9 +3,9 @@
  * messages, so a frame of messages with the same delay costs as much as one message. sorted-messages.ts joins many such
  * heaps to one long list.
  *
- * The layout of a heap depends on its history. So code that compares two heaps must take their messages out, in order.
+ * The layout of a heap depends on the order of past operations. To compare two heaps, take their messages out in order.
  *
- * A capture shares the columns with the heap. Each of the two makes its own copy before it changes them.
+ * A capture shares the columns with the heap (copy on write).
  */
 
 import { isRare, RareColumns } from './optional-columns.ts'
@@ -13,7 +13,7 @@ import { byOrder, type MessageRun, publishedNumber } from './order-key.ts'
 
 /** The columns begin small, since most heaps have few messages or none. */
 const ROWS_MIN = 16
-/** The number of rows below a row. */
+/** The number of children of a row. */
 const ARITY = 4
 
 /** A row has three numbers: due time, log index, and one that is divided into words. They lie together, since they are read together. */
@@ -77,7 +77,7 @@ export class MessageHeap {
 
   push(dueMs: number, run: MessageRun): void {
     let row = this.#rowCount
-    // The run is first written to the row behind its own, and stays there until its place is found.
+    // The run is first written to a spare row, and stays there until its position is found.
     const spare = row + 1
     this.#own(spare + 1)
     this.#rowCount++
@@ -178,7 +178,7 @@ export class MessageHeap {
     this.#rare?.move(from, to)
   }
 
-  /** Gives the heap columns that nobody else has, with at least so many rows. */
+  /** Ensures that the columns are not shared with a capture, and have at least `rowsMin` rows. */
   #own(rowsMin: number): void {
     if (!this.#isShared && ROW_NUMBERS * rowsMin <= this.#numbers.length) return
     let rows = ROWS_MIN

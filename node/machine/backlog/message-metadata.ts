@@ -1,27 +1,30 @@
 /**
- * What is special about a message in a queue: how often it failed, how many holders died with it, how often it became a
- * dead letter, how long it may stay, its key and its priority. Most messages have no history, and so cost nothing here. A
- * history never changes. Messages with the same one may share it.
+ * The metadata of a message in a queue: its failures, the crashes of its consumers, its dead-letter records, TTL, key
+ * and priority. Most messages have none, and so cost nothing here. A metadata object is immutable, and messages with
+ * equal metadata may share one.
  */
 
 import type { Death as ToldDeath } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import { DEATHS_KEPT_MAX } from '../base/constants.ts'
 
-/** The place of an error's text in the log: the entry, and the number of the error in the settle frame (entry/entry.ts). */
+/**
+ * The location of an error text in the log: the entry, and the number of the error in the settle frame
+ * (entry/entry.ts).
+ */
 export interface ErrorPlace {
   readonly index: number
   readonly position: number
 }
 
-/** The times that the message became a dead letter in one queue for one reason. */
+/** Records how often the message was dead-lettered from one queue for one reason. */
 export interface Death extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
   readonly error?: ErrorPlace
-  /** The destination with which the message had come to the queue the first time. Undefined: as it was published. */
+  /** The destination by which the message first reached the queue. Undefined: its original destination. */
   readonly from?: string
-  /** The destination to which it was published again the last time. Undefined: it moved to another queue as it was. */
+  /** The destination to which it was last republished. Undefined: it moved to another queue without routing. */
   readonly to?: string
-  /** The message was a dead letter in this queue already, and had come from that one. */
+  /** Set if the message was already a dead letter in this queue: the queue that it had come from. */
   readonly origin?: string
   /** The queue was exclusive to a session of this user. Empty: of a session without a user. */
   readonly owner?: string
@@ -29,9 +32,9 @@ export interface Death extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
 
 /** How a message came from another queue. Both numbers count from when it was last published, rejected or moved. */
 export interface Transfer {
-  /** Number of times that it became a dead letter. These are its latest deaths. */
+  /** Number of times that it was dead-lettered. Its latest dead-letter records describe these hops. */
   readonly hops: number
-  /** The numbers of queues that these dead letters reached, multiplied. */
+  /** The product of the numbers of queues that these hops reached. */
   readonly copies: number
 }
 
@@ -39,19 +42,19 @@ export interface Transfer {
 export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
 export interface History {
-  /** Number of failures since the message joined its queue. */
+  /** Number of failures since the message was enqueued. */
   readonly failures: number
-  /** Number of holders that died while they had the message, at most `MARKS_MAX`. */
+  /** Number of consumers that crashed while they held the message, at most `CRASH_COUNT_MAX`. */
   readonly marks: number
-  /** The newest one first. */
+  /** The dead-letter records, newest first. */
   readonly deaths: readonly Death[]
   /** True while the message is in the queue in which it is a dead letter. */
   readonly isDead: boolean
   /** The message's own TTL in milliseconds, or infinity. Before machine version 5: that of its queue if it is shorter. */
   readonly ttlMs: number
-  /** The machine time at which it has been there for so long. */
+  /** The machine time at which that TTL ends. */
   readonly expiresMs: number
-  /** The machine time at which it joined its queue. 0 if the queue had no TTL then, and before machine version 5. */
+  /** The machine time at which it was enqueued. 0 if the queue had no TTL then, and before machine version 5. */
   readonly joinedMs: number
   /**
    * The size of the message, rounded up to 7 significant bits, so that many messages share a history. 0: unknown. Only
@@ -60,9 +63,9 @@ export interface History {
   readonly bytes: number
   /** Messages with the same key are handed out one after the other. */
   readonly key: string | undefined
-  /** The place among the priorities of its queue (state/priorities.ts). */
+  /** The priority level in its queue (state/priorities.ts). */
   readonly priority: number
-  /** The priority that it was published with, if its queue has no such place. */
+  /** The priority that it was published with, if the level does not imply it. */
   readonly given: number | undefined
   /** The destination to which it was published. Undefined unless its queue needs that for dead letters. */
   readonly sent: string | undefined
@@ -70,7 +73,7 @@ export interface History {
   readonly transfer: Transfer | undefined
 }
 
-/** A message with as many marks is handed out alone. */
+/** A message with this many consumer crashes is a suspected poison message, and is delivered in isolation. */
 export const MARKS_MAX = 2
 
 const noDeaths: readonly Death[] = []
@@ -89,10 +92,10 @@ const none: History = {
   sent: undefined,
   transfer: undefined,
 }
-/** The histories of messages that never died, by failures and marks. So a million of them cost a few objects. */
+/** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
 const known: History[] = [none]
 const KNOWN_FAILURES_MAX = 1000
-/** The histories that have a size and nothing else. There are about a thousand sizes. */
+/** Shared metadata that has only a size. There are about a thousand rounded sizes. */
 const sized = new Map<number, History>()
 /** Sizes up to this one are exact. Larger ones are rounded up to as many significant bits. */
 const SIZES = 2 ** 7
@@ -105,12 +108,12 @@ export function withMark(history = none): History {
   return historyOf({ ...history, marks: history.marks + 1 })
 }
 
-/** The history of a message that becomes a dead letter. In its new queue it begins anew. */
+/** The metadata of a message that is dead-lettered. Its counters and TTL are reset for the new queue. */
 export function withDeath(history = none, death: Death): History {
   return { ...none, ...lasting(history), deaths: counted(death, history), isDead: true }
 }
 
-/** What a message takes along to another queue. */
+/** The fields that a message keeps when it moves to another queue. */
 function lasting({ bytes, key, priority, given, sent }: History): Partial<History> {
   return { bytes, key, priority, given, sent }
 }
@@ -120,14 +123,14 @@ export function destinationOf({ deaths, sent }: History = none): string | undefi
   return deaths.find(({ to }) => to !== undefined)?.to ?? sent
 }
 
-/** Adds the death in front. An earlier one in the same queue for the same reason becomes part of it. */
+/** Prepends the record, merging it with an earlier one for the same queue and reason. */
 function counted(death: Death, history: History): readonly Death[] {
   const { deaths } = history
   const former = deaths.find(({ queue, reason }) => queue === death.queue && reason === death.reason)
   if (former === undefined) {
     const from = deaths.find(({ to }) => to !== undefined)?.to
     const first = { ...death, ...(from !== undefined && { from }), ...(deaths.length === 0 && { isFirst: true }) }
-    // The first death stays, whatever came since.
+    // The very first record is never dropped.
     const others = deaths.length < DEATHS_KEPT_MAX ? deaths : deaths.toSpliced(deaths.findLastIndex(isLater), 1)
     return [first, ...others]
   }
@@ -146,7 +149,7 @@ function isLater({ isFirst }: Death): boolean {
   return isFirst !== true
 }
 
-/** The history of a message that an operator has sent to another queue, where it begins anew. */
+/** The metadata of a message that an operator has moved to another queue. Its counters and TTL are reset. */
 export function revived(history = none): History | undefined {
   const { deaths } = history
   if (deaths.length === 0) return newlyJoined(history)
@@ -154,8 +157,9 @@ export function revived(history = none): History | undefined {
 }
 
 /**
- * The history of a dead letter that goes back to the queue that it came from. If it was a dead letter there too, it is one
- * again, and its death before that comes first. So the next redrive takes it further back. Undefined: it was none.
+ * The metadata of a dead letter that is redriven to its source queue, if it was a dead letter there too. It becomes one
+ * again, with its previous record first, so the next redrive takes it further back. Undefined: it was an ordinary
+ * message there.
  */
 export function returnedDead(history: History): History | undefined {
   const { deaths } = history
@@ -168,21 +172,21 @@ export function withTransfer(history = none, transfer: Transfer): History {
   return { ...history, transfer }
 }
 
-/** The histories of new messages without a key and a size, by their priorities. */
+/** Shared metadata of new messages without a key and a size, indexed by priority level. */
 const byPriority: History[] = []
-/** The same for messages whose place does not tell their priority. */
+/** The same for messages whose level does not imply their priority, indexed by the published priority. */
 const byGiven: History[] = []
 
 const KEYS_KNOWN = 2 ** 13
 /**
- * The histories of new messages with keys that were used lately, by some of their characters. The array is filled, because
- * V8 reads an array with gaps slowly.
+ * A cache of the metadata of new messages with a key, indexed by a hash of the key's last characters. The array is
+ * prefilled, because V8 reads sparse arrays slowly.
  */
 const byKey = new Array<History>(KEYS_KNOWN).fill(none)
 /** Keys mostly differ in their last characters. */
 const CHARACTERS_COMPARED = 4
 
-/** The history of a new message with this key and the usual priority. Keys come again and again. */
+/** The metadata of a new message with this key and the default priority. It is cached, since keys repeat. */
 function keyed(key: string): History {
   let hash = key.length
   for (let i = Math.max(0, key.length - CHARACTERS_COMPARED); i < key.length; i++) hash = 31 * hash + key.charCodeAt(i)
@@ -194,7 +198,7 @@ function keyed(key: string): History {
   return history
 }
 
-/** The history of a new message. Undefined if it has no key and the usual priority. */
+/** The metadata of a new message. Undefined if it has no key and the default priority. */
 export function ordered(
   key: string | undefined,
   priority: number = defaults.priority,
@@ -212,14 +216,14 @@ export function ordered(
   return byPriority[priority]
 }
 
-/** The history of a message that has waited for its time, and joins its queue now. */
+/** The metadata of a delayed or scheduled message that is enqueued now. */
 export function newlyJoined(history = none): History | undefined {
   const { bytes, key, priority, given, sent } = history
   if (sent !== undefined) return { ...none, ...lasting(history) }
   return withSize(ordered(key, priority, given), bytes)
 }
 
-/** The history of a message that remembers its destination. */
+/** Returns the metadata with the destination to which the message was published. */
 export function withDestination(history = none, sent: string): History {
   return { ...history, sent }
 }
@@ -240,17 +244,17 @@ export function roundedSize(bytes: number): number {
 }
 
 /**
- * How long a message whose time to live is 0 may stay: less than the smallest other time. So consumers can have it at the
- * moment at which it joins, and it leaves before all others.
+ * The effective TTL for a TTL of 0. It is below every other TTL, so the message can be delivered at the instant at
+ * which it is enqueued, and expires before all others.
  */
 export const MOMENT_MS = 0.5
 
-/** The history of a message that joins a queue in which it may stay for `ttlMs`. */
+/** The metadata of a message that is enqueued now, with a TTL of `ttlMs`. */
 export function withTtl(history = none, ttlMs: number, nowMs: number): History {
   return withTimes(history, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs), 0)
 }
 
-/** The history of a message that joins a queue with a TTL now. */
+/** The metadata of a message that is enqueued now, in a queue with a TTL. */
 export function withJoinTime(history = none, nowMs: number): History {
   return withTimes(history, history.ttlMs, history.expiresMs, nowMs)
 }
@@ -270,7 +274,7 @@ export function isSuspect(history: History | undefined): boolean {
   return history !== undefined && history.marks === MARKS_MAX
 }
 
-/** Returns the shared history with these values, if there is one. */
+/** Returns the shared object with these values if there is one, and otherwise the argument. */
 export function historyOf(history: History): History {
   const { failures, marks, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = history
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return history
@@ -283,14 +287,14 @@ export function historyOf(history: History): History {
   return shared
 }
 
-/** Whether the two say the same. This must not depend on whether they are one object, since replicas differ in that. */
+/** Compares by value. The result must not depend on object identity, which differs between replicas. */
 export function isSameHistory(a: History | undefined, b: History | undefined): boolean {
   if (a === b) return true
   if (a === undefined || b === undefined) return false
   return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && a.joinedMs === b.joinedMs && isSameButForTimes(a, b)
 }
 
-/** Whether the two say the same, apart from `ttlMs`, `expiresMs` and `joinedMs`. */
+/** Compares by value, ignoring `ttlMs`, `expiresMs` and `enqueuedMs`. */
 export function isSameButForTimes(a: History, b: History): boolean {
   if (a.failures !== b.failures || a.marks !== b.marks || a.isDead !== b.isDead) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority) return false

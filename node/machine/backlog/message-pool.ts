@@ -2,8 +2,8 @@
  * Storage for many short lists of messages, such as one for each key. The rows of all lists share the same columns, so a
  * list of one message costs no more than a message in a long list. Rows link to their neighbours. Row 0 stands for none.
  *
- * The columns are divided into pages. A capture shares the pages. A page that changes after that is copied before, so a
- * capture of millions of rows takes no time.
+ * The columns are divided into pages. A capture shares the pages (copy on write), so capturing millions of rows copies
+ * none of them.
  */
 
 import { RareColumns } from './optional-columns.ts'

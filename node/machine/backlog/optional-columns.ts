@@ -1,6 +1,6 @@
 /**
- * Columns that a list of messages needs only if one of its messages is out of the ordinary: it has an order key of its
- * own, or a history. Lists make them when the first such message comes, and each column when somebody writes to it.
+ * Columns that a list of messages needs only if a message has an explicit order key or metadata. A list allocates them
+ * for its first such message, and each column is allocated on its first write.
  */
 import { type History, isSameHistory } from './message-metadata.ts'
 import type { MessageRun } from './order-key.ts'
@@ -11,7 +11,7 @@ export function isRare({ orderIndex, history }: MessageRun): boolean {
 
 export class RareColumns {
   readonly #rows: number
-  /** 0: the order key follows from the message's place in the log. Undefined while this is so for all messages. */
+  /** 0: the order key follows from the message's position in the log. Undefined while this holds for all messages. */
   #indexes: Float64Array | undefined
   #numbers: Float64Array | undefined
   /** Undefined while no message has a history. */
@@ -38,7 +38,7 @@ export class RareColumns {
     return this.indexAt(row) === orderIndex && isSameHistory(this.#histories?.[row], history)
   }
 
-  /** Writes what is rare about message `i` of the run. */
+  /** Writes the order key and metadata of message `i` of the run. */
   set(row: number, { orderIndex, orderNumber, history }: MessageRun, i: number): void {
     if (orderIndex !== 0 || this.#indexes !== undefined) {
       this.#indexes ??= new Float64Array(this.#rows)

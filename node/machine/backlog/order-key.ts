@@ -1,12 +1,12 @@
 /**
- * The order of messages in their queue. Each message has an order key of two parts: the index of the entry by which the
- * message joined the queue, and a number. The number is unique in that entry, and rises while the entry is applied. A
- * queue gives out its messages in the order of their keys. A message that comes back finds its old place by its key.
+ * The order of messages in their queue. Each message has an order key of two parts: the index of the entry that
+ * enqueued it, and a number. The number is unique in that entry, and increases while the entry is applied. A queue
+ * delivers its messages in the order of their keys, and a requeued message regains its position by its key.
  *
- * Most messages are published into their queue. They stand in the order of the log, so their key follows from their
- * place there and need not be stored. A message that joins in another way, from another queue or later, has a key of
- * its own, and its body stays where it was published. Where a key is stored or handed on, index 0 means that the key
- * follows from the place in the log.
+ * Most messages are published directly into their queue. They are in log order, so their key follows from their
+ * position in the log and is not stored. A message that is enqueued later or from another queue has an explicit key,
+ * and its body stays where it was published. An `orderIndex` of 0 means that the key follows from the position in the
+ * log.
  */
 import { POSITIONS_PER_FRAME, positionFrame, positionMessage } from '../entry/entry.ts'
 import type { History } from './message-metadata.ts'
@@ -23,7 +23,7 @@ export interface MessageRun {
   /** Order key of the first message. The numbers of the others follow it. */
   readonly orderIndex: number
   readonly orderNumber: number
-  /** The same for all of them. */
+  /** Shared by all messages of the run. */
   readonly history: History | undefined
 }
 
@@ -36,9 +36,9 @@ export function publishedNumber(position: number): number {
 }
 
 /**
- * The number of a message that joins a queue in another way. It is above those of all messages that the frame
- * publishes, and below those of the next frame. Frame -1 stands for the work before the first frame of an entry.
- * `joined` counts such messages over the whole entry.
+ * The order number of a message that is enqueued other than by a publish. It is above those of all messages that the
+ * frame publishes, and below those of the next frame. Frame -1 stands for the work before the first frame of an entry.
+ * `enqueued` counts such messages over the whole entry.
  */
 export function joinedNumber(frame: number, joined: number): number {
   return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + joined
@@ -67,13 +67,13 @@ export function byOrder(a: MessageRun, b: MessageRun): number {
   return joinedAt(a) - joinedAt(b) || numberOf(a) - numberOf(b)
 }
 
-/** Whether the run stands behind every message of the run `before`. */
+/** Whether the run sorts after every message of the run `before`. */
 export function isBehind(run: MessageRun, before: MessageRun): boolean {
   const isSameEntry = joinedAt(run) === joinedAt(before)
   return isSameEntry ? numberOf(run) >= numberOf(before) + before.count : joinedAt(run) > joinedAt(before)
 }
 
-/** Whether the first message of the run joined its queue before the order key was given. */
+/** Whether the first message of the run was enqueued before the order key was generated. */
 export function isBefore(run: MessageRun, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
   return joinedAt(run) < key.endIndex || (joinedAt(run) === key.endIndex && numberOf(run) < key.endNumber)
 }

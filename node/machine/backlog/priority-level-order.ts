@@ -1,14 +1,14 @@
 /**
- * The ranks of a queue by the age of their first messages, and by the time at which messages expire. A queue may have
- * hundreds of ranks, and a move or a TTL asks for the first one with each message.
+ * Orders the priority levels of a queue by the age of their first messages, and by their next expiry. A queue may have
+ * hundreds of levels, and a move or a TTL needs the first one for each message.
  *
- * A rank that has changed is put in its place when somebody asks next. So deliveries alone cost no sorting.
+ * A changed level is repositioned lazily, on the next lookup. So deliveries alone cause no sorting.
  */
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
 import type { Rank } from './priority-level.ts'
 
-/** A rank as it was when it was last put in its place. */
+/** A level with the sort keys that it had when it was last positioned. */
 interface Sorted extends Slots {
   readonly rank: Rank
   first: MessageRun | undefined
@@ -30,19 +30,19 @@ export class RankOrder {
     for (const rank of ranks) this.changed(rank)
   }
 
-  /** The rank whose first message has waited for longest. Undefined if all are empty. */
+  /** The level with the oldest first message. Undefined if all are empty. */
   get oldest(): Rank | undefined {
     this.#sort()
     return this.#byAge.first?.rank
   }
 
-  /** The rank in which messages expire next; of equals the highest. Undefined if none expires. */
+  /** The level with the next expiry; on a tie the highest. Undefined if no message expires. */
   get expiresFirst(): Rank | undefined {
     this.#sort()
     return this.#byExpiry.first?.rank
   }
 
-  /** Messages have joined or left the rank. */
+  /** Call it after messages were added to or removed from the level. */
   changed(rank: Rank): void {
     this.#sorted[rank.priority] ??= { rank, slots: [-1, -1], first: undefined, expiresMs: 0, isStale: false }
     const sorted = this.#sorted[rank.priority]!

@@ -1,7 +1,4 @@
-/**
- * The messages of a queue that have no key and the same priority. Consumers get them in the order in which they joined the
- * queue.
- */
+/** The messages of a queue that have no key and the same priority. They are delivered in the order of enqueuing. */
 import { DeadLetterLines, deadLetterKey } from './dead-letter-lists.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
@@ -10,7 +7,7 @@ import { Lines } from './ready-lists.ts'
 
 export class Rank {
   readonly priority: number
-  /** Decides which rank or key of this priority comes next: the one with the lowest turn. */
+  /** The round-robin turn. Of this level and the keys with the same priority, the lowest turn is served next. */
   turn = 0
   readonly #line = new Line()
   /** Dead letters and messages that expire. Undefined if there never was one, as in most queues. */
@@ -29,7 +26,7 @@ export class Rank {
     return expiresMs(this.#lines?.expiresFirst?.history)
   }
 
-  /** The dead letters, apart by where they came from. Undefined if there are none. */
+  /** The dead letters, grouped by source queue. Undefined if there are none. */
   get deadLetters(): DeadLetterLines | undefined {
     return this.#lines === undefined ? undefined : new DeadLetterLines(this.#lines)
   }
@@ -41,7 +38,7 @@ export class Rank {
     else this.#keyed().append(key, run)
   }
 
-  /** Puts messages that were delivered back in their places. */
+  /** Returns delivered messages to their original positions. */
   giveBack(run: MessageRun): void {
     const key = lineKey(run)
     if (key === undefined) this.#line.giveBack(run)
@@ -67,12 +64,12 @@ export class Rank {
     this.#lines = undefined
   }
 
-  /** The line of messages that stay for ever, then the others. */
+  /** The list of ordinary messages without a TTL, then the other lists. */
   capture(): CapturedLine[] {
     return [this.#line.capture(), ...(this.#lines?.capture() ?? [])]
   }
 
-  /** Whether the first message is one that stays for ever. */
+  /** Whether the first message is in the list of ordinary messages without a TTL. */
   get #isLineFirst(): boolean {
     const keyed = this.#lines?.first
     if (keyed === undefined) return true
@@ -86,20 +83,20 @@ export class Rank {
   }
 }
 
-/** The key of the line that a message belongs to. Undefined for messages that stay for ever. */
+/** The key of the list that a message belongs to. Undefined for ordinary messages without a TTL. */
 function lineKey({ history }: MessageRun): string | undefined {
   if (history === undefined) return undefined
   if (history.isDead) return deadLetterKey(history)
   return history.ttlMs === Number.POSITIVE_INFINITY ? undefined : lifeKey(history.ttlMs)
 }
 
-/** Caches the keys of lines, a few thousand at most. Otherwise each message would make a new string and hash it. */
+/** Caches the list keys, a few thousand at most. Otherwise each message would allocate and hash a new string. */
 const lifeKeys = new Map<number, string>()
 
 /**
- * Messages that live about equally long share a line, so the oldest one of a line expires first, or only a little later
- * than the next one. The times in a line differ by less than two in a hundred. So there are few lines, whatever times
- * people choose.
+ * Messages with similar TTLs share a list, so the oldest message of a list expires first, or only slightly after the
+ * next one. The TTLs in a list differ by less than 2 %. So the number of lists is bounded, whatever TTLs applications
+ * choose.
  */
 function lifeKey(ttlMs: number): string {
   let share = ttlMs

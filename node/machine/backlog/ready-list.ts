@@ -1,13 +1,13 @@
 /**
- * Messages that stand in one line: first those that were delivered before and came back, in their old order, then those
- * that nobody has got yet. Messages leave at the front.
+ * A list of ready messages: first the requeued ones in their original order, then those that were never delivered.
+ * Messages are taken from the front.
  */
 
 import { type CapturedMessages, ReadyMessages } from './message-fifo.ts'
 import type { MessageRun } from './order-key.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/** A copy of a line, made by `capture`. An undefined list has no messages. The lists can be read only once. */
+/** A copy of a ready list, made by `capture`. An undefined part has no messages. The parts can be read only once. */
 export interface CapturedLine {
   readonly returned: SortedMessages | undefined
   readonly ready: CapturedMessages | undefined
@@ -25,12 +25,12 @@ export class Line {
     return this.#returned.first ?? this.#ready.first
   }
 
-  /** Adds messages that nobody has got yet behind all others. */
+  /** Appends messages that were never delivered. */
   append(run: MessageRun): void {
     this.#ready.append(run)
   }
 
-  /** Puts messages that were delivered back in their places. */
+  /** Returns delivered messages to their original positions. */
   giveBack(run: MessageRun): void {
     this.#returned.push(0, run)
   }

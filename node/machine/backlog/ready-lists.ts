@@ -1,9 +1,8 @@
 /**
- * Several lines of messages in one queue, each with a key. They are for messages that must be found apart from the
- * others: dead letters by where they came from, and messages that expire by how long they live. Consumers get the
- * messages of all lines in the order in which they joined the queue.
+ * Several ready lists of one queue, each with a key. They hold messages that must be found without a scan: dead letters
+ * by source queue, and expiring messages by TTL. Across all lists, messages are delivered in the order of enqueuing.
  *
- * Two heaps have all lines: one in the order of their first messages, and one in the order in which these expire.
+ * Two heaps order the lists: one by the age of their first messages, and one by the expiry of these.
  */
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { expiresMs } from './message-metadata.ts'
@@ -29,7 +28,7 @@ export class Lines {
   readonly #byAge = new Heap<KeyedLine>(slotsAt(0), (a, b) => byOrder(a.head, b.head) < 0)
   readonly #byExpiry = new Heap<KeyedLine>(slotsAt(1), (a, b) => {
     const difference = expiresMs(a.head.history) - expiresMs(b.head.history)
-    // Infinity minus itself is no number.
+    // Infinity minus infinity is NaN.
     return difference < 0 || (!(difference > 0) && byOrder(a.head, b.head) < 0)
   })
   #length = 0
@@ -95,7 +94,7 @@ export class Lines {
     return this.#keys.map((key) => this.#byKey.get(key)!.capture())
   }
 
-  /** Returns the first place in `#keys` whose key is not before this one. */
+  /** Returns the first index in `#keys` whose key is not below this one. */
   #placeOf(key: string): number {
     let low = 0
     let high = this.#keys.length
@@ -122,7 +121,7 @@ export class Lines {
     return run
   }
 
-  /** The line has `more` messages now, or fewer. An empty line is forgotten. */
+  /** Updates the heaps after the list's length has changed by `more`. Deletes the list if it is empty. */
   #changed(line: KeyedLine, more: number): void {
     this.#length += more
     const { first } = line

@@ -1,6 +1,6 @@
 /**
- * Messages that wait for their time or for a consumer, ordered by due time and then by order key. Messages that came back
- * have a due time of 0, so they are in their old order (trap 41). For delayed messages the due time is the end of their delay.
+ * Delayed or requeued messages, ordered by due time and then by order key. Requeued messages have a due time of 0, so
+ * they are in their original order (trap 41). For delayed messages the due time is the end of their delay.
  *
  * The list is a row of small heaps. In one heap of millions, each level would cause a cache miss. A small heap fits
  * into the processor's cache, so a message costs the same in a long list as in a short one. A checkpoint reads one heap
@@ -93,7 +93,7 @@ export class SortedMessages {
     }
   }
 
-  /** Returns the place of the last heap that begins before the run, or 0 if none does. */
+  /** Returns the index of the last heap that begins before the run, or 0 if none does. */
   #placeOf(dueMs: number, run: MessageRun): number {
     const beginnings = this.#beginnings
     let low = 0
@@ -108,7 +108,7 @@ export class SortedMessages {
     return low
   }
 
-  /** The heap at this place is full. Returns a heap that has room for the run. */
+  /** Splits the full heap at this index, or appends a new heap. Returns the heap that the run belongs in. */
   #makeRoom(place: number, dueMs: number, run: MessageRun): MessageHeap {
     const full = this.#heaps[place]!
     // Messages mostly come in their order. The last heap then stays full, and a new one begins.

@@ -1,12 +1,12 @@
 /**
- * The deliveries of one consumer that are not settled yet. They are stored in columns, and ordered by delivery number.
- * The numbers rise by one, so settling a run of deliveries takes one search and a walk.
+ * The unacked deliveries of one consumer, which the code calls *open*. They are stored in columns, and ordered by
+ * delivery number. The numbers are consecutive, so settling a run of deliveries takes one search and a scan.
  *
  * A settled delivery leaves a hole. The hole goes away when all rows before it are gone too, or when the columns are
  * full and are compacted. So memory follows the number of open deliveries, even if the oldest one stays open for long.
  *
  * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
- * the columns with the list. The first of the two that changes makes its own copy before.
+ * the columns with the list (copy on write).
  */
 import type { History } from './message-metadata.ts'
 import { isRare, RareColumns } from './optional-columns.ts'
@@ -52,7 +52,7 @@ export class OpenDeliveries {
 
   /**
    * Appends messages with consecutive delivery numbers, which must be above all earlier ones. A capture does not see
-   * the new rows, since it ends before them. `startMs` is when the consumer got them, or 0 if nobody knows.
+   * the new rows, since it ends before them. `startMs` is the time of delivery, or 0 if it is unknown.
    */
   add(firstDelivery: number, run: MessageRun, attempt: number, deadlineMs: number, startMs = 0): void {
     const { index, position, count } = run
@@ -141,7 +141,7 @@ export class OpenDeliveries {
     this.#deadlines[row] = deadlineMs
   }
 
-  /** Makes holes of these rows, which must all be open. */
+  /** Turns these rows, which must all be open, into holes. */
   remove(firstRow: number, endRow: number): void {
     if (this.#isShared) this.#own()
     this.#attempts.fill(0, firstRow, endRow)
@@ -195,8 +195,8 @@ export class OpenDeliveries {
   }
 
   /**
-   * Removes the holes, and makes room for `count` more rows. The columns grow if more than half of their rows are open.
-   * If a capture reads the columns, they stay as they are, and this list gets new ones.
+   * Removes the holes, and ensures capacity for `count` more rows. The columns grow if more than half of their rows are
+   * open. If a capture shares the columns, they stay unchanged, and this list gets new ones.
    */
   #makeRoom(count: number): void {
     let rows = Math.max(ROWS_MIN, 2 * this.#size > this.#end ? 2 * this.#end : this.#end)

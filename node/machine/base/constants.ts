@@ -1,73 +1,73 @@
 /**
- * Constants of the machine version: whatever apply reads and wire/limits.ts does not hold. Changing one of them is a new machine
- * version, since replicas that disagree would diverge (traps 31, 32).
+ * Constants that affect how entries are applied, apart from those in wire/limits.ts. Changing one requires a new
+ * machine version, since replicas with different values would diverge (traps 31, 32).
  */
 
 /**
- * Messages, sessions or queues that continuations and timers may touch in one entry before the rest waits for the next one. One
- * unit of work (the open deliveries of one consumer) may overrun it.
+ * Maximum number of messages, sessions or queues that deferred work and timers may process in one entry. The remainder
+ * waits for the next entry. One unit of work (the unacked deliveries of one consumer) may exceed the limit.
  */
 export const WORK_PER_ENTRY_MAX = 16_384
 
 /**
- * What one run of a timer may touch of work that can go on later, since machine version 4. So several such timers have a turn in each entry. As many
- * receives may end in one entry.
+ * Maximum work of one run of a resumable timer, since machine version 4, so that several timers make progress in each
+ * entry. Also the maximum number of receives that time out in one entry.
  */
 export const TIMER_RUN_MAX = 4096
 
 /**
- * Ways to queues that the publishes of one entry may take: each run of messages of one topic takes one to each queue that it reaches, and finding
- * the way of a topic takes as many as it looks at. The run that reaches the bound may overrun it.
+ * Routing budget for the publishes of one entry. A run of messages with one topic costs one unit for each queue that it
+ * reaches, and finding a route costs one unit for each node or binding visited. The last run may exceed the budget.
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
 /**
- * What the dead letters that one entry publishes again may cost, counted as for publishes. The run that reaches the bound may
- * overrun it, and later ones wait for the next entries.
+ * Routing budget for the dead letters that one entry republishes, counted as for publishes. The last run may exceed the
+ * budget, and later runs wait for the next entries.
  */
 export const DEAD_LETTER_ROUTING_PER_ENTRY_MAX = 131_072
 
 /**
- * Queues, keys, consumers and bindings that the commands of one entry may walk through. The command that reaches the bound
- * may overrun it, by one walk.
+ * Maximum number of queues, keys, consumers and bindings that the commands of one entry may visit. The last command may
+ * exceed the limit by one scan.
  */
 export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
 
-/** What it counts to apply changed settings to one queue: about as much time as to walk past this many. */
+/** The cost of applying changed settings to one queue, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SETTINGS_WORK = 8
 
-/** Deliveries that one entry may cause. What is left is assigned by the next entries. */
+/** Maximum number of deliveries that one entry may dispatch. The next entries dispatch the remainder. */
 export const ASSIGNMENTS_PER_ENTRY_MAX = 32_768
 
 /**
- * Rows of open deliveries that a settle frame may walk beyond those its session has open. Only a frame that names the same
- * deliveries again and again gets there.
+ * Rows that a settle frame may scan beyond the number of its session's unacked deliveries. Only a frame that names the
+ * same deliveries repeatedly reaches this limit.
  */
 export const SETTLE_ROWS_EXTRA_MAX = 1_048_576
 
-/** Distinct nodes whose boots are remembered: far above any cluster. */
+/** Maximum number of nodes whose latest boot is stored. It is far above the size of any cluster. */
 export const NODES_MAX = 1024
 
 /**
- * Openings of sessions that a boot is remembered by: far above those whose commands can still be on the way, since each waits for
- * a client's socket.
+ * Number of `openSession` commands that are remembered for each boot, to detect duplicates. It is far above the number
+ * of commands that can be pending, since each belongs to a waiting client socket.
  */
 export const OPENINGS_REMEMBERED_MAX = 4096
 
-/** Outcomes that a session may keep when all together keep as many as they may. */
+/** Number of outcomes that a session may always retain, even if the cluster-wide limit is reached. */
 export const OUTCOMES_RESERVED = 16
 
 /**
- * Topics whose routes are remembered (not state: no result depends on it), and queues or listeners that these hold together. A
- * topic takes about 200 bytes.
+ * Limits of the route cache: the number of topics, and the total number of queues or listeners in their routes. The
+ * cache affects no result. A topic takes about 200 bytes.
  */
 export const ROUTES_CACHED_MAX = 65_536
 export const ROUTE_ITEMS_CACHED_MAX = 1_048_576
 
-/** Characters of an exchange with its keys whose route is remembered. */
+/** Maximum length of a destination (exchange and routing keys) whose route is cached. */
 export const PLACE_CHARS_CACHED_MAX = 1024
 
-/** What a delivery's attempt counter can tell (u16 on the wire); it stops there. */
+/** The attempt counter of a delivery saturates at this value (u16 on the wire). */
 export const ATTEMPTS_MAX = 65_535
 
 /**
@@ -76,14 +76,17 @@ export const ATTEMPTS_MAX = 65_535
  */
 export const UNSTARTED_ATTEMPTS_MAX = 20
 
-/** A message that has failed this often in a queue without `maxAttempts` is reported: it may fail for ever. */
+/** In a queue without `maxAttempts`, a message with this many failures is reported as a possible poison message. */
 export const FAILURES_REPORTED = 20
 
-/** In how many ways a message can have died, by queue and reason, before the oldest one but the first is forgotten. */
+/**
+ * Maximum number of dead-letter records (one for each queue and reason) of a message. Beyond it the oldest record is
+ * dropped, except for the very first.
+ */
 export const DEATHS_KEPT_MAX = 64
 
 /** The maximum number of copies of a dead letter that is republished repeatedly, with no rejection in between. */
 export const DEAD_LETTER_COPIES_MAX = 256
 
-/** Redrives that are under way or remembered. */
+/** Maximum number of redrives, running or finished, that the state retains. */
 export const REDRIVES_MAX = 100

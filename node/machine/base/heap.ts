@@ -1,17 +1,17 @@
-/** A binary heap that knows the place of each item, so that an item can be moved or removed without a search. */
+/** An indexed binary heap: it tracks the position of each item, so an item can be moved or removed without a search. */
 
-/** Where the heap notes the place of an item: -1 while the item is not there. */
+/** Reads and writes the heap position of an item. The position is -1 while the item is not in the heap. */
 export interface Places<T> {
   of(item: T): number
   set(item: T, place: number): void
 }
 
-/** Notes places in the items themselves, each of which may be in several heaps. */
+/** An item that stores its own positions in several heaps. */
 export interface Slots {
   readonly slots: number[]
 }
 
-/** The places for heap number `which` of the items. */
+/** Returns the accessor for entry `which` of the items' `slots`. */
 export function slotsAt<T extends Slots>(which: number): Places<T> {
   return {
     of: (item) => item.slots[which]!,
@@ -36,7 +36,7 @@ export class Heap<T> {
     return this.#items[0]
   }
 
-  /** Adds the item, or moves it to its place if its order has changed. */
+  /** Adds the item, or repositions it if its sort key has changed. */
   put(item: T): void {
     let place = this.#places.of(item)
     if (place < 0) {
@@ -56,14 +56,14 @@ export class Heap<T> {
     this.#settle(last, place)
   }
 
-  /** Moves the item from its place to where it belongs. */
+  /** Restores the heap order for the item at position `from`. */
   #settle(item: T, from: number): void {
     const place = this.#emptyAbove(item, from)
     const to = place === from ? this.#emptyBelow(item, from) : place
     if (to !== from) this.#place(item, to)
   }
 
-  /** Moves those above `from` down that come behind the item. Returns the place that is free for the item then. */
+  /** Moves the ancestors of `from` that sort after the item down. Returns the position that becomes free. */
   #emptyAbove(item: T, from: number): number {
     let place = from
     while (place > 0) {
@@ -76,7 +76,7 @@ export class Heap<T> {
     return place
   }
 
-  /** Moves those below `from` up that come before the item. Returns the place that is free for the item then. */
+  /** Moves the descendants of `from` that sort before the item up. Returns the position that becomes free. */
   #emptyBelow(item: T, from: number): number {
     const items = this.#items
     let place = from

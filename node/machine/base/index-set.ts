@@ -2,7 +2,7 @@
  * A set of log indexes: the entries that messages still refer to, whose bodies must be kept. The set consists of pages
  * of bits. In a dense range an entry costs one bit. An index far from all others costs a whole page.
  *
- * A set is gathered once, from one state, so nothing can be removed from it.
+ * A set is built once, from one state, so it supports no removal.
  */
 const PAGE_BITS = 2 ** 15
 const PAGE_WORDS = PAGE_BITS / 32

@@ -1,6 +1,6 @@
 /**
  * Sets of delivery numbers, as sorted runs [first, count] that do not overlap. They name the deliveries that a client
- * still holds when it comes back.
+ * still holds when it reconnects.
  */
 export type Run = readonly [first: number, count: number]
 export type Runs = readonly Run[]
@@ -14,7 +14,7 @@ function isWhole(value: unknown, min: number): boolean {
   return Number.isSafeInteger(value) && (value as number) >= min
 }
 
-/** Sorts and joins runs of integers from 1 on. The runs may overlap, and may be empty. */
+/** Sorts and merges runs of positive integers. The runs may overlap, and may be empty. */
 export function normalizeRuns(runs: Runs): Runs {
   const joined: [number, number][] = []
   for (const [first, count] of [...runs].sort((a, b) => a[0] - b[0])) {

@@ -1,28 +1,28 @@
 /**
- * Holds a key or a queue to its rate: in any span of `perMs` at most `count` messages are handed out. After a burst there is
- * a rest, until the oldest of them are `perMs` ago.
+ * A sliding-window rate limiter for a key or a queue: at most `count` messages are delivered in any window of `perMs`.
+ * At the limit, delivery is throttled until the oldest counted messages leave the window.
  *
- * Messages that were handed out within a small part of the span count as handed out together, at the end of that part. So
- * a pace has few numbers, however high the rate is.
+ * Deliveries within a small fraction of the window are merged into one burst, with the time of the last one. So the
+ * limiter's size is bounded, however high the rate is.
  */
 import type { Rate } from '../../../wire/model/queue-settings.ts'
 
-/** The parts of a span within which messages count as handed out together. */
+/** Deliveries within 1/PARTS of the window are merged into one burst. */
 const PARTS = 64
 
-/** Messages that count as handed out together. */
+/** Deliveries that are counted together. */
 export interface Burst {
   readonly fromMs: number
-  /** They count until `perMs` after this time. */
+  /** The burst counts against the limit until `perMs` after this time. */
   readonly untilMs: number
   readonly count: number
 }
 
 export class RateLimiter {
   #bursts: Burst[]
-  /** True while nothing may be handed out. It ends when somebody looks at `lookMs` or later. */
+  /** True while nothing may be delivered. Cleared by a call of `check` at `checkMs` or later. */
   isResting: boolean
-  /** The machine time at which a rest is over, or else at which the last burst no longer counts. */
+  /** The machine time at which throttling ends or, if not throttled, at which the last burst leaves the window. */
   lookMs: number
 
   constructor(bursts: Burst[] = [], isResting = false, lookMs = 0) {
@@ -36,14 +36,14 @@ export class RateLimiter {
     return this.#bursts
   }
 
-  /** How many messages may be handed out now. The state's invariants are checked with this, so it changes nothing. */
+  /** How many messages may be delivered now. Has no side effects, since the invariant checks call it. */
   room({ count, perMs }: Rate, nowMs: number): number {
     if (this.isResting) return 0
     const used = this.#bursts.reduce((sum, burst) => sum + (burst.untilMs + perMs > nowMs ? burst.count : 0), 0)
     return Math.max(0, count - used)
   }
 
-  /** So many messages are handed out. */
+  /** Records the delivery of this many messages. */
   use(messages: number, rate: Rate, nowMs: number): void {
     const last = this.#bursts.at(-1)
     const isTogether = last !== undefined && nowMs - last.fromMs <= Math.floor(rate.perMs / PARTS)
@@ -53,7 +53,7 @@ export class RateLimiter {
     this.look(rate, nowMs)
   }
 
-  /** Ends a rest if it is over, or begins one if it must. Call it at `lookMs`, and when the rate has changed. */
+  /** Drops expired bursts, and starts or ends throttling. Call it at `checkMs`, and when the rate has changed. */
   look({ count, perMs }: Rate, nowMs: number): void {
     this.#bursts = this.#bursts.filter(({ untilMs }) => untilMs + perMs > nowMs)
     let used = this.#used()

@@ -1,7 +1,7 @@
 /**
- * The differences between machine versions, each with a name. Old logs replay by the rules of their time, so a changed
- * rule keeps both of its forms. Other files ask `state.rules`, and compare no version numbers. Commands, settings and
- * stored columns name their first version in their own tables.
+ * The differences between machine versions, each with a name. Old logs replay by the rules of their version, so a
+ * changed rule keeps both of its forms. Other files read `state.rules` and compare no version numbers. Commands,
+ * settings and stored columns name their first version in their own tables.
  */
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -12,9 +12,9 @@ const firstVersions = {
   hasAttributes: 4,
   /** A message may go to a queue or an exchange by name. */
   hasDestinations: 4,
-  /** Failures are counted, and messages become dead letters. A delivery that no handler got is no attempt. */
+  /** Failures are counted, and messages become dead letters. A delivery that reached no handler is not an attempt. */
   countsFailures: 4,
-  /** A delivery remembers when it began. */
+  /** The start time of a delivery is stored. */
   storesDeliveryTimes: 4,
   /** Scheduled messages follow a clock that may go back. */
   hasClock: 4,
@@ -29,7 +29,7 @@ const firstVersions = {
   hasSelfService: 5,
   /** A user may have patterns that are denied in spite of its rights. */
   hasDeniedPatterns: 5,
-  /** Queues and dedup ids count for the user who made them, and users may have quotas. */
+  /** Queues and dedup ids are attributed to the user who created them, and users may have quotas. */
   hasQuotas: 5,
   /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
   releasesDedupIds: 5,
@@ -39,7 +39,10 @@ const firstVersions = {
   hasConsumerOptions: 4,
   /** A deletion may have conditions, and a session may take over the exclusive queue of a lost one. */
   hasQueueConditions: 4,
-  /** Checkpoints have places of any order and of cut entries, and more totals. The state's hash is that of its checkpoint. */
+  /**
+   * Checkpoints store order keys, references to single messages, and more totals. The state hash is that of the
+   * checkpoint.
+   */
   extendsCheckpoints: 4,
   /** A leading byte-order mark is part of a key or a `dedupId`. */
   keepsByteOrderMarks: 5,
@@ -51,29 +54,31 @@ const firstVersions = {
   allowsLongTtl: 5,
   /** A changed `ttlMs` also applies to the messages that are in the queue. No expired message is delivered or moved. */
   appliesTtlChanges: 5,
-  /** A change by an operator touches only the queues that it matches, and a new queue follows all of its settings. */
+  /** An override affects only the queues that it matches, and all matching overrides apply to a new queue. */
   appliesSettingsByMatch: 5,
-  /** Dead letters go in no circle, their copies are bounded, and so is their routing in one entry. */
+  /** Dead-letter cycles are prevented, and the copies of a dead letter and the routing work per entry are bounded. */
   boundsDeadLetters: 5,
-  /** A message remembers that it came from another queue, and a redrive retraces its way step by step. */
+  /** A message records that it came from another queue, and a redrive retraces its path one queue at a time. */
   tracksTransfers: 5,
-  /** Moves and redrives stop at a full or deleted queue and say so. A move leaves the messages of busy keys. */
+  /** Moves and redrives stop at a full or deleted target and report it. A move skips the messages of busy keys. */
   movesByQueueRules: 5,
-  /** While any queue has `maxBytes`, all queues note the sizes of their messages, which may come to that queue. */
+  /** While any queue has `maxBytes`, all queues store message sizes, since any message may be moved to that queue. */
   tracksSizesInAllQueues: 5,
   /** A message keeps a priority that equals the default of its queue when it goes to another queue. */
   keepsPriorities: 5,
-  /** No queue keeps a copy of a refused message with a `dedupId`, since its publisher tries again. */
+  /** No queue stores a copy of a rejected publish with a `dedupId`, since its publisher retries. */
   keepsNoRefusedDedupCopy: 5,
   /** The `expiresMs` of a queue does not run while other queues need it for their dead letters. */
   suspendsDeadLetterQueueExpiry: 5,
-  /** When the commands of an entry have done enough work, the later ones are left to be sent again. */
+  /** When the commands of an entry exhaust their work budget, later ones are not applied and must be sent again. */
   boundsCommandWork: 5,
-  /** Published messages that queues keep apart, by their sizes or headers, count one by one as work of their entry. */
+  /**
+   * Published messages that are stored as separate runs, because of their sizes or headers, each count as routing work.
+   */
   countsSplitRuns: 5,
   /**
-   * A client may report which deliveries its handlers have started. Only these fail when their time is over, and the
-   * consumer is suspended until its client is ready again.
+   * A client may report which deliveries its handlers have started. Only these count as failed when they time out, and
+   * the consumer is suspended until its client is ready again.
    */
   tracksStarts: 5,
   /** A message without a size that goes to another queue counts with the average size of those in its first queue. */

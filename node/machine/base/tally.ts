@@ -1,4 +1,4 @@
-/** Counts something for each user. What belongs to no user is not counted, and a count of 0 takes no memory. */
+/** A counter for each user. The empty user name is not counted, and a count of 0 takes no memory. */
 export class Tally {
   readonly #counts = new Map<string, number>()
 

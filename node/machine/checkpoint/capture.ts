@@ -1,10 +1,11 @@
 /**
- * One walk over the state, from which a checkpoint is written: it copies what is small (a few numbers for each session, queue, consumer and
- * binding) and shares what is large (messages and deliveries), so its cost does not depend on the length of any queue.
+ * Captures the state for a checkpoint in one pass. It copies what is small (a few numbers for each session, queue,
+ * consumer and binding) and shares what is large (messages and deliveries), so its cost does not depend on the length
+ * of any queue.
  *
- * What follows from the rest is not captured: sums, caches, heaps of timers, who is a member of what. Every order that decides
- * anything is (trap 31): of the boots, their openings and attachments, turns, work and unassigned queues; whatever is keyed by
- * minted ids is in their order by itself.
+ * Derived data is not captured: sums, caches, timer heaps and memberships. Every order that affects behavior is
+ * captured (trap 31): that of boots, openings, attachments, consumer rings, deferred work and dirty queues. Maps keyed
+ * by generated ids are in id order anyway.
  */
 import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
@@ -35,7 +36,7 @@ import { PlaceWriter } from './message-columns.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureUsers } from './users.ts'
 
-/** Objects that are no longer in the state's maps but that unfinished work is about belong to it. */
+/** A capture includes the objects that have left the state's maps but are still the subject of deferred work. */
 export class Capture {
   readonly #state: State
   readonly #references: References
@@ -56,7 +57,7 @@ export class Capture {
     const sessions = new Set<Session>()
     const boots = new Set(state.boots.values())
     const subjects = { consumer: consumers, queue: queues, session: sessions, boot: boots }
-    // A deleted queue that still has consumers is what such work is about, so none is missed.
+    // A deleted queue that still has consumers is the subject of deferred work, so none is missed.
     for (const { type, about } of state.work) (subjects[workSubjects[type]] as Set<typeof about>).add(about)
     for (const queue of state.unassigned) queues.add(queue)
     for (const { session, queue } of consumers) {
@@ -155,7 +156,7 @@ export class Capture {
     return [storedQueues.capture(Section.queues, this.#queues, this.#state), bindings, disuse]
   }
 
-  /** The keys in use, before the messages that count for them, and what queues and keys have handed out lately. */
+  /** The keys in use, which precede their messages, and the bursts of the rate limiters of queues and keys. */
   #keyRows(): Rows[] {
     const keys = new TableRows(Section.keys, 4, 0, 1)
     const bursts = new TableRows(Section.bursts, 5)
@@ -232,7 +233,7 @@ export class Capture {
     return claims
   }
 
-  /** What is special about some of the open deliveries. */
+  /** The unacked deliveries that are flagged as handed over, kept or started. */
   #deliveryRows(): Rows[] {
     const touched = new TableRows(Section.touched, 3)
     const kept = new TableRows(Section.kept, 2)

@@ -27,9 +27,9 @@ export class MachineCheckpoint {
   }
 
   /**
-   * Encodes the checkpoint in short steps, so that the caller decides how long it works in one turn. A step that completes
-   * a chunk returns this chunk, of at most 256 KiB. All calls return the same iterator, so a second caller gets only the
-   * steps that are left.
+   * Encodes the checkpoint in short steps, so that the caller controls the length of its time slices. A step that
+   * completes a chunk returns this chunk, of at most 256 KiB. All calls return the same iterator, so a second caller
+   * gets only the remaining steps.
    */
   steps(): IterableIterator<Uint8Array | undefined> {
     return this.#steps

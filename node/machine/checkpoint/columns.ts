@@ -181,7 +181,7 @@ export const storedQueues = stored<Queue>()(
     creator: since(5, text, ''),
     id: integer,
     durable: flag,
-    // Nobody needs the owner of a deleted queue, and the owner may be gone.
+    // The owner of a deleted queue is not needed, and may have ended.
     owner: { of: ({ owner, deleted }) => (deleted ? 0 : (owner?.id ?? 0)), read: integer.read },
     deleted: flag,
     release: timer,
@@ -196,7 +196,7 @@ export const storedQueues = stored<Queue>()(
     resumption: since(4, timer, Number.POSITIVE_INFINITY),
     rest: since(4, timer, Number.POSITIVE_INFINITY),
     isResting: flagSince4(({ pace }) => pace?.isResting === true),
-    /** Infinity if the queue has no pace. The section `bursts` has the rest of it. */
+    /** Infinity if the queue has no rate limiter. The section `bursts` has the limiter's other data. */
     lookMs: {
       of: ({ pace }) => pace?.lookMs ?? Number.POSITIVE_INFINITY,
       read: real.read,
@@ -252,7 +252,7 @@ export const storedConsumers = stored<Consumer>()(
     isReturning: computedFlag(({ held }) => held !== undefined),
     wait: { of: ({ wait }) => wait?.atMs ?? Number.POSITIVE_INFINITY, read: real.read },
     isDead: since(4, flag, false),
-    /** The section `touched` has them. */
+    /** The section `handedOver` lists these deliveries. */
     hasTouched: flagSince4(({ touched }) => touched !== undefined),
     isReserved: flagSince4((consumer) => consumer.queue.reserved === consumer),
     isActive: flagSince4((consumer) => consumer.queue.active === consumer),

@@ -1,5 +1,5 @@
 /**
- * The dedup ids in a checkpoint, in the order in which they are forgotten.
+ * The dedup ids in a checkpoint, in the order of their expiry.
  *
  *     head   time of the timer | time that a sweep has reached, or infinity | rows that it has left there
  *     row    name | session | sequence | until | owner | name of the user, if the owner is OTHER_USER

@@ -11,7 +11,7 @@ import { type Rows, TableRows } from './rows.ts'
 /** Returns the rows in the order of their sections. */
 export function captureExchanges({ exchanges }: State): Rows[] {
   const all = new TableRows(Section.exchanges, 4, exchanges.size, 2)
-  // Checkpoints hold the places in `exchangeKinds`, so new kinds go to the end.
+  // Checkpoints store the index in `exchangeKinds`, so new kinds go to the end.
   const bindings = new TableRows(Section.exchangeBindings, 1, exchanges.bindings, 4)
   for (const exchange of exchanges) {
     if (!Object.hasOwn(standingExchanges, exchange.name)) {

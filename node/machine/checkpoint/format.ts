@@ -22,9 +22,9 @@ export class CheckpointFormatError extends Error {
 }
 
 /**
- * The sections in the order in which they follow each other. The writer sorts by this table and the reader checks against
- * it. A section stands behind those that its rows refer to. A number never gets another meaning, so newer sections have
- * higher numbers wherever they stand.
+ * The sections in their stored order. The writer sorts by this table, and the reader checks against it. A section
+ * follows those that its rows refer to. Numbers are never reused, so a newer section has a higher number, whatever its
+ * position.
  */
 export const Section = {
   machine: 1,
@@ -43,16 +43,16 @@ export const Section = {
   bindings: 9,
   exchanges: 39,
   exchangeBindings: 40,
-  /** When queues are deleted unless somebody uses them. */
+  /** The times at which unused queues are deleted. */
   disuse: 52,
   keys: 32,
-  /** What was handed out lately by queues and keys that are held to a rate. */
+  /** The recent deliveries of rate-limited queues and keys. */
   bursts: 34,
   consumers: 10,
   channels: 50,
   /** Consumers that belong to channels. */
   channelConsumers: 51,
-  /** Consumers with a priority, or without others beside them. */
+  /** Consumers that have a priority or are exclusive. */
   claims: 53,
   held: 11,
   open: 12,

@@ -1,6 +1,6 @@
 /**
- * How a checkpoint stores the place of a message in the log, its place in the queue if that is a different one, and its
- * history if it has one. Writer and reader are both here, so that they fit each other.
+ * How a checkpoint stores a message: its position in the log, its order key if it has an explicit one, and its metadata
+ * if it has any. Writer and reader are both here, so that they stay in step.
  *
  *     log index, signed, as the difference to the row before | 4 × position + 2 if a history follows + 1 if an order key follows |
  *     order index, as the difference to the log index | order number | history

@@ -88,7 +88,7 @@ export class RestoredState {
     return this.#references
   }
 
-  /** Hands the state over. Works only once, since two machines must not share a state. */
+  /** Transfers ownership of the state. Works only once, since two machines must not share a state. */
   take(): State {
     const state = this.#state
     if (state === undefined) throw new InvariantError('a restored state was taken twice')

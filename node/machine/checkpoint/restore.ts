@@ -1,8 +1,8 @@
 /**
- * Builds a machine's state from the sections of a checkpoint, in their order, so that whatever a row refers to is there before it. What a
- * checkpoint does not hold follows from what it does: sums, heaps of timers, memberships.
+ * Builds a machine's state from the sections of a checkpoint. Their order ensures that a row refers only to earlier
+ * rows. Sums, timer heaps and memberships are derived.
  *
- * Never: a state of which half is missing: the first thing that cannot be is a CheckpointFormatError.
+ * No partial state is returned: the first inconsistency throws a CheckpointFormatError.
  */
 import { isErrorCode } from '../../../wire/errors.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
@@ -59,7 +59,7 @@ export class Restoration {
   readonly #consumers = new Map<number, Consumer>()
   readonly #held = new Map<Consumer, Run[]>()
   readonly #touched = new Map<Consumer, Run[]>()
-  /** What queues have handed out lately, then what each of their keys has. */
+  /** For each queue, the bursts of its own rate limiter, then those of each of its keys. */
   readonly #bursts = new Map<Queue, Burst[][]>()
   /** Copies found in queues. */
   #copies = 0
@@ -203,7 +203,7 @@ export class Restoration {
     if (isAlive) this.state.sessions.set(id, session)
   }
 
-  /** Each goes to the end of its boot's sessions: their order is that of their epochs. */
+  /** Appends a session to the sessions of its boot, which are in the order of their epochs. */
   #attachment(from: ChunkReader): void {
     const boot = this.#bootAt(from)
     const session = known(this.#sessions, from.integer())
@@ -256,7 +256,7 @@ export class Restoration {
     queue.backlog.restoreKey(key, turn, this.#pace(queue, from.flag(), from.number()))
   }
 
-  /** Makes the pace of the queue, or of the next one of its keys. Its bursts follow. */
+  /** Creates the rate limiter of the queue, or of its next key. The bursts are restored later. */
   #pace(queue: Queue, isResting: boolean, lookMs: number): RateLimiter | undefined {
     const all = this.#bursts.get(queue) ?? []
     this.#bursts.set(queue, all)
@@ -439,7 +439,7 @@ export class Restoration {
         throw new CheckpointFormatError('a message is delayed and is not')
       const place = places.read(from)
       const attempts = from.integer()
-      // A delivery that nobody had in hand does not count, so there may have been none that does.
+      // A delivery that reached no handler is not an attempt, so a requeued message may have 0 attempts.
       const isUntouched = attempts === 0 && this.state.rules.countsFailures
       const run = runOf(place, 1, isUntouched ? 0 : attemptsOf(attempts))
       queue.backlog.hold(run)
@@ -448,7 +448,7 @@ export class Restoration {
     this.#copies += rows
   }
 
-  /** Messages that have not joined their queue. */
+  /** Delayed and scheduled messages that are not enqueued yet. */
   #coming(section: number, rows: number, from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
     const places = this.#places()

@@ -26,7 +26,7 @@ export interface Rows {
 }
 
 /**
- * The work for a row beside its bytes. The unit is the cheapest row. The figures were measured, since they bound the
+ * The work for a row beside its bytes, relative to the cheapest row. The values were measured, since they bound the
  * time that a chunk takes.
  */
 export const TABLE_WORK = 4
@@ -200,7 +200,7 @@ abstract class MessageRows implements Rows {
   abstract write(out: ChunkWriter): void
 }
 
-/** The messages of a queue that were delivered before and came back, or that wait for their time, in their order. */
+/** The requeued or delayed messages of a queue, in their order. */
 export class HeapRows extends MessageRows {
   readonly #messages: SortedMessages
 

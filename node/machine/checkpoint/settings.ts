@@ -3,7 +3,7 @@ import { isQueueSetting, type KeptSettings, queueSettingProblem } from '../../..
 import { settingText } from '../base/setting-text.ts'
 import { CheckpointFormatError } from './format.ts'
 
-/** The order of fields follows from the names, and not from the order in which somebody has set them. */
+/** Fields are sorted by name, so the text does not depend on the order in which they were set. */
 export function settingsText(settings: KeptSettings): string {
   const names = Object.keys(settings)
   return names.length === 0 ? '' : settingText(settings)

@@ -1,9 +1,10 @@
 /**
- * A hash of the whole state, to compare replicas at the same index (trap 26). Equal states have equal hashes. Two 32-bit lanes of FNV-1a with
- * different seeds find divergence; they do not withstand an adversary.
+ * A hash of the whole state, to compare replicas at the same index (trap 26). Equal states have equal hashes. Two
+ * 32-bit lanes of FNV-1a with different seeds detect divergence; they do not withstand an adversary.
  *
- * Since machine version 4 it is the hash of the checkpoint's bytes, so that nothing stored is forgotten. Version 3 has a description of its
- * own, which follows ids and names, and which every build has to repeat exactly: replicas of different builds are compared by it.
+ * Since machine version 4 it is the hash of the checkpoint's bytes, so it covers everything that is stored. Version 3
+ * hashes the fields directly, in the order of ids and names. Every build must reproduce that exactly, since replicas of
+ * different builds are compared by it.
  */
 
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -25,7 +26,7 @@ function hashFirstVersion(hash: Hash, state: State): void {
   for (const boot of sorted(state.boots.values(), (boot) => boot.node)) {
     hash.text(boot.node)
     hash.numbers(boot.bootId, Number(boot.lost), boot.voidBelow, boot.voidAtMs, boot.sessions.size)
-    // In their own order, which decides what is forgotten first.
+    // In insertion order, which decides which opening is evicted first.
     hash.number(boot.openings.size)
     for (const opening of boot.openings) hash.numbers(...opening)
   }
@@ -93,7 +94,7 @@ function hashConsumer(hash: Hash, consumer: Consumer): void {
   hash.numbers(Number(consumer.served), consumer.wait === undefined ? -2 : consumer.wait.atMs)
 }
 
-/** What unfinished work is about may be gone from the maps already, but for this. */
+/** The subject of deferred work may have left the state's maps already, so it is hashed here. */
 function hashWork(hash: Hash, item: Work): void {
   hash.text(item.type)
   switch (item.type) {
@@ -132,7 +133,7 @@ class Hash {
     for (const value of values) this.number(value)
   }
 
-  /** With its length, so that neighbouring texts never blur. */
+  /** Includes the length, so that the boundary between adjacent strings is unambiguous. */
   text(text: string): void {
     this.#word(text.length)
     for (let i = 0; i < text.length; i++) this.#word(text.charCodeAt(i))

@@ -6,7 +6,7 @@ import type { StoredUser, Users } from '../state/users.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 
-/** Checkpoints hold the places in these lists. The place of a denied pattern is that of its right plus `DENIED`. */
+/** Checkpoints store indexes into these lists. The index of a denied pattern is that of its right plus `DENIED`. */
 const PATTERN_RIGHTS = Object.keys(patternRights) as readonly PatternRight[]
 const PLAIN_RIGHTS = Object.keys(plainRights) as readonly PlainRight[]
 const DENIED = 64
@@ -107,7 +107,7 @@ export class UserRestoration {
     return this.#owners.get(session) ?? ''
   }
 
-  /** All rows are read. */
+  /** Call it after all rows are read. */
   finish(): void {
     const { users, queues, sessions } = this.#state
     for (const [user, { rights, denied }] of this.#rights) users.setRights(user, rights, denied)

@@ -1,6 +1,6 @@
 /**
- * Which commands of clients are for the audit log: changes that operators make. The effect names who did what, and with
- * which result, but holds no secrets. The node of the session logs it (node/gateway/gateway.ts).
+ * Selects the commands of clients for the audit log: changes that operators make. The effect names the user, the action
+ * and the result, and holds no secrets. The node of the session logs it (node/gateway/gateway.ts).
  */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { settingsText } from '../checkpoint/settings.ts'
@@ -41,7 +41,9 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
 /** Bad input may be longer than any name. */
 const SUBJECT_CHARS_MAX = 255
 
-/** To be called before the command. Returns the function that reports it afterwards, or undefined if nobody needs that. */
+/**
+ * Call it before the command. Returns the function that reports the result, or undefined if the command is not audited.
+ */
 export function auditOf(
   { state, effects }: Step,
   session: Session,
@@ -78,7 +80,7 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   const queue = isAboutQueue && typeof fields.queue === 'string' ? fields.queue : ''
   const isListed = changes.includes(action) || removals.includes(action)
   if (!isListed || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
-  // Programs declare their queues and tidy their bindings at each start. Only a change or a refusal is of interest.
+  // Applications declare their queues and remove old bindings at each start. Only a change or a rejection is reported.
   if (action === 'configureQueue') {
     const hasChanged = watchSettings(state, queue)
     return (code) => code !== undefined || hasChanged()
@@ -95,12 +97,12 @@ function formerRule(state: State, session: Session, action: CommandType, subject
   return action === 'configureQueue' ? watchSettings(state, subject) : () => true
 }
 
-/** Clients make and delete queues of their own all the time. Such a queue may have gone before the command. */
+/** Clients create and delete their own queues all the time. Such a queue may be gone before the command. */
 function isTemporary(state: State, session: Session, queue: string): boolean {
   return state.queues.get(queue)?.owner === session || isSubscription(state, queue)
 }
 
-/** Returns a function that says whether the queue, which exists now, has other settings by then. */
+/** Returns a function that says whether the queue existed at this call and its settings have changed since. */
 function watchSettings(state: State, queue: string): () => boolean {
   const before = settingsOf(state, queue)
   return () => before !== undefined && settingsOf(state, queue) !== before

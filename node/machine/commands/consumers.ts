@@ -1,4 +1,4 @@
-/** Commands that begin and end consumers: those that stay, and receives. */
+/** Commands that start and end consumers, including receives. */
 import { limits } from '../../../wire/limits.ts'
 import { isRun, normalizeRuns, type Runs } from '../base/ranges.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'

@@ -1,4 +1,4 @@
-/** The command by which an operator sets settings of queues, or takes them back. */
+/** The command by which an operator sets or unsets overrides for the settings of queues. */
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import { isQueueSetting, queueSettings, type SettingChanges } from '../../../wire/model/queue-settings.ts'
@@ -78,7 +78,7 @@ function changeOverrides({ state }: Step, session: Session, { queues: pattern, s
   return circle
 }
 
-/** A value of null takes the setting back. */
+/** A value of null unsets the setting. */
 function problemWith(state: State, name: string, value: unknown): string | undefined {
   if (!isQueueSetting(name)) return 'a queue has no such setting'
   if (queueSettings[name].isFixed) return `${name} cannot change, so only a program can set it`

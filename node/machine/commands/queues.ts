@@ -63,8 +63,8 @@ export function declareQueue(step: Step, session: Session, fields: Fields): Verd
 }
 
 /**
- * Makes the queue, or changes the settings that are named; all others stay as they are. With `mustMatch`, nothing about a
- * queue that exists changes.
+ * Creates the queue, or changes the named settings and leaves the others. With `mustMatch`, an existing queue is only
+ * compared, and never changed.
  */
 export function configureQueue(step: Step, session: Session, { queue: name, settings, mustMatch }: Fields): Verdict {
   if (typeof name !== 'string') return invalid('the queue name is not a string')
@@ -124,9 +124,9 @@ function differenceOf(
 }
 
 /**
- * Gives an exclusive queue, with its messages and bindings, to a client that comes in place of its owner: the owner was
- * disconnected for longer than its grace, and the new client has the same name and user. Otherwise a service whose process was killed
- * would not get its queue back before the lease of its former session ends.
+ * Transfers an exclusive queue, with its messages and bindings, to a client that replaces its owner: the owner has been
+ * disconnected for longer than its grace period, and the new client has the same name and user. Otherwise a service
+ * whose process was killed would not get its queue back before the lease of its former session expires.
  */
 function takeOver(state: State, name: string, heir: Session, durable: boolean | undefined): void {
   const queue = state.queues.get(name)
@@ -141,7 +141,7 @@ function takeOver(state: State, name: string, heir: Session, durable: boolean | 
     heir.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax
   )
     return
-  // They all belong to the owner. A queue that is not durable goes with the last one.
+  // All consumers belong to the owner. A queue that is not durable is deleted with the last one.
   for (const consumer of [...queue.consumers.values()]) endConsumer(state, consumer)
   if (queue.deleted) return
   owner.exclusiveQueues.delete(queue)

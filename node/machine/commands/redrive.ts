@@ -1,4 +1,4 @@
-/** Commands that send dead letters back to work, or the messages of a queue to another one. */
+/** Commands that redrive dead letters, or move the messages of a queue to another one. */
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import { REDRIVES_MAX } from '../base/constants.ts'
@@ -9,10 +9,10 @@ import { type Queue, Redrive, type Session } from '../state/state.ts'
 import { invalid, isIn, limitExceeded, noSuchQueue, notYours, onQueue, type Verdict } from './result.ts'
 import { redriveUser } from './rights.ts'
 
-/** The highest number of messages a second that a redrive can be told. */
+/** The maximum `perSecond` of a redrive. */
 const PER_SECOND_MAX = 1_000_000
 
-/** The highest number of messages that a move can be told. */
+/** The maximum `max` of a move. */
 const MOVED_MAX = 1_000_000_000
 
 export const redrive = onQueue((step, queue, session, { to, origin, reason, perSecond, mayStop }) => {

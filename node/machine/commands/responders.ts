@@ -1,4 +1,4 @@
-/** Commands that begin and end a session's interest in requests. */
+/** Commands that register and unregister a session as a responder to requests. */
 import { patternProblem } from '../../../wire/model/names.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { startListening, stopListening } from '../routing/responders.ts'

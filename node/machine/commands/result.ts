@@ -1,4 +1,4 @@
-/** What the commands of clients have in common: their form, what they answer, and the refusals that several of them give. */
+/** The signature and result type of client commands, and the rejections that several commands share. */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
@@ -10,10 +10,12 @@ import type { Queue, Session } from '../state/state.ts'
 /** Undefined stands for plain success. */
 export type Verdict = Rejection | { readonly result: NonNullable<OutcomeNotice['result']> } | undefined
 
-/** Checks the fields, does what they say, and never throws. The fields come from a client, so each may be anything. */
+/**
+ * Validates the fields and applies the command. Never throws. The fields come from a client, so each may be anything.
+ */
 export type Command = (step: Step, session: Session, fields: Fields) => Verdict
 
-/** A command on a queue that must exist and must not be exclusive to somebody else. */
+/** Wraps a command on a queue that must exist and must not be exclusive to another session. */
 export function onQueue(command: (step: Step, queue: Queue, session: Session, fields: Fields) => Verdict): Command {
   return (step, session, fields) => {
     if (typeof fields.queue !== 'string') return invalid('the queue name is not a string')
@@ -29,7 +31,7 @@ export function isIn(value: Value, max: number): value is number {
   return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= max
 }
 
-/** Names a queue only after its name was judged: outcomes are kept, and must not hold whatever a frame can. */
+/** Quotes the name only if it is valid: outcomes are retained, so they must not contain arbitrary client input. */
 export function noSuchQueue(name: string): Rejection {
   const problem = queueNameProblem(name)
   return problem === undefined ? { code: 'NotFound', message: `there is no queue '${name}'` } : invalid(problem)

@@ -1,6 +1,6 @@
 /**
- * The right that each command needs. A command that is missing here does not compile. Fields that are not valid are for
- * the command itself to refuse, so that no text of a refusal holds whatever a frame can.
+ * The right (permission) that each command needs. A command that is missing here does not compile. Invalid fields are
+ * left for the command to reject, so that no error text contains arbitrary client input.
  */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
@@ -22,8 +22,8 @@ const useQueue: Need = (state, session, { queue }) => useOf(state, session, queu
 const useExchange: Need = (state, session, { exchange }) => lackOfExchange(state, session, exchange)
 
 /**
- * An exclusive queue is its session's own. A subscription that ends deletes its queue, which may have gone with the
- * consumer before.
+ * A session may manage its exclusive queues. A subscription that ends deletes its queue, which may already have been
+ * deleted with its consumer.
  */
 const manageQueue: Need = (state, session, { queue }) => {
   const isFree = typeof queue === 'string' && (isOwn(state, session, queue) || isSubscription(state, queue))
@@ -82,13 +82,13 @@ export function lackOfRight(state: State, session: Session, fields: Fields): Rej
   return needs[fields.type as ControlCommand['type']](state, session, fields)
 }
 
-/** Whether the queue is there to get the dead letters of others. */
+/** Whether the queue is the dead-letter queue of other queues. */
 export function keepsDeadLetters(state: State, name: string): boolean {
   const queue = state.queues.get(name)
   return queue !== undefined && (name === DEAD_LETTERS || isWanted(state, queue))
 }
 
-/** The user whose dead letters alone an allowed redrive takes. Empty: it takes all that its fields choose. */
+/** The user to whose dead letters a permitted redrive is restricted. Empty: it takes all that its fields select. */
 export function redriveUser(state: State, session: Session, fields: Fields): string {
   return lackOfFullRedrive(state, session, fields) === undefined ? '' : session.user
 }
@@ -125,15 +125,15 @@ function isOwnPassword({ rules, users }: State, session: Session, fields: Fields
 }
 
 /**
- * Says which right an operator lacks for the queues whose dead letters it sends elsewhere. Otherwise `manage` would be
- * enough to lead the messages of any queue to a place where the operator can read them.
+ * Says which right an operator lacks for the queues whose dead letters are redirected. Otherwise `manage` would be
+ * enough to route the messages of any queue to a place where the operator can read them.
  */
 function lackOfOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
   if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
-  // With `false`, messages that fail too often go to the common queue.
+  // With `false`, messages that fail too often go to the default dead-letter queue.
   if (to === false && lack(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
   const refusal = lack(state, session, 'queues', pattern)
   if (refusal !== undefined || state.queues.get(pattern)?.owner === undefined) return refusal
@@ -152,8 +152,8 @@ function lackOfExchange(state: State, session: Session, name: Value): Rejection 
 }
 
 /**
- * Says which right the session lacks to bind the exchange that it names. Whoever takes messages from topics needs the same
- * right as a subscriber, and whoever leads messages to topics the same as a publisher.
+ * Says which right the session lacks to bind the named exchange. Binding from `amq.topic` needs the right of a
+ * subscriber, and binding to it that of a publisher.
  */
 function lackOfWay(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { exchange, toExchange, queue, key } = fields
@@ -168,7 +168,7 @@ function lackOfWay(state: State, session: Session, fields: Fields): Rejection | 
   return useOf(state, session, queue) ?? lackOfTarget(state, session, toExchange, passed)
 }
 
-/** An exchange that others lead to. Messages with keys that match the pattern may come to it. */
+/** Says which right the session lacks to route messages with keys that match the pattern to this exchange. */
 function lackOfTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
   return exchange === TOPICS_EXCHANGE
     ? lack(state, session, 'publish', pattern)
@@ -185,7 +185,7 @@ function lackOfPattern(
   return lack(state, session, right, pattern)
 }
 
-/** Says which right the session lacks for the place to which the settings send dead letters. */
+/** Says which right the session lacks for the dead-letter destination in the settings. */
 function lackOfGrave(state: State, session: Session, { settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined

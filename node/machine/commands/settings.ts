@@ -1,4 +1,4 @@
-/** Changes of the settings of queues: how they are read, and which of them do not fit the other queues. */
+/** Parses changes of queue settings, and checks them against the other queues. */
 import {
   type FixedSettings,
   type KeptSettings,
@@ -15,7 +15,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
 import { invalid } from './result.ts'
 
-/** Says why the setting cannot be changed to this value. Null takes a setting back. */
+/** Says why the setting cannot be changed to this value. Null unsets a setting. */
 export function changeProblem(state: State, name: QueueSettingName, value: unknown): string | undefined {
   if (value === null && !queueSettings[name].isFixed) return undefined
   return queueSettingProblem(name, value, ttlMsMaxOf(state.rules))
@@ -27,7 +27,7 @@ export function changedSettings(settings: KeptSettings, changes: FixedSettings &
   return Object.fromEntries(all.map(([name, value]) => [name, typeof value === 'object' ? { ...value } : value]))
 }
 
-/** Says why no queue can have these settings now. `declared`: what applies if they do not say what happens above a limit. */
+/** Says why no queue can have these settings now. `declared` is the `overflow` that applies if they have none. */
 export function settingsRefusal(state: State, settings: KeptSettings, declared?: Overflow): Rejection | undefined {
   const { maxAttempts, deadLetter, overflow = declared } = settings
   const limit = (['maxLength', 'maxBytes'] as const).find((name) => settings[name] !== undefined)
@@ -46,10 +46,10 @@ export function settingsRefusal(state: State, settings: KeptSettings, declared?:
   return unfit(`the queue '${deadLetter}' cannot get dead letters, since it is exclusive or not durable`)
 }
 
-/** Says why the queue cannot have these settings now. It may not exist yet, and is as it was afterwards. */
+/** Says why the queue, which may not exist yet, cannot have these settings now. Leaves the queue unchanged. */
 export function changeRefusal(state: State, queue: Queue | undefined, settings: KeptSettings): Rejection | undefined {
   const refusal = settingsRefusal(state, settings)
-  // No other queue names one that does not exist, so it is in no circle.
+  // No queue can name a dead-letter queue that does not exist, so a new queue is in no cycle.
   if (refusal !== undefined || queue === undefined) return refusal
   const former = queue.settings
   changeSettings(state, queue, settings)
@@ -58,7 +58,7 @@ export function changeRefusal(state: State, queue: Queue | undefined, settings: 
   return circle
 }
 
-/** Says why dead letters would never come to rest with the settings that apply now. They begin at the queue `first`. */
+/** Returns a rejection if the dead letters of the queue `first` would enter a cycle with the current settings. */
 export function circleRefusal(state: State, first: string): Rejection | undefined {
   const seen = new Set<Queue>()
   for (let queue = state.queues.get(first); queue !== undefined; queue = deadLetterQueue(state, queue, 'failed')) {
@@ -69,7 +69,7 @@ export function circleRefusal(state: State, first: string): Rejection | undefine
   return undefined
 }
 
-/** Says why the queue must stay. */
+/** Says why the queue cannot be deleted. */
 export function deletionRefusal(state: State, queue: Queue): Rejection | undefined {
   const { name } = queue
   if (!state.rules.countsFailures) return undefined

@@ -1,5 +1,5 @@
 /**
- * The commands that clients may give, each in one line: what judges it, and the machine version that brought it. A command of
+ * The commands of clients, each with its handler and the machine version that introduced it. A command of
  * wire/frames/control.ts that is missing here does not compile.
  */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -29,9 +29,9 @@ import { removeUser, setUser } from './users.ts'
 
 interface CommandRow {
   readonly judge: Command
-  /** Done after the outcome is told, because the attachment ends with it. */
+  /** Runs after the outcome is sent, because it ends the attachment. */
   readonly afterwards?: (step: Step, session: Session) => void
-  /** Undefined: the first. */
+  /** Undefined: the first machine version. */
   readonly machineVersion?: number
 }
 
@@ -66,7 +66,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
 
 export const commandTypes: readonly string[] = Object.keys(commands)
 
-/** Undefined for what is no command by the rules in force. */
+/** Undefined if the type is not a command in the current machine version. */
 export function commandOf({ state }: Step, type: Value): CommandRow | undefined {
   if (typeof type !== 'string' || !Object.hasOwn(commands, type)) return undefined
   const command = commands[type as ControlCommand['type']]

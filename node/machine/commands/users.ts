@@ -1,6 +1,6 @@
 /**
- * Commands that make, change and remove users. Passwords and tokens were hashed before, since the machine may neither
- * draw a salt nor take long.
+ * Commands that create, change and remove users. Passwords and tokens arrive hashed, since the machine may neither
+ * generate a random salt nor run a slow hash function.
  */
 import { limits } from '../../../wire/limits.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
@@ -20,7 +20,7 @@ import type { Session, State } from '../state/state.ts'
 import { countPatterns, type StoredUser, type Users } from '../state/users.ts'
 import { invalid, limitExceeded, type Verdict } from './result.ts'
 
-/** What a `setUser` changes. Null takes a password or a token away. */
+/** What a `setUser` changes. Null removes a password or a token. */
 interface Changes {
   readonly password: string | null | undefined
   readonly tokens: readonly (readonly [name: string, digest: string | null])[]
@@ -29,7 +29,7 @@ interface Changes {
   readonly quotas: QuotaChanges
 }
 
-/** Makes the user, or changes what is named; all else stays as it is. */
+/** Creates the user, or changes the named fields and leaves the others. */
 export function setUser(step: Step, session: Session, fields: Fields): Verdict {
   const { state } = step
   const { users } = state

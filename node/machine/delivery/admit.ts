@@ -1,4 +1,4 @@
-/** Puts published messages into their queues, and says why a queue does not take one. */
+/** Stores published messages in their queues, or says why a queue rejects them. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -23,11 +23,11 @@ export function roomIn(state: State, queues: readonly Queue[]): number {
   if (queues.length === 0) return limits.frameMessagesMax
   let room = Math.floor((limits.queuedMessagesMax - queuedCopies(state)) / queues.length)
   for (const queue of queues) room = Math.min(room, limits.queueMessagesMax - queue.length)
-  // Dead letters are never refused, so a queue may hold more messages than it takes.
+  // Dead letters are never rejected, so a queue may exceed its limit.
   return Math.max(0, room)
 }
 
-/** Returns why a message that has a way is refused, apart from the lengths of its queues. */
+/** Returns why a routed message is rejected, apart from the lengths of its queues. */
 export function refusalOf(
   state: State,
   { queues }: Route,
@@ -55,8 +55,8 @@ export function queueFull(queues: readonly Queue[]): Rejection {
 }
 
 /**
- * Puts the run of messages into all queues in the same entry. So either all of them get it, or none. The messages have the same
- * key and the same priority. Returns the number of runs that joined, in all queues together.
+ * Stores the run of messages in all queues in the same entry, so either all of them get it, or none. The messages have
+ * the same key and the same priority. Returns the number of runs that were enqueued, in all queues together.
  */
 export function put(
   step: Step,
@@ -97,7 +97,10 @@ export function put(
   return runs
 }
 
-/** How many messages `put` may take at once. If each of them may become a run of its own, the entry must have work left for that. */
+/**
+ * How many messages `store` may take at once. If each may become a separate run, the remaining routing budget limits
+ * the number.
+ */
 export function putMax(step: Step, queues: readonly Queue[]): number {
   const { state } = step
   if (!state.rules.countsSplitRuns || queues.length === 0) return limits.frameMessagesMax
@@ -105,7 +108,7 @@ export function putMax(step: Step, queues: readonly Queue[]): number {
   return maySplit ? Math.max(1, Math.floor(step.routing / queues.length)) : limits.frameMessagesMax
 }
 
-/** Messages that follow each other and remember the same. */
+/** Consecutive messages that store the same destination. */
 interface Part {
   readonly first: number
   readonly count: number
@@ -113,7 +116,7 @@ interface Part {
 }
 
 function partsOf(published: PublishFrame, first: number, count: number, memory: Memory): Part[] {
-  // Without headers, all of them remember the same.
+  // Without headers, all of them store the same destination.
   if (memory !== 'headers') return [{ first, count, sent: rememberedOf(published, first, memory) }]
   const parts: Part[] = []
   for (let i = first; i < first + count; i++) {
@@ -126,8 +129,8 @@ function partsOf(published: PublishFrame, first: number, count: number, memory: 
 }
 
 /**
- * Whether the queues take messages with these attributes as they come. `append` puts such messages into them, and `joinAll` does
- * once what `put` does for each run.
+ * Whether messages with these attributes need no per-queue processing. On this fast path `append` adds them to the
+ * queues, and `finishAppend` does once what `store` does for each run.
  */
 export function takeAsTheyCome(
   state: State,
@@ -172,7 +175,7 @@ function countPublished({ totals }: State, queues: readonly Queue[], count: numb
   totals.routedCopies += count * queues.length
 }
 
-/** Messages of the frame with the same key and the same priority, as most queues take them. */
+/** Returns a run for messages of the frame with the same key and priority, in the form that most queues store. */
 function publishedRun(
   { state, index, frame }: Step,
   published: PublishFrame,
@@ -182,7 +185,7 @@ function publishedRun(
   const history = published.isOrdered
     ? orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
     : undefined
-  // Field by field: a spread object takes several times as long as all the rest of `put`.
+  // Field by field: a spread object takes several times as long as all the rest of `store`.
   return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, history }
 }
 
@@ -193,10 +196,10 @@ function historyIn(state: State, queue: Queue, published: PublishFrame, { first,
 }
 
 /**
- * A queue has refused the message because it is full, so its publisher hears a refusal. On a topic no queue gets the message
- * then. Behind an exchange the other queues get it all the same, as with RabbitMQ.
+ * Handles a message that a full queue has rejected. Its publisher gets the rejection. On a topic, no queue gets the
+ * message. Behind an exchange the other queues still get it, as in RabbitMQ.
  *
- * A message with a `dedupId` goes nowhere. Its publisher tries again, and each try would leave another copy.
+ * A message with a `dedupId` is stored nowhere. Its publisher retries, and each retry would leave another copy.
  */
 export function divide(
   step: Step,
@@ -216,7 +219,7 @@ export function divide(
   for (const queue of full) putAside(step, queue, published, i)
 }
 
-/** Some queues want the messages as dead letters that they refuse because they are full. */
+/** Dead-letters a message that the full queue has rejected, if its `overflow` is 'reject-dead-letter'. */
 function putAside(step: Step, queue: Queue, published: PublishFrame, i: number): void {
   const { state, index, frame } = step
   if (overflowOf(state, queue) !== 'reject-dead-letter') return
@@ -229,7 +232,7 @@ function putAside(step: Step, queue: Queue, published: PublishFrame, i: number):
   makeDeadLetters(step, queue, { ...place, history }, 'length', undefined)
 }
 
-/** Whether the messages join their queues later. */
+/** Whether the messages are delayed or scheduled. */
 export function isLater({ clockMs }: State, attributes: CommonAttributes | undefined): boolean {
   const { delayMs, deliverAtMs } = attributes ?? {}
   return delayMs !== undefined || (deliverAtMs !== undefined && deliverAtMs > clockMs)

@@ -1,10 +1,10 @@
 /**
- * The pause before a failed message comes again. It is a little different for each message, so that messages which
- * failed together do not come back together. Replicas must agree, so there is no chance in it and no fraction.
+ * The backoff before a failed message is redelivered. It has jitter, so that messages which failed together are not
+ * redelivered together. Replicas must agree, so the jitter is a hash and the result an integer.
  */
 import { defaultRetryRule, type RetryRule } from '../../../wire/model/queue-settings.ts'
 
-/** Returns milliseconds: at least half of the rule's pause after this failure, and at most the whole. */
+/** Returns milliseconds: between half and all of the rule's backoff after this failure. */
 export function retryPauseMs(rule: RetryRule, failures: number, index: number, position: number): number {
   const { initialMs, factor, maxMs } = { ...defaultRetryRule, ...rule }
   let pauseMs = Math.min(initialMs, maxMs)
@@ -15,7 +15,7 @@ export function retryPauseMs(rule: RetryRule, failures: number, index: number, p
   return half + (mixed(index, position, failures) % (pauseMs - half + 1))
 }
 
-/** Returns a number of 32 bits that looks like chance. */
+/** Returns a pseudo-random 32-bit hash of the values. */
 function mixed(...values: readonly number[]): number {
   let bits = 0x811c9dc5
   for (const value of values) {

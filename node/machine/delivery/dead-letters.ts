@@ -1,6 +1,6 @@
 /**
- * Dead letters: messages that were rejected or that failed too often. They leave their queue and join the end of another
- * one, where they begin anew. Their bodies stay where they are in the log.
+ * Dead letters: messages that were rejected or that failed too often. They leave their queue and are appended to
+ * another one, with their counters reset. Their bodies stay where they are in the log.
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import {
@@ -25,14 +25,16 @@ import { withEstimatedSize } from '../state/size-estimate.ts'
 import { Queue, type State, settingOf } from '../state/state.ts'
 import { joinQueue } from './enqueue.ts'
 
-/** The queue for dead letters of all queues that name no other one. The upgrade to machine version 4 makes it. */
+/**
+ * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.
+ */
 export const DEAD_LETTERS = 'meshmq.dead-letters'
-/** Its id. Entries mint far higher ones. */
+/** The id of that queue. Generated ids are far higher. */
 const DEAD_LETTERS_ID = 1
-/** Two weeks. Operators can set another time. */
+/** The TTL of that queue: two weeks. Operators can override it. */
 const KEPT_MS = 14 * 24 * 60 * 60 * 1000
 
-/** Makes the queue, unless a program has a queue of this name. */
+/** Creates the default dead-letter queue, unless an application has a queue of this name. */
 export function createDeadLetterQueue({ queues }: State): void {
   if (queues.has(DEAD_LETTERS)) return
   const queue = new Queue(DEAD_LETTERS_ID, DEAD_LETTERS, true, undefined)
@@ -56,14 +58,14 @@ function commonQueue({ queues }: State): Queue | undefined {
   return common !== undefined && canKeepDeadLetters(common) ? common : undefined
 }
 
-/** Other queues disappear without being asked. */
+/** Queues that are exclusive or not durable are deleted automatically, and would lose their dead letters. */
 export function canKeepDeadLetters({ durable, owner }: Queue): boolean {
   return durable && owner === undefined
 }
 
 /**
- * Moves messages that have left `queue` to where its dead letters go. Their count in `queue` and in the totals is the
- * caller's business.
+ * Dead-letters messages that have left `queue`. The caller updates the counts of `queue` and the totals for their
+ * removal.
  */
 export function makeDeadLetters(
   step: Step,
@@ -105,14 +107,17 @@ export function makeDeadLetters(
   step.deaths.set(reason, (step.deaths.get(reason) ?? 0) + run.count)
 }
 
-/** A dead letter that would go in a circle ends in the common queue. */
+/** A dead letter that would enter a cycle goes to the default dead-letter queue. */
 function namedTargets(state: State, named: Queue | undefined, history: History): readonly Queue[] {
   const isCircle = named !== undefined && (hasTooManyHops(history) || queuesPassed(history)?.has(named.name))
   const target = isCircle ? commonQueue(state) : named
   return target === undefined ? [] : [target]
 }
 
-/** If the route is unknown, forbidden or exceeds the limit of hops or copies, the common queue keeps the message. */
+/**
+ * If the route is unknown, forbidden or exceeds the limit of hops or copies, the default dead-letter queue gets the
+ * message.
+ */
 function routedTargets(step: Step, history: History): readonly Queue[] {
   const { queues, cost } = deadLetterRoute(step.state, history)
   step.deadLetterRouting -= cost
@@ -124,7 +129,7 @@ function joinDead(step: Step, from: Queue, targets: readonly Queue[], run: Messa
   const { transfer, deaths } = died
   const dead =
     transfer === undefined ? died : withTransfer(died, { ...transfer, copies: transfer.copies * targets.length })
-  // What was published again is an ordinary message, but for the queue that keeps nothing else than dead letters.
+  // A republished message is an ordinary message again, except in the default dead-letter queue.
   const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false }
   for (const to of targets) {
     const history = reordered(step.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
@@ -132,14 +137,14 @@ function joinDead(step: Step, from: Queue, targets: readonly Queue[], run: Messa
   }
 }
 
-/** Whether the entry has routed enough dead letters, or earlier ones still wait for their routing. */
+/** Whether the entry's routing budget for dead letters is used up, or earlier ones still wait to be routed. */
 function mustDefer(step: Step, common: Queue): boolean {
   return step.state.rules.boundsDeadLetters && (step.deadLetterRouting <= 0 || common.backlog.unrouted > 0)
 }
 
 /**
- * Keeps dead letters until a later entry routes them. They wait as delayed messages of the common queue, since their own
- * queue may be deleted meanwhile.
+ * Holds dead letters until a later entry routes them. They wait as delayed messages of the default dead-letter queue,
+ * since their own queue may be deleted meanwhile.
  */
 function defer(step: Step, from: Queue, common: Queue, { index, position, count }: MessageRun, died: History): void {
   const { state } = step
@@ -149,7 +154,7 @@ function defer(step: Step, from: Queue, common: Queue, { index, position, count 
   state.timers.setNoLater(common.release, state.timeMs)
 }
 
-/** Routes dead letters that have waited in the common queue for it. One copy of each is counted already. */
+/** Routes dead letters that `defer` has held. One copy of each is counted already. */
 export function routeDeferred(step: Step, common: Queue, run: MessageRun): void {
   const { totals } = step.state
   const targets = routedTargets(step, run.history!)
@@ -158,7 +163,7 @@ export function routeDeferred(step: Step, common: Queue, run: MessageRun): void 
   joinDead(step, common, targets, run, run.history!)
 }
 
-/** The messages, which no consumer holds, have been in their queue for too long. Returns their number. */
+/** Dead-letters expired messages, which must not be in flight. Returns their number. */
 export function expire(step: Step, queue: Queue, run: MessageRun): number {
   queue.settled += run.count
   step.state.totals.died += run.count
@@ -166,7 +171,7 @@ export function expire(step: Step, queue: Queue, run: MessageRun): number {
   return run.count
 }
 
-/** Messages that die together mostly share one object. */
+/** Returns the previous record if it is equal, so that messages that are dead-lettered together share one object. */
 function shared(step: Step, death: Death): Death {
   if (step.lastDeath === undefined || !isSameDeath(step.lastDeath, death)) step.lastDeath = death
   return step.lastDeath

@@ -1,8 +1,9 @@
 /**
- * Messages that are stored once: while the cluster remembers the `dedupId` of a message, a second one with the same id and
- * destination is confirmed as the first one, and goes nowhere. Only a message that reached a queue is remembered.
+ * Deduplication of publishes. While a `dedupId` is retained, a second message with the same id and destination is
+ * confirmed as the first one and not stored. Only the id of a message that reached a queue is retained.
  *
- * No id is forgotten before its time, unless its message was sent by name to a queue that is deleted. When there is no room for more, messages with a new id are refused.
+ * No id is dropped early, unless its message was sent by name to a queue that is deleted. When the table is full,
+ * messages with a new id are rejected.
  */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
@@ -21,18 +22,18 @@ import type { Queue, Route, Session, State } from '../state/state.ts'
 const CHARACTERS_PER_QUOTA_ID = 1024
 
 /**
- * Returns what the names of remembered messages with this destination begin with. The id follows. A queue counts by its
- * number: a later queue of the same name has not got the message. Neither topics nor queues have a space in their names.
+ * Returns the prefix of the dedup keys for this destination. The id follows it. A queue is identified by its id, since
+ * a later queue of the same name has not got the message. Neither topics nor queue names contain a space.
  */
 export function dedupPlace({ queues }: Route, destination: string): string {
   if (destinedQueue(destination) !== undefined) return `#${queues[0]!.id} `
   const way = destinedExchange(destination)
   if (way === undefined) return `${destination} `
-  // The key of an exchange may have spaces, and ends with a character that it cannot have.
+  // A routing key may contain spaces, so the prefix ends with NUL, which a key cannot contain.
   return `${exchangeDestination({ exchange: way.exchange, keys: way.keys })}\0 `
 }
 
-/** Returns why `count` more messages with names of this length together cannot be remembered. Undefined: there is room. */
+/** Returns why `count` more ids, with keys of this total length, cannot be retained. Undefined: they fit. */
 export function dedupProblem(
   state: State,
   { user }: Session,
@@ -71,7 +72,7 @@ function excessOfUser(state: State, user: string, count: number, characters: num
   return { code: 'LimitExceeded', message }
 }
 
-/** The message of the session's last sequence was stored. */
+/** Records the id of the message with the session's last sequence, for `forMs`. */
 export function remember(state: State, session: Session, name: DedupName, forMs = 0): void {
   if (forMs === 0) return
   const first = { session: session.id, sequence: session.lastSequence }
@@ -82,14 +83,14 @@ export function remember(state: State, session: Session, name: DedupName, forMs 
   state.timers.setNoLater(state.forgetting, dedup.dueMs)
 }
 
-/** The queue is deleted. No message can have the names of those that were sent to it, so their ids stop counting. */
+/** Releases the ids of messages that were sent to a deleted queue by name. No later message can have their keys. */
 export function releaseDedupIds({ dedup, forgetting, rules, timers }: State, queue: Queue): void {
   if (!rules.releasesDedupIds || dedup.size === 0) return
   dedup.release(queue.id)
   timers.setNoLater(forgetting, dedup.dueMs)
 }
 
-/** What the publisher of a second message is told: which message was the first one. */
+/** The result for the publisher of a duplicate: the session and sequence of the first message. */
 export function duplicateOf({ session, sequence }: FirstMessage): NonNullable<OutcomeNotice['result']> {
   return { session, sequence }
 }

@@ -1,7 +1,6 @@
 /**
- * Scheduled messages: they were published for a time of the wall clock, and join their queues when the clock shows it.
- * The clock may go back, so these messages have a heap and timers of their own, apart from all that runs on the time of
- * the machine.
+ * Scheduled messages: they are published for a wall-clock time, and enqueued at that time. The wall clock may go back,
+ * so these messages have their own heap and timers, separate from those that run on machine time.
  */
 import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
@@ -12,7 +11,7 @@ import type { Queue, State } from '../state/state.ts'
 import { mark } from './dispatch.ts'
 import { joinLate, waitingHistory } from './enqueue.ts'
 
-/** Says why messages cannot come at the time that their publisher wants. */
+/** Returns why the `deliverAt` of a message is invalid. */
 export function scheduleRefusal({ clockMs }: State, { delayMs, deliverAtMs }: CommonAttributes): Rejection | undefined {
   if (deliverAtMs === undefined) return undefined
   if (delayMs !== undefined) return { code: 'Validation', message: 'a message has delayMs or deliverAt, not both' }
@@ -20,13 +19,13 @@ export function scheduleRefusal({ clockMs }: State, { delayMs, deliverAtMs }: Co
   return { code: 'Validation', message: 'deliverAt is more than a year ahead' }
 }
 
-/** The messages join when the clock shows `atMs`. Their time to live counts from then. */
+/** Holds the messages until the wall clock reaches `atMs`. Their TTL counts from then. */
 export function schedule(state: State, queue: Queue, run: MessageRun, atMs: number, ttlMs: number | undefined): void {
   queue.backlog.schedule(withHistory(run, waitingHistory(run.history, ttlMs)), atMs)
   state.clockTimers.setNoLater(queue.schedule, atMs)
 }
 
-/** Lets messages join whose time has come, at most `most`. Returns their number. */
+/** Enqueues the scheduled messages that are due, at most `most`. Returns their number. */
 export function joinScheduled(step: Step, queue: Queue, most: number): number {
   const { clockMs, clockTimers } = step.state
   const { backlog } = queue

@@ -1,9 +1,9 @@
 /**
- * Who gets which message: the consumers of a queue that have credit take turns (state/consumer-ring.ts). Assignment is part of the
- * state (docs/ARCHITECTURE.md, idea 3): a delivery costs no entry.
+ * Dispatches ready messages to the consumers that have credit, round robin (state/consumer-ring.ts). Dispatch is part
+ * of applying an entry (docs/ARCHITECTURE.md, idea 3), so a delivery needs no entry of its own.
  *
- * Never: a message for a consumer whose session is not attached, or while returns to the queue are pending, since the messages
- * that come back have older places.
+ * Nothing is dispatched to a consumer whose session is not attached. Nor does a queue dispatch while a requeue is
+ * pending, since the requeued messages come first.
  */
 
 import { type Death, type History, isSuspect } from '../backlog/message-metadata.ts'
@@ -14,7 +14,7 @@ import { joinTurns, leaveTurns, nextInTurn, passTurn, takersOf } from '../state/
 import { countHandedOut, roomOf, setRest } from '../state/dispatch-policy.ts'
 import { type Channel, type Consumer, inForce, type Queue, type State } from '../state/state.ts'
 
-/** Lets the queue be looked at before the entry ends. */
+/** Marks the queue for dispatch before the entry ends. */
 export function mark(state: State, queue: Queue): void {
   if (queue.marked || (queue.reserved === undefined && nextInTurn(queue) === undefined)) return
   queue.marked = true
@@ -29,19 +29,23 @@ export function watchExpiry({ rules, timers, timeMs }: State, { backlog, expiry 
   if (rules.appliesTtlChanges) timers.setNoLater(expiry, Math.max(backlog.expiresMs, timeMs))
 }
 
-/** Messages have left the queue in another way than to a consumer. Among them may be expired ones that held the others back. */
+/**
+ * Call it after messages left the queue other than by delivery. They may include expired ones that blocked dispatch.
+ */
 export function watchRemoval(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
   watchExpiry(state, queue)
   mark(state, queue)
 }
 
-/** Whether messages of the queue must expire before any other one leaves. Without its timer the queue has none that expire. */
+/**
+ * Whether expired messages must be removed before any other one leaves. A stopped timer means that no message expires.
+ */
 export function hasExpired({ rules, timeMs }: State, { backlog, expiry }: Queue): boolean {
   return expiry.slot >= 0 && rules.appliesTtlChanges && backlog.expiresMs <= timeMs
 }
 
-/** Puts the consumer at the end of the ring if it has credit and is not there yet. */
+/** Appends the consumer to its ring if it has credit and is not in the ring yet. */
 export function grantCredit(state: State, consumer: Consumer): void {
   const { queue } = consumer
   if (queue.reserved !== undefined && queue.shares?.singleActive !== true)
@@ -52,7 +56,7 @@ export function grantCredit(state: State, consumer: Consumer): void {
   mark(state, queue)
 }
 
-/** A suspect need not wait for a busy consumer if another one has nothing open. */
+/** Cancels the reservation of a busy consumer for a suspect if another consumer is idle. */
 function takeReservation(state: State, reserved: Consumer, consumer: Consumer): void {
   if (reserved.open.size === 0 || consumer.open.size > 0) return
   if (!hasCredit(consumer) || inForce(consumer.session) === undefined) return
@@ -65,7 +69,7 @@ function takeReservation(state: State, reserved: Consumer, consumer: Consumer): 
 export function hasCredit(consumer: Consumer): boolean {
   const { ended, served, open, queue } = consumer
   if (ended || served || consumer.isSuspended || creditOf(consumer) <= 0 || queue.reserved === consumer) return false
-  // A suspect has its consumer for itself.
+  // A consumer that holds a suspect gets no other message.
   return open.size !== 1 || !isSuspect(open.historyAt(open.startRow))
 }
 
@@ -79,7 +83,7 @@ function isBlocked({ channel }: Consumer): boolean {
   return channel !== undefined && channel.room <= 0
 }
 
-/** The channel has room again, or another limit. Its consumers take turns, or no longer do. */
+/** Adds the channel's consumers to their rings or removes them, if the channel is no longer full or has become full. */
 export function shareRoom(state: State, channel: Channel): void {
   const isFull = channel.room <= 0
   if (isFull === channel.isFull) return
@@ -101,7 +105,7 @@ export function shareRoom(state: State, channel: Channel): void {
   }
 }
 
-/** The consumer is not there to take what is meant for it alone. The queue finds another one. */
+/** Ends the consumer's role as the reserved or single active consumer, so that the queue can choose another one. */
 export function stepDown(state: State, consumer: Consumer): void {
   const { queue } = consumer
   const isReserved = queue.reserved === consumer
@@ -109,7 +113,9 @@ export function stepDown(state: State, consumer: Consumer): void {
   if (isReserved || queue.active === consumer) mark(state, queue)
 }
 
-/** Returns a consumer that may get messages now. With `singleActive` only one does, until all that it held is settled or back. */
+/**
+ * Returns a consumer that may get messages now. With `singleActive` it stays the same until its deliveries have ended.
+ */
 function takerOf(queue: Queue): Consumer | undefined {
   const { active, reserved, shares } = queue
   const turn = nextInTurn(queue)
@@ -120,7 +126,7 @@ function takerOf(queue: Queue): Consumer | undefined {
   return isGone ? turn : undefined
 }
 
-/** With `singleActive`, the consumer is the one that gets messages from now on. */
+/** With `singleActive`, makes the consumer the active one. */
 function activate(step: Step, consumer: Consumer): void {
   const { queue } = consumer
   if (queue.shares?.singleActive !== true || queue.active === consumer) return
@@ -128,7 +134,7 @@ function activate(step: Step, consumer: Consumer): void {
   consumer.fence = step.index
 }
 
-/** A number that rises with each consumer that becomes the only one to get messages. Undefined for other queues. */
+/** The fencing token, which increases with each new active consumer. Undefined unless the queue has `singleActive`. */
 export function fenceOf({ queue, fence }: Consumer): number | undefined {
   return queue.shares?.singleActive === true && fence > 0 ? fence : undefined
 }
@@ -140,7 +146,7 @@ export function endReservation(state: State, queue: Queue): void {
   if (reserved !== undefined) grantCredit(state, reserved)
 }
 
-/** Serves the marked queues in the order in which they were marked. What the entry's bound leaves over waits for the next one. */
+/** Dispatches from the dirty queues in FIFO order. Whatever exceeds the entry's budget waits for the next entry. */
 export function assign(step: Step): void {
   const { unassigned } = step.state
   for (let queue = unassigned.first; queue !== undefined; queue = unassigned.first) {
@@ -158,20 +164,20 @@ export function isAssignable(state: State, queue: Queue): boolean {
   const taker = takerOf(queue)
   if ((taker === undefined && reserved === undefined) || queue.deleted || queue.returning > 0) return false
   if (queue.isPaused) return false
-  // Delayed messages that are due but not yet back have older places too. Expired ones must leave before.
+  // Due messages that are not yet requeued come first, and expired messages must be removed first.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
   if (taker !== undefined && backlog.hasNext && roomOf(queue, state.timeMs) > 0) return true
   return backlog.suspects > 0 && (reserved === undefined ? taker !== undefined : isIdle(reserved))
 }
 
-/** Whether the consumer can get a suspect, if its turn comes. */
+/** Whether the consumer can take a suspect. */
 function isIdle(consumer: Consumer): boolean {
   return consumer.open.size === 0 && !isBlocked(consumer)
 }
 
 /**
- * Returns a consumer that has nothing open, for a suspect. If all are busy, the one whose turn it is gets nothing more
- * until it has settled what it holds. So the suspect need not wait for ever.
+ * Returns a consumer without unacked deliveries, for a suspect. If all are busy, the next consumer is reserved: it gets
+ * nothing more until it has settled its deliveries. This prevents starvation of the suspect.
  */
 function idleConsumer(queue: Queue): Consumer | undefined {
   const { reserved, shares } = queue
@@ -191,7 +197,7 @@ function idleConsumer(queue: Queue): Consumer | undefined {
   return isFree ? consumer : undefined
 }
 
-/** Rows of one deliver effect in the making. */
+/** The rows of a deliver effect that is being built. */
 interface Batch {
   readonly consumer: Consumer
   readonly firstDelivery: number
@@ -237,7 +243,7 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
       continue
     }
     activate(step, consumer)
-    // Consumers take turns after each message. One that is alone gets as many as it has credit for.
+    // The ring advances after each message. A sole consumer gets as many messages as it has credit for.
     const isAlone = consumer.next === consumer || queue.active === consumer
     let most = isAlone ? Math.min(allowance - used, creditOf(consumer), room) : 1
     do {
@@ -248,7 +254,7 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
       most -= given
     } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
     if (consumer.open.size >= consumer.prefetch) leaveTurns(consumer)
-    // A full channel has stopped all of its consumers.
+    // If the channel has become full, its consumers have left their rings already.
     else passTurn(consumer)
   }
   count(state, queue, figures)
@@ -261,7 +267,7 @@ function assignQueue(step: Step, queue: Queue, allowance: number): number {
   return used
 }
 
-/** A receive has got what it gets. */
+/** Completes a receive that has got its messages. */
 function serve(step: Step, consumer: Consumer, count: number): void {
   consumer.served = true
   leaveTurns(consumer)
@@ -269,7 +275,7 @@ function serve(step: Step, consumer: Consumer, count: number): void {
   step.effects.push({ type: 'received', to: inForce(consumer.session)!, consumer: consumer.id, count })
 }
 
-/** Undefined if the consumer's session is no longer attached, though its consumers still take turns. */
+/** Undefined if the consumer is still in its ring, but its session is no longer attached. */
 function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch>): Batch | undefined {
   const known = batches.get(consumer)
   if (known !== undefined) return known
@@ -281,7 +287,7 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
   return batch
 }
 
-/** Hands the messages out. Returns their number. */
+/** Delivers the messages to the batch's consumer. Returns their number. */
 function give(state: State, batch: Batch, run: MessageRun, figures: Figures): number {
   const { consumer, indexes, positions, attempts } = batch
   const { index, position, count, history } = run
@@ -301,7 +307,7 @@ function give(state: State, batch: Batch, run: MessageRun, figures: Figures): nu
   return count
 }
 
-/** Fills the rare columns for the next `count` rows. */
+/** Fills the sparse columns for the next `count` rows. */
 function describeRows({ indexes, deaths, transferred }: Batch, history: History, count: number): void {
   for (let i = 0; i < count && history.deaths.length > 0; i++) deaths[indexes.length + i] = history.deaths
   for (let i = 0; i < count && history.transfer !== undefined; i++) transferred[indexes.length + i] = true

@@ -1,8 +1,8 @@
 /**
- * Ends deliveries. Their messages return to the queue, or leave it for good. Every delivery ends through one of the two
- * functions here, so rules about failed or unwanted messages have one place.
+ * Ends deliveries: their messages are requeued or removed. Every delivery ends through one of the two exported
+ * functions, so the rules about failed and rejected messages are in one place.
  *
- * After all deliveries that end now, the caller updates the consumer's credit (`lighten` in lifecycle/consumers.ts).
+ * After it has ended deliveries, the caller updates the consumer's credit (`updateCredit` in lifecycle/consumers.ts).
  */
 import type { RetryRule } from '../../../wire/model/queue-settings.ts'
 import { type ErrorPlace, isSuspect, withFailure, withMark } from '../backlog/message-metadata.ts'
@@ -15,28 +15,28 @@ import { type Consumer, type Queue, type State, settingOf } from '../state/state
 import { retryPauseMs } from './backoff.ts'
 import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
 
-/** Why messages return, and what this says about them. */
+/** Why and how messages are requeued. */
 export interface Return {
-  /** Their consumer gave them back, their deadline passed, or the consumer is gone. */
+  /** Their consumer released them, their deadline passed, or the consumer has ended. */
   readonly why: 'released' | 'expired' | 'returned'
-  /** The machine time at which they come back; 0: now. */
+  /** The machine time at which they become ready; 0: now. */
   readonly dueMs: number
   /**
-   * `failure`: the handler failed. `death`: the holder died, perhaps because of one of them. `none`: nothing was wrong
-   * with them.
+   * `failure`: the handler failed. `crash`: the client crashed, perhaps because of one of the messages. `none`: the
+   * messages are not at fault.
    */
   readonly fault: 'none' | 'failure' | 'death'
   /** True: if the queue has a rule for retries, it replaces `dueMs`. */
   readonly isByRule: boolean
   readonly error?: ErrorPlace | undefined
-  /** True: no handler had them, so the delivery was no attempt. */
+  /** True: the messages were not handed to a handler, so the delivery does not count as an attempt. */
   readonly isUntouched?: boolean
 }
 
 /** Why messages leave the queue. */
 type Departure = 'acked' | 'rejected'
 
-/** Ends the deliveries in these rows, which must all be open. Their messages return to their places. */
+/** Ends the deliveries in these rows, which must all be open, and requeues their messages. */
 export function comeBack(step: Step, consumer: Consumer, firstRow: number, endRow: number, how: Return): void {
   const { open, queue } = consumer
   const touched = how.why === 'returned' ? consumer.touched : undefined
@@ -75,7 +75,7 @@ export function leave(
   end(step, consumer, firstRow, endRow, why)
 }
 
-/** Returns the end of the rows that are in `touched` if the first one is, and not if it is not. */
+/** Returns the end of the range of rows that are all in `handedOver`, or all outside it. */
 function alikeEnd(open: OpenDeliveries, touched: Runs, firstRow: number, endRow: number): number {
   const isFirst = holdsRun(touched, open.deliveryAt(firstRow))
   let row = firstRow + 1
@@ -83,13 +83,13 @@ function alikeEnd(open: OpenDeliveries, touched: Runs, firstRow: number, endRow:
   return row
 }
 
-/** Counts what the return says about the messages. They go back, or become dead letters. */
+/** Counts a failure or a crash against the messages. Then requeues or dead-letters them. */
 function judge(step: Step, queue: Queue, run: MessageRun, how: Return): void {
   const { fault, dueMs } = how
-  // A dead letter has no marks, so that all of them stay where operators count them and send them back.
+  // A dead letter counts no crashes, so it never becomes a suspect and stays where redrives and statistics find it.
   if (fault === 'none' || (fault === 'death' && run.history?.isDead)) giveBack(step, queue, run, dueMs, true)
   else if (fault === 'failure') fail(step, queue, run, how, how.isByRule ? ruleOf(step.state, queue) : undefined)
-  // A suspect was alone with its holder, so it is the cause.
+  // A suspect was the only message of its consumer, so it caused the crash.
   else if (isSuspect(run.history)) fail(step, queue, run, how, ruleOf(step.state, queue) ?? {})
   else giveBack(step, queue, withHistory(run, withMark(run.history)), dueMs, true)
 }
@@ -122,18 +122,18 @@ function fail(step: Step, queue: Queue, run: MessageRun, how: Return, rule: Retr
   }
 }
 
-/** The queue's rule for retries. With `maxAttempts` there always is one, so that the attempts last longer than an outage. */
+/** The queue's retry rule. `maxAttempts` implies the default rule, so that the attempts outlast a short outage. */
 function ruleOf(state: State, queue: Queue): RetryRule | undefined {
   return settingOf(state, queue, 'retry') ?? (settingOf(state, queue, 'maxAttempts') === undefined ? undefined : {})
 }
 
-/** Dead letters are deleted only by somebody who rejects them, and not by a handler that fails. */
+/** The default dead-letter queue has no `maxAttempts`: only a rejection deletes a dead letter, a failure does not. */
 function maxAttemptsOf(state: State, queue: Queue): number {
   const maxAttempts = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'maxAttempts')
   return maxAttempts ?? Number.POSITIVE_INFINITY
 }
 
-/** `isUndone`: nothing was wrong with the messages, so they come next again. */
+/** `isUndone`: the messages are not at fault, so they are delivered next. */
 function giveBack(step: Step, queue: Queue, run: MessageRun, dueMs: number, isUndone = false): void {
   const { timers, timeMs } = step.state
   const expiresMs = queue.backlog.expiresMsOf(run.history)
@@ -142,7 +142,7 @@ function giveBack(step: Step, queue: Queue, run: MessageRun, dueMs: number, isUn
     expire(step, queue, run)
     return
   }
-  // A message that expires before its delay is over leaves then.
+  // The delay ends no later than the message's TTL.
   const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
   queue.backlog.giveBack(run, untilMs, isUndone)
   if (untilMs > 0) timers.setNoLater(queue.release, untilMs)

@@ -1,6 +1,6 @@
 /**
- * Messages that join the end of a queue: published ones, delayed ones whose time has come, dead letters, and dead letters
- * that go back to work. From then on their age counts.
+ * Appends messages to a queue: published ones, delayed ones that are due, dead letters, and redriven dead letters.
+ * Their TTL counts from then.
  */
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { type History, newlyJoined, withJoinTime, withTtl } from '../backlog/message-metadata.ts'
@@ -9,7 +9,7 @@ import type { Step } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { mark } from './dispatch.ts'
 
-/** The messages leave the queue after `ttlMs`, or after the queue's own time if that is shorter. */
+/** Enqueues the messages. They expire after `ttlMs`, or after the queue's TTL if that is shorter. */
 export function joinQueue(step: Step, queue: Queue, run: MessageRun, ttlMs = Number.POSITIVE_INFINITY): void {
   const { state } = step
   const queueTtlMs = ttlOf(state, queue)
@@ -28,7 +28,7 @@ export function joinQueue(step: Step, queue: Queue, run: MessageRun, ttlMs = Num
   joined(step, queue, run.count)
 }
 
-/** The TTL of the queue may change, so the message remembers when it joined, and not when this TTL ends. */
+/** The queue's TTL may change, so the message stores when it was enqueued, and not when that TTL ends. */
 function timedHistory(
   { rules, timeMs }: State,
   history: History | undefined,
@@ -40,7 +40,7 @@ function timedHistory(
   return queueTtlMs === Number.POSITIVE_INFINITY ? own : withJoinTime(own, timeMs)
 }
 
-/** So many messages have joined the queue. */
+/** Updates the queue's counter and schedules dispatch after `count` messages were enqueued. */
 export function joined(step: Step, queue: Queue, count: number): void {
   const { state } = step
   queue.published += count
@@ -48,7 +48,7 @@ export function joined(step: Step, queue: Queue, count: number): void {
   mark(state, queue)
 }
 
-/** The messages join when the delay is over. Their time to live counts from then. */
+/** Holds the messages until the delay is over. Their TTL counts from then. */
 export function postpone(
   state: State,
   queue: Queue,
@@ -61,12 +61,12 @@ export function postpone(
   state.timers.setNoLater(queue.release, dueMs)
 }
 
-/** The history of messages that have not joined yet. It remembers their time to live, which has not begun. */
+/** The metadata of messages that are not enqueued yet. It stores their TTL, which has not started. */
 export function waitingHistory(history: History | undefined, ttlMs: number | undefined): History | undefined {
   return ttlMs === undefined ? history : { ...withTtl(history, ttlMs, 0), expiresMs: Number.POSITIVE_INFINITY }
 }
 
-/** The messages join now, though they were published before. */
+/** Enqueues delayed or scheduled messages that are due. */
 export function joinLate(step: Step, queue: Queue, run: MessageRun): void {
   const { index, position, count, attempts } = run
   const { orderIndex, orderNumber } = step.join(count)
@@ -79,12 +79,12 @@ export function overflowOf(state: State, queue: Queue): Overflow | undefined {
   if (state.overrides.size === 0) return queue.settings.overflow
   const overflow = settingOf(state, queue, 'overflow')
   if (overflow !== undefined) return overflow
-  // An operator has relied on the program's setting, and the program has taken it back. The limit stays.
+  // An operator's limit relied on the application's `overflow`, which has been unset since. The limit still applies.
   const { maxLength, maxBytes } = state.overrides.of(queue)
   return maxLength === undefined && maxBytes === undefined ? undefined : 'reject'
 }
 
-/** Runs for each publish, so it asks for settings of operators only if there are any. */
+/** Runs for each publish, so it looks up overrides only if there are any. */
 export function ttlOf(state: State, queue: Queue): number {
   const ttlMs = state.overrides.size === 0 ? queue.settings.ttlMs : settingOf(state, queue, 'ttlMs')
   return ttlMs ?? Number.POSITIVE_INFINITY

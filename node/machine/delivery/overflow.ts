@@ -1,8 +1,8 @@
 /**
- * Limits for the length of queues: the settings `maxLength`, `maxBytes` and `overflow`. A full queue refuses what is
- * published, or its oldest messages leave as dead letters. Only messages that wait count. So before a message is refused
- * or leaves, the consumers get as many as they have credit for. Suspects do not count and stay, because they must be
- * handed out alone.
+ * Length limits of queues: the settings `maxLength`, `maxBytes` and `overflow`. A full queue rejects publishes, or
+ * dead-letters its oldest messages. Only ready messages count. So before a message is rejected or dropped, the
+ * consumers get as many messages as they have credit for. Suspects do not count and are not dropped, because they must
+ * be delivered in isolation.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -29,7 +29,7 @@ function refuses(overflow: Overflow | undefined): boolean {
   return overflow === 'reject' || overflow === 'reject-dead-letter'
 }
 
-/** Messages of the same transaction that join a queue before the one that is judged. */
+/** The earlier messages of the same transaction that go to a queue. */
 export interface Ahead {
   readonly messages: number
   readonly bytes: number
@@ -109,8 +109,8 @@ export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun)
 }
 
 /**
- * Takes out what may not stay in the queues that it joined: messages that are too many, and those that no consumer could
- * have at once and that may not wait. Consumers come first.
+ * Removes the messages that exceed a length limit, and those with a TTL of 0 that could not be delivered at once.
+ * Dispatch runs first.
  */
 export function settleArrivals(step: Step): void {
   const { crowded } = step
@@ -122,11 +122,11 @@ export function settleArrivals(step: Step): void {
     step.passed = undefined
     for (const queue of full) {
       step.work -= 1 + dropFrom(step, queue, step.work)
-      // The timer does what was too much for this entry.
+      // The timer does the work that exceeds this entry's budget.
       if (isCrowded(step.state, queue)) step.state.timers.setNoLater(queue.overflow, step.state.timeMs)
     }
     for (const queue of left) step.work -= 1 + expireAtOnce(step, queue)
-    // Some of the dead letters may have joined a queue that is full as well. Its consumers come first.
+    // The dead letters may have filled another queue. Dispatch runs before that queue drops messages.
     assign(step)
   }
 }
@@ -135,7 +135,7 @@ function byId(queues: Iterable<Queue>): Queue[] {
   return [...queues].sort((a, b) => a.id - b.id)
 }
 
-/** Takes out the messages whose time to live is 0. The timer does what is too much for this entry. */
+/** Removes the messages with a TTL of 0. The timer does the work that exceeds this entry's budget. */
 function expireAtOnce(step: Step, queue: Queue): number {
   const { timers, timeMs } = step.state
   const { backlog } = queue
@@ -148,7 +148,7 @@ function expireAtOnce(step: Step, queue: Queue): number {
   return expired
 }
 
-/** Takes out the oldest messages that are too many, at most `most`. Returns their number. */
+/** Dead-letters the oldest messages while the queue exceeds its limits, at most `most`. Returns their number. */
 export function dropFrom(step: Step, queue: Queue, most: number): number {
   let dropped = 0
   while (dropped < most && isCrowded(step.state, queue)) {
@@ -164,7 +164,7 @@ export function dropFrom(step: Step, queue: Queue, most: number): number {
   return dropped
 }
 
-/** Whether messages must leave the queue because there are too many. */
+/** Whether the queue exceeds a length limit and must drop messages. */
 export function isCrowded(state: State, queue: Queue): boolean {
   const { backlog, deleted } = queue
   if (deleted || overflowOf(state, queue) !== 'drop-oldest') return false

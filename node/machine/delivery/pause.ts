@@ -1,12 +1,12 @@
 /**
- * Pauses of queues. While a queue is paused, nobody gets a message from it. Messages still join it, expire there and come
- * back to it, and what consumers hold already stays with them.
+ * A paused queue delivers nothing. Messages are still enqueued and requeued, and still expire. Messages in flight stay
+ * with their consumers.
  */
 
 import type { Queue, State } from '../state/state.ts'
 import { mark } from './dispatch.ts'
 
-/** The pause ends after `forMs`, or when somebody ends it. A queue that is paused already gets this time instead. */
+/** Pauses the queue for `forMs`, or until it is resumed. Replaces the end time of a running pause. */
 export function pauseQueue({ timers, timeMs }: State, queue: Queue, forMs: number | undefined): void {
   queue.isPaused = true
   if (forMs === undefined) timers.stop(queue.resumption)

@@ -1,9 +1,9 @@
 /**
- * Messages that go from one queue to others: redrives bring dead letters back to work, and moves bring all messages of a
- * queue to another one. This may last for hours, so each has a timer and takes a few messages each time. It takes what was
- * there when it began. So a message that dies again is not moved again.
+ * Transfers messages between queues: a redrive returns dead letters for processing, and a move transfers all messages
+ * of a queue to another one. Either may last for hours, so it runs on a timer, a few messages at a time. It takes only
+ * the messages that were present at its start, so a message that is dead-lettered again is not moved again.
  *
- * A target that refuses publishes when it is full stops them too. The messages that it had no room for stay where they are.
+ * A full target that rejects publishes also stops a transfer. The remaining messages stay in the source queue.
  */
 
 import { type History, isSuspect, NO_HOPS, returnedDead, revived, withTransfer } from '../backlog/message-metadata.ts'
@@ -26,7 +26,7 @@ export function continueRedrive(step: Step, redrive: Redrive, most: number): num
   const { state } = step
   const { timers, timeMs } = state
   const { isMove, max, perSecond, queue } = redrive
-  // Messages that have expired leave before. Their timer is due, too.
+  // Expired messages are removed first. Their timer is due, too.
   if (isMove && queue.backlog.expiresMs <= timeMs) return 1
   const pace = perSecond === 0 ? most : Math.min(most, Math.max(1, Math.floor(perSecond / MOVES_PER_SECOND)))
   const share = Math.min(pace, max - redrive.moved)
@@ -41,7 +41,7 @@ export function continueRedrive(step: Step, redrive: Redrive, most: number): num
     moved += count
     steps += Math.max(1, count)
     if (count > 0) continue
-    // Consumers of a full target get their messages at the end of this entry, and may make room.
+    // A full target dispatches at the end of this entry, which may free capacity.
     mustWait = first !== undefined && moved > 0
     if (first !== undefined && !mustWait) redrive.stoppedAt ||= target!.name
     isDone = !mustWait && ((first !== undefined && redrive.to !== undefined) || !goOn(redrive))
@@ -59,7 +59,9 @@ export function endRedrive(state: State, redrive: Redrive): void {
   state.timers.stop(redrive.next)
 }
 
-/** Ends the redrives from and to a queue that is deleted. Those from another queue are remembered there, for their callers. */
+/**
+ * Ends the redrives from and to a deleted queue. Those from another queue are retained, so callers can read the result.
+ */
 export function endRedrivesOf(state: State, queue: Queue): void {
   for (const redrive of state.redrives.values()) {
     if (redrive.queue !== queue && redrive.to !== queue) continue
@@ -70,7 +72,7 @@ export function endRedrivesOf(state: State, queue: Queue): void {
   }
 }
 
-/** Makes room for one more redrive by forgetting the oldest one that is done. Returns false if all are under way. */
+/** Frees a slot for a redrive, if necessary, by dropping the oldest finished one. Returns false if all are running. */
 export function hasRoomForRedrive({ redrives }: State): boolean {
   if (redrives.size < REDRIVES_MAX) return true
   for (const { id, isDone } of redrives.values()) {
@@ -81,7 +83,7 @@ export function hasRoomForRedrive({ redrives }: State): boolean {
   return false
 }
 
-/** Returns the message that goes next, that of a redrive from the present origin. Undefined if there are no more. */
+/** Returns the next message to move; for a redrive, from the current origin. Undefined if there are no more. */
 function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
   const { queue, isMove, at, reason, user } = redrive
   const { backlog } = queue

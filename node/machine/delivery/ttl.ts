@@ -1,8 +1,8 @@
 /**
- * The setting `ttlMs` of a queue. It applies to the messages that are in the queue, and a change touches none of them: the
- * backlog computes their expiry from the setting and from the time at which each joined.
+ * The setting `ttlMs` of a queue. It applies to the messages that are in the queue, and a change rewrites none of them:
+ * the backlog computes their expiry from the setting and from the time at which each was enqueued.
  *
- * Messages that join a queue without a TTL store no such time. Their age counts from when the queue got its TTL.
+ * Messages that are enqueued while the queue has no TTL store no such time. Their age counts from when the TTL was set.
  */
 
 import type { Queue, State } from '../state/state.ts'

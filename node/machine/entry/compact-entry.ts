@@ -1,9 +1,9 @@
 /**
- * Cuts messages that nobody needs any more out of an entry, so that one message that waits for long does not keep its
- * neighbours on the disk. Nothing of these stays: no body, no topic, no attribute. The messages that are left keep their
- * numbers and sequences. entry-reader.ts has the layout, and reads such entries.
+ * Compacts an entry by removing the messages that are no longer referenced, so that one long-lived message does not
+ * keep its neighbours on disk. A removed message leaves no body, topic or attribute behind. The remaining messages keep
+ * their numbers and sequences. entry-reader.ts describes and reads the layout.
  *
- * Never apply a cut entry: it has lost commands. It is no part of the log.
+ * A compacted entry must never be applied: it lacks commands, and is not part of the log.
  */
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
@@ -12,8 +12,8 @@ import { encodeEntry, markAsCut, positionFrame, positionMessage, readStamp } fro
 import { NUMBER_BYTES, StoredFrame } from './entry-reader.ts'
 
 /**
- * Returns the entry with the messages and errors at the `needed` positions, which are normalized runs. The entry may have
- * been cut before. Returns the same bytes if the copy would be no smaller.
+ * Returns a copy of the entry with only the messages and errors at the `needed` positions, which are normalized runs.
+ * The entry may be compacted already. Returns the input if the copy would be no smaller.
  */
 export function cutEntry(data: Uint8Array, needed: Runs): Uint8Array {
   const view = viewOf(data)

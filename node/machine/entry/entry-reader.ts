@@ -1,11 +1,11 @@
 /**
- * Finds frames and messages by their numbers in an entry that the machine has accepted. The entry may be whole, or a copy
- * from which messages were cut (compact-entry.ts). Byte 1 of the entry says which:
+ * Finds frames and messages by their numbers in an entry that the machine has accepted. The entry may be whole, or a
+ * compacted copy (compact-entry.ts). Byte 1 of the entry names the format:
  *
  * - 0: the entry is whole.
- * - 1: a frame or a message that was cut has length 0. Such copies are only read.
+ * - 1: a removed frame or message has length 0. This format is read, but no longer written.
  * - 2: the entry has only the frames that are left, and a publish frame has only the messages that are left. Their numbers
- *   stand behind each frame, and rise:
+ *   follow each frame, in ascending order:
  *
  *       frame | u16[count] number of each message, unless these are 0, 1, 2, … | u16 number of the frame
  */
@@ -22,13 +22,13 @@ export class StoredFrame {
   readonly at: number
   readonly #data: Uint8Array
   readonly #view: DataView
-  /** Offset of the numbers of the messages. 0: each message stands in the row of its number. */
+  /** Offset of the list of message numbers. 0: the row of each message equals its number. */
   readonly #numbersAt: number
-  /** Messages with numbers below this one are there, in the rows of their numbers. This saves a search for each delivery. */
+  /** For message numbers below this one, the row equals the number. This saves a search for each delivery. */
   readonly #wholeRows: number
   #messages: PublishFrame | undefined
 
-  /** Returns the frame with this number. Undefined if it was cut out. */
+  /** Returns the frame with this number. Undefined if compaction removed it. */
   static find(data: Uint8Array, view: DataView, number: number): StoredFrame | undefined {
     const isNumbered = cutFormatOf(view) === CutFormat.numbered
     const row = isNumbered ? search(frameCount(view), number, (each) => frameNumberAt(view, each)) : number
@@ -37,7 +37,7 @@ export class StoredFrame {
       : new StoredFrame(data, view, row)
   }
 
-  /** Returns the frames that are left. */
+  /** Returns the remaining frames. */
   static all(data: Uint8Array, view: DataView): StoredFrame[] {
     const frames: StoredFrame[] = []
     for (let row = 0; row < frameCount(view); row++) {
@@ -63,13 +63,13 @@ export class StoredFrame {
     return this.#messages
   }
 
-  /** All messages that are left in a publish frame have numbers below this one. */
+  /** All remaining messages of a publish frame have numbers below this one. */
   get numbersEnd(): number {
     const count = logHeader.count(this.#view, this.at)
     return this.#numbersAt === 0 ? count : this.#numberAt(count - 1) + 1
   }
 
-  /** Returns the row of the message with this number. Undefined if the message was cut out. */
+  /** Returns the row of the message with this number. Undefined if compaction removed the message. */
   rowOf(message: number): number | undefined {
     return message < this.#wholeRows ? message : this.#searchRow(message)
   }

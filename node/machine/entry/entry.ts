@@ -5,12 +5,11 @@
  *     0 u8 version   1 u8 cut     2 u16 frames   4 u32 bytes of clockMs   8 f64 timeMs   16 f64 wallMs
  *     24 u32[frames] end of each frame | f64 clockMs, or nothing if it is the same as wallMs | frames
  *
- * `cut` is 0 in every entry of the log. In a copy beside the log that has only some of the messages, it names the format
- * of this copy (entry-reader.ts).
+ * `cut` is 0 in every entry of the log. In a compacted copy, it names the format of the copy (entry-reader.ts).
  *
- * Ends count from the first byte of the entry. Frames are numbered from 0. The log index and the number of a frame give
- * the ids of everything that the frame makes: sessions, consumers, epochs (`mintId`). Together with the number of a
- * message in its frame they name the message.
+ * Ends count from the first byte of the entry. Frames are numbered from 0. The log index and the number of a frame
+ * determine the ids of everything that the frame creates: sessions, consumers, epochs (`generateId`). Together with the
+ * number of a message in its frame they identify the message.
  *
  * Reading never throws, whatever the bytes are.
  */
@@ -28,11 +27,11 @@ export interface EntryStamp {
    */
   readonly timeMs: number
   /**
-   * The wall clock of the cluster for the timestamps of messages. It stands still while the clock is a little behind
-   * the last stamp, and before machine version 5 while it is behind at all (node/group/proposer.ts).
+   * The cluster's wall clock, for message timestamps. It does not advance while the real clock is slightly behind the
+   * last stamp, and before machine version 5 while it is behind at all (node/group/proposer.ts).
    */
   readonly wallMs: number
-  /** The same clock as it is, so it may go back. Scheduled messages use it. Undefined: the same as `wallMs`. */
+  /** The unadjusted wall clock, which may go back. Scheduled messages use it. Undefined: the same as `wallMs`. */
   readonly clockMs?: number
 }
 
@@ -110,7 +109,7 @@ export function frameCount(view: DataView): number {
   return view.getUint16(2, true)
 }
 
-/** How an entry says which messages were cut out of it. Never renumber: cut entries are on disk. */
+/** The formats of compacted entries. Never renumber them: compacted entries are stored on disk. */
 export const CutFormat = { whole: 0, emptied: 1, numbered: 2 } as const
 
 export function cutFormatOf(view: DataView): number {
@@ -135,14 +134,14 @@ export function entryWallMs(view: DataView): number {
 }
 
 /**
- * The id that frame `frame` of the entry at `index` makes. Ids are unique, rise with the log, and are exact below index
- * 2^41.
+ * The id of an object created by frame `frame` of the entry at `index`. Ids are unique, increase with the log, and are
+ * exact below index 2^41.
  */
 export function mintId(index: number, frame: number): number {
   return index * limits.entryFramesMax + frame
 }
 
-/** The index of the entry that made an id. */
+/** The index of the entry that generated an id. */
 export function mintedAt(id: number): number {
   return Math.floor(id / limits.entryFramesMax)
 }
@@ -150,7 +149,7 @@ export function mintedAt(id: number): number {
 /** Number of positions that each frame has for its messages. No frame may have as many messages. */
 export const POSITIONS_PER_FRAME = 2 ** 20
 
-/** The place of a message in its entry, as one u32: the number of the frame, and the message's number in the frame. */
+/** The position of a message in its entry, as one u32: the frame's number, and the message's number in the frame. */
 export function messagePosition(frame: number, message: number): number {
   return frame * POSITIONS_PER_FRAME + message
 }

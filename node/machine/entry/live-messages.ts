@@ -1,16 +1,16 @@
 /**
- * The messages that a state refers to, by entry. Compaction keeps the entries of these messages, and cuts the bodies of
- * their neighbours out (compact-entry.ts).
+ * The messages that a state refers to, by entry. Compaction retains the entries of these messages, and removes the
+ * other messages from them (compact-entry.ts).
  *
- * Messages next to each other are one run, of 8 bytes. Where messages come one by one, most entries need their first
- * message alone, and that costs a bit.
+ * Adjacent messages are stored as one run of 8 bytes. If messages are published one by one, most entries need only
+ * their first message, which costs one bit.
  *
- * References are gathered once, from one state, so nothing can be removed from them.
+ * The set is built once, from one state, so it supports no removal.
  */
 import { EntrySet } from '../base/index-set.ts'
 import { normalizeRuns, type Run } from '../base/ranges.ts'
 
-/** Runs are sorted when somebody asks for an entry of their page. So a page must be small. */
+/** A page is sorted on the first lookup of one of its entries, so pages must be small. */
 const PAGE_ENTRIES = 2 ** 7
 const POSITIONS = 2 ** 32
 /** The longest run. It is longer than a frame can be. */
@@ -35,7 +35,7 @@ export class References {
     return this.#entries.size
   }
 
-  /** Whether it is known which messages of the entries are needed. Otherwise all of them count as needed. */
+  /** Whether single messages are tracked. If not, all messages of the listed entries count as live. */
   get isOfMessages(): boolean {
     return this.#isOfMessages
   }
@@ -67,7 +67,7 @@ export class References {
     }
   }
 
-  /** The messages of the entry that are needed: runs of positions, rising and apart. */
+  /** The live messages of the entry, as ascending, disjoint runs of positions. */
   messages(index: number): readonly Run[] {
     const found: Run[] = this.#firsts.has(index) ? [[0, 1]] : []
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
@@ -81,7 +81,9 @@ export class References {
     return found.length > 1 ? normalizeRuns(found) : found
   }
 
-  /** The number of these messages. Each compaction asks this for each kept entry, so no list is made. */
+  /**
+   * The number of live messages of the entry. Allocates nothing, since compaction calls it for every retained entry.
+   */
   count(index: number): number {
     let count = Number(this.#firsts.has(index))
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
@@ -113,7 +115,7 @@ export class References {
     const run = (entry * POSITIONS + position) * COUNTS + count - 1
     const last = page.count === 0 ? -1 : page.runs[page.count - 1]!
     const lastCount = countOf(last)
-    // Messages mostly come in their order, so this one often continues the run before.
+    // Messages are mostly added in order, so a run often extends the previous one.
     if (last >= 0 && last + lastCount * (COUNTS - 1) + count === run && lastCount + count <= COUNTS) {
       page.runs[page.count - 1] = last + count
       return

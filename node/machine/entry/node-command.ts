@@ -1,7 +1,7 @@
 /**
  * Node commands: requests of the nodes themselves to the machine, about sessions and time. They travel in frames of
- * kind `node` (wire/frames/control.ts has the layout). These frames have no sequence, so each command must do no harm
- * when it is applied twice.
+ * kind `node` (wire/frames/control.ts has the layout). These frames have no sequence, so each command must be
+ * idempotent.
  *
  * The commands of clients are `ControlCommand` in wire/frames/control.ts.
  */
@@ -10,7 +10,9 @@ import { FrameKind } from '../../../wire/frame.ts'
 import { encodeCommandFrame } from '../../../wire/frames/control.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 
-/** One run of a node's process. The number rises with each start of the node, and is synced to its disk. */
+/**
+ * One incarnation of a node's process. The boot id increases with each start of the node, and is synced to its disk.
+ */
 export interface Boot {
   readonly node: string
   readonly bootId: number
@@ -18,11 +20,11 @@ export interface Boot {
 
 export type NodeCommand =
   /**
-   * Makes a session and attaches it. `nonce` is a number of this boot, by which the node finds the answer to its
-   * command. A command that repeats a nonce gets the same session again if its first attachment is still in force, and
-   * is refused otherwise. The state remembers the latest such commands of each boot. `user` is the name of the user
-   * that the session belongs to. It is absent if the client has not logged in as a user of the cluster. `isLocal`
-   * says that the client runs in the node's process, as those of AMQP connections do. Since machine version 5.
+   * Creates a session and attaches it. `nonce` is unique within the boot, and lets the node match the reply to its
+   * command. A command that repeats a nonce gets the same session again if its first attachment is still current, and
+   * is rejected otherwise. The state retains the latest nonces of each boot. `user` is the user that the session
+   * belongs to, and is absent if the client has not logged in as a user of the cluster. `isLocal` (since machine
+   * version 5) means that the client runs in the node's process, as the clients of protocol adapters do.
    */
   | ({
       readonly type: 'openSession'
@@ -36,8 +38,8 @@ export type NodeCommand =
     } & Boot)
   /**
    * Attaches a session to this boot under a new epoch. A command that repeats the connection number gets the same epoch
-   * again. It is refused if the number is lower, or if the node has a later boot. Open deliveries that are not in
-   * `held` end, and their messages return to their places at once. A session of another user is refused.
+   * again. It is rejected if the number is lower, if the node has a later boot, or if the session belongs to another
+   * user. Unacked deliveries that are not in `held` end, and their messages are requeued at once.
    */
   | ({
       readonly type: 'attach'
@@ -48,15 +50,15 @@ export type NodeCommand =
       readonly held: readonly HeldDeliveries[]
     } & Boot)
   /**
-   * The socket of this attachment is closed. Has no effect if the session has another epoch by now. `isNodeDown` says
-   * that the node's process is gone. A local session then gets no grace. Since machine version 5.
+   * The socket of this attachment is closed. Has no effect if the session has another epoch by now. `isNodeDown` (since
+   * machine version 5) means that the node's process has exited. A local session then gets no grace period.
    */
   | { readonly type: 'detach'; readonly session: number; readonly epoch: number; readonly isNodeDown?: boolean }
   /** The node has started again. Detaches every session that is still attached to one of its former boots. */
   | ({ readonly type: 'nodeStarted' } & Boot)
   /** The leader can no longer reach this boot. Detaches its sessions. */
   | ({ readonly type: 'nodeLost' } & Boot)
-  /** Does nothing itself. The time stamp of its entry lets due timers run. */
+  /** A no-op. The time stamp of its entry makes due timers run. */
   | { readonly type: 'advance' }
 
 export function encodeNodeCommand(group: number, command: NodeCommand): Uint8Array {

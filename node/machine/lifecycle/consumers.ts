@@ -1,6 +1,6 @@
 /**
- * Consumers: their beginning and end, and the ways in which open deliveries come back to their places other than by a settle:
- * the consumer or its session is gone, or a deadline has passed.
+ * Starts and ends consumers, and requeues the deliveries that end without a settlement: the consumer or its session has
+ * ended, or a deadline has passed.
  */
 import { UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
 import { holdsRun, intersectRuns, type Runs } from '../base/ranges.ts'
@@ -16,24 +16,26 @@ import { deleteQueue } from './queues.ts'
 
 const NOTHING: Runs = []
 
-/** Why a consumer loses deliveries, as far as it says something about their messages. */
+/** The circumstances in which a consumer loses its deliveries. */
 export interface Loss {
-  /** The deliveries that somebody may have had in hand. Undefined: any of them. */
+  /** The deliveries that may have been handed to a handler. Undefined: any of them. */
   readonly touched?: Runs | undefined
-  /** Their holder is presumably dead. */
+  /** The client has presumably crashed. */
   readonly isDeath?: boolean
   /** The queue stays, even if it is not durable and this was its last consumer. */
   readonly keepsQueue?: boolean
 }
 
-/** Some deliveries of the channel are open no more, or its limit is another one. A channel that nobody needs is forgotten. */
+/**
+ * Call it after deliveries of the channel have ended, or its limit has changed. Deletes the channel if it is unused.
+ */
 export function useChannel(state: State, channel: Channel): void {
   shareRoom(state, channel)
   const { session, number, limit, open, consumers } = channel
   if (open === 0 && consumers.size === 0 && limit === Number.POSITIVE_INFINITY) session.channels?.delete(number)
 }
 
-/** What a consumer wants beside messages. */
+/** The options of a consumer. */
 export interface Claim {
   readonly channel?: Channel | undefined
   readonly isExclusive?: boolean
@@ -69,8 +71,8 @@ export function startConsumer(
 }
 
 /**
- * Ends a consumer. Its open deliveries return to their places (trap 39). A queue that is not durable is deleted with its
- * last consumer, receives aside.
+ * Ends a consumer, and requeues its unacked deliveries (trap 39). A queue that is not durable is deleted with its last
+ * consumer, not counting receives.
  */
 export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): void {
   const { session, queue, channel } = consumer
@@ -102,8 +104,8 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
 }
 
 /**
- * The consumer gets nothing more, and keeps what it has. From now on it is like a receive that has got its messages. So it
- * ends when they are settled, and does not keep a queue alive that is not durable.
+ * Stops deliveries to the consumer, and leaves its unacked ones in flight. It then behaves like a served receive: it
+ * ends when they are settled, and does not keep a non-durable queue alive.
  */
 export function retireConsumer(state: State, consumer: Consumer): void {
   const { queue } = consumer
@@ -118,14 +120,14 @@ export function retireConsumer(state: State, consumer: Consumer): void {
   if (!queue.durable && queue.consumers.size === queue.receives) deleteQueue(state, queue)
 }
 
-/** Some of its deliveries are open no more: it has credit again, or is over, if it was a receive and those were the last. */
+/** Call it after deliveries have ended. Grants credit again, or ends a served receive that has no deliveries left. */
 export function lighten(state: State, consumer: Consumer): void {
   if (consumer.channel !== undefined) useChannel(state, consumer.channel)
   if (!consumer.served) grantCredit(state, consumer)
   else if (consumer.open.size === 0 && !consumer.ended) endConsumer(state, consumer)
 }
 
-/** All of its open deliveries but the held ones are in the queue again as of now; moving them is work for later. */
+/** Starts to requeue all unacked deliveries except `held`. They count as requeued at once; deferred work moves them. */
 export function startReturn(state: State, consumer: Consumer, held: Runs, loss: Loss): void {
   if (consumer.open.size === 0) return
   if (consumer.held !== undefined) {
@@ -141,12 +143,12 @@ export function startReturn(state: State, consumer: Consumer, held: Runs, loss: 
   state.work.push({ type: 'return', about: consumer })
 }
 
-/** What a walk through the consumer's open deliveries counts. It must be the same on a replica that was restored. */
+/** The cost of scanning the consumer's unacked deliveries. It must be the same on a replica that was restored. */
 function walkWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow
 }
 
-/** Does what `startReturn` promised. Returns its work. */
+/** Completes the requeue that `startReturn` began. Returns the work done. */
 export function finishReturn(step: Step, consumer: Consumer): number {
   const { state } = step
   const { open, queue } = consumer
@@ -168,14 +170,12 @@ export function finishReturn(step: Step, consumer: Consumer): number {
   return work
 }
 
-/**
- * Brings back the deliveries whose deadline has passed and sets the timer for the next one. Returns its work.
- */
+/** Requeues the deliveries whose deadline has passed, and sets the timer for the next one. Returns the work done. */
 export function expireDeliveries(step: Step, consumer: Consumer): number {
   const { state } = step
   const { open, queue } = consumer
   if (queue.deleted) {
-    // A timer before this one took the queue away; the consumer is about to be told.
+    // An earlier timer has deleted the queue, and deferred work is about to cancel the consumer.
     state.timers.stop(consumer.visibility)
     return 0
   }
@@ -199,7 +199,7 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
   return work
 }
 
-/** The time of these open deliveries is over. That is a failure, unless they only waited in their client's buffer. */
+/** Requeues timed-out deliveries. A timeout is a failure, unless the delivery only waited in the client's buffer. */
 function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: number, forcedFailureRow: number): void {
   const { reportsStarts, started, kept, open } = consumer
   const isFailure = (row: number) =>
@@ -223,7 +223,7 @@ function forcedFailureRowOf({ open, isSuspended }: Consumer): number {
   return !isSuspended && open.size > 0 && open.attemptAt(open.startRow) >= UNSTARTED_ATTEMPTS_MAX ? open.startRow : -1
 }
 
-/** Ends one consumer of a deleted queue and tells its session. */
+/** Ends one consumer of a deleted queue and notifies its session. */
 export function cancelConsumer(
   step: Step,
   consumer: Consumer,

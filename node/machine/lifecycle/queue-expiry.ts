@@ -1,11 +1,11 @@
 /**
- * Queues with `expiresMs` are deleted when nobody has used them for so long. A queue is in use while it has a consumer, and
- * receives are consumers too. Whoever declares it, changes its settings or counts its messages has used it as well.
+ * A queue with `expiresMs` is deleted after it has been unused for that long. A queue is in use while it has a
+ * consumer, including receives. Declaring it, changing its settings and counting its messages also count as use.
  */
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
-/** Somebody uses the queue, or has just ended to do so. */
+/** Restarts the queue's expiry timer after a use, or stops it while the queue has consumers. */
 export function countUse(state: State, queue: Queue): void {
   const expiresMs = state.overrides.size === 0 ? queue.settings.expiresMs : settingOf(state, queue, 'expiresMs')
   const mayStay = expiresMs === undefined || queue.name === DEAD_LETTERS

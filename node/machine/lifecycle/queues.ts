@@ -49,14 +49,20 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): b
   return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
 }
 
-/** These settings no longer apply. If nobody else needs their queue for dead letters, its stopped `expiresMs` runs again. */
+/**
+ * Call it when these settings no longer apply. Restarts the `expiresMs` of their dead-letter queue, unless another
+ * queue names it.
+ */
 export function releaseDeadLetterQueue(state: State, settings: KeptSettings | undefined): void {
   const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined
   const queue = typeof name === 'string' ? state.queues.get(name) : undefined
   if (queue !== undefined && queue.disuse.slot < 0 && !isWanted(state, queue)) countUse(state, queue)
 }
 
-/** Its name and bindings are free at once, its messages are gone; its consumers end by and by, and get nothing any more. */
+/**
+ * Frees the queue's name and bindings and drops its messages at once. Its consumers get nothing more, and deferred work
+ * cancels them.
+ */
 export function deleteQueue(state: State, queue: Queue): void {
   countSettings(state, queue, -1)
   endRedrivesOf(state, queue)
@@ -84,7 +90,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   if (queue.consumers.size > 0) state.work.push({ type: 'cancelConsumers', about: queue })
 }
 
-/** Drops the messages that no consumer holds. Returns how many waited, and how many were delayed. */
+/** Drops the messages that are not in flight. Returns how many were ready, and how many were delayed. */
 export function purgeQueue(state: State, queue: Queue): { readonly ready: number; readonly delayed: number } {
   const { ready, suspects, unrouted } = queue.backlog
   const delayed = queue.backlog.delayed - unrouted
@@ -100,7 +106,7 @@ export function purgeQueue(state: State, queue: Queue): { readonly ready: number
   return { ready: ready + suspects, delayed }
 }
 
-/** Why there is no room for the binding; undefined: it is made. Without effect when the queue is bound so already. */
+/** Adds the binding unless it exists. Returns an error message if a limit is reached. */
 export function bind(state: State, queue: Queue, pattern: string): string | undefined {
   if (queue.bindings.has(pattern)) return undefined
   const full = lackOfBindings(state, queue)
@@ -111,13 +117,13 @@ export function bind(state: State, queue: Queue, pattern: string): string | unde
   return undefined
 }
 
-/** Takes a binding that leads from an exchange away. */
+/** Removes a binding from an exchange. */
 export function unbindExchange(state: State, binding: Binding<Queue>): void {
   state.exchanges.unbind(binding)
   state.routes.clear()
 }
 
-/** Says why there is no room for one more binding to the queue, or to an exchange. Undefined: there is room. */
+/** Returns an error message if one more binding to the queue, or to an exchange, would exceed a limit. */
 export function lackOfBindings({ bindings, exchanges }: State, queue: Queue | undefined): string | undefined {
   if (queue !== undefined && queue.bindings.size + exchanges.countTo(queue) >= limits.bindingsPerQueueMax) {
     return `the queue '${queue.name}' has ${limits.bindingsPerQueueMax} bindings already`

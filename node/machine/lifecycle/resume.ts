@@ -1,6 +1,6 @@
 /**
- * What a node must tell its clients again after its machine was restored from a checkpoint. The checkpoint stands for
- * entries that were never applied here, so their effects were never performed here.
+ * The effects that a node must send to its clients after its machine was restored from a checkpoint. The checkpoint
+ * replaces entries that were never applied on this node, so their effects were never performed here.
  */
 
 import type { Death } from '../backlog/message-metadata.ts'
@@ -13,8 +13,8 @@ import { type Consumer, inForce, type Session, type State } from '../state/state
 const ROWS_MAX = 1024
 
 /**
- * For each session that is attached to this boot, in the order of epochs: first which of its messages are judged, then
- * its open deliveries.
+ * For each session that is attached to this boot, in the order of epochs: first its last applied sequence and its
+ * outcomes, then its unacked deliveries.
  */
 export function* resumeEffects(state: State, node: string, bootId: number): IterableIterator<Effect> {
   const boot = state.boots.get(node)
@@ -40,7 +40,7 @@ function resumed(session: Session): Effect {
   return { type: 'resumed', to: inForce(session)!, ...standingOf(session) }
 }
 
-/** What a client must know when it comes to a node: which of its messages are judged, and which consumers it has. */
+/** What a client needs in order to resume its session: the last applied sequence, the outcomes, and the consumers. */
 export function standingOf(session: Session) {
   return {
     lastSequence: session.lastSequence,
@@ -53,7 +53,7 @@ function consumersOf(session: Session): Consumer[] {
   return [...session.consumers.values()].filter(({ queue }) => !queue.deleted)
 }
 
-/** Some of these deliveries may be settled already. The client was told so, or no longer holds them either. */
+/** Some of these deliveries may be settled already. The client was notified of that, or no longer holds them either. */
 function received(session: Session, { id, nextDelivery }: Consumer): Effect {
   return { type: 'received', to: inForce(session)!, consumer: id, count: nextDelivery - 1 }
 }

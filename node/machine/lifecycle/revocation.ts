@@ -1,4 +1,4 @@
-/** Ends what sessions have and may no longer have, after the rights of their user have changed. */
+/** Revokes what sessions are no longer permitted to have, after the rights of their user have changed. */
 
 import { lack, lackOfQueue, lackOfSource } from '../routing/authorize.ts'
 import { forgetHeard } from '../routing/responders.ts'
@@ -9,8 +9,8 @@ import { cancelConsumer } from './consumers.ts'
 import { unbind, unbindExchange } from './queues.ts'
 
 /**
- * Ends what sessions of the user have and may no longer have: consumers, and bindings of their own queues. Bindings of
- * shared queues belong to nobody, so they stay.
+ * Cancels the consumers of the user's sessions, and removes the bindings of their exclusive queues, that the rights no
+ * longer allow. Bindings of shared queues belong to no user, so they stay.
  */
 export function endForbidden(step: Step, user: string): void {
   const { state } = step
@@ -32,7 +32,7 @@ export function endForbidden(step: Step, user: string): void {
   }
 }
 
-/** Returns the right that is missing for the first of them. */
+/** Removes the forbidden bindings of the queue. Returns the rejection for the first one. */
 function dropForbiddenBindings(state: State, session: Session, queue: Queue): Rejection | undefined {
   const forbidden = [...queue.bindings].filter((bound) => lack(state, session, 'subscribe', bound) !== undefined)
   for (const pattern of forbidden) unbind(state, queue, pattern)

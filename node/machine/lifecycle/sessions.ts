@@ -1,9 +1,9 @@
 /**
- * Sessions and where they are attached: a session is minted by the log, attached to one boot of one node at a time
- * under an epoch that rises with each attachment, and lives on without a socket until its lease is over.
+ * Sessions and their attachments. A log entry creates a session. It is attached to one boot of one node at a time,
+ * under an epoch that increases with each attachment. Without a connection it lasts until its lease expires.
  *
- * A boot that is over voids its attachments in the same entry (`BootState.voidBelow`), however many there are; telling the
- * sessions one by one is work that may go on with later entries, and dates from the entry that began it.
+ * When a boot ends, all its attachments become invalid in the same entry (`BootState.voidBelow`). Detaching the
+ * sessions one by one is deferred work, and their timers count from the entry that ended the boot.
  */
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
@@ -31,7 +31,7 @@ export interface Refusal {
 
 const lost: Refusal = { code: 'SessionLost', message: 'the session expired or never existed' }
 
-/** What an attachment is asked for by. */
+/** The node, boot and connection that request an attachment. */
 interface Asker {
   readonly node: string
   readonly bootId: number
@@ -41,7 +41,7 @@ interface Asker {
   readonly user: string
 }
 
-/** The same nonce of a boot again: the session that it got first, as long as it is attached by that connection. */
+/** Creates and attaches a session. A repeated nonce gets the same session, while that connection is still attached. */
 export function openSession(
   step: Step,
   asker: Asker,
@@ -67,7 +67,7 @@ export function openSession(
   return undefined
 }
 
-/** A copy of a command that took effect before. Whoever asked was told then, so a refusal reaches nobody who still waits. */
+/** Handles a duplicate of a command that took effect. The requester was answered then, so a rejection is harmless. */
 function repeatOpening(step: Step, opened: number, asker: Asker): Refusal | undefined {
   const session = step.state.sessions.get(opened)
   if (session === undefined) return lost
@@ -89,8 +89,8 @@ function rememberOpening(boot: BootState, nonce: number, session: number): void 
 }
 
 /**
- * The same connection number again gets the epoch that it got first, as long as that is in force; a lower one is refused, and so
- * is one whose attachment is over, since only a copy of its command can still be on the way.
+ * A repeated connection number gets the same epoch again while that epoch is current. A lower number is rejected. So is
+ * a number whose attachment has ended, since only a duplicate of its command can still arrive.
  */
 export function attachSession(
   step: Step,
@@ -100,7 +100,7 @@ export function attachSession(
 ): Refusal | undefined {
   const { state } = step
   const session = state.sessions.get(sessionId)
-  // Nobody learns whether somebody else has a session of this number.
+  // The reply does not reveal whether another user has a session with this id.
   if (session === undefined || session.user !== asker.user) return lost
   const current = inForce(session)
   if (current !== undefined && asker.connection === session.connection) {
@@ -114,13 +114,13 @@ export function attachSession(
   if (excess !== undefined) return excess
   const boot = bootFor(step, asker.node, asker.bootId)
   if (!(boot instanceof BootState)) return boot
-  // A new boot of its own node may have voided the attachment just now; the reason is the boot's then.
+  // A new boot of the session's node may just have invalidated the attachment. The reason is then 'nodeLost'.
   if (session.attached !== undefined) detachSession(step, session, 'moved')
   session.connection = asker.connection
   attachTo(step, session, boot)
   returnAllBut(state, session, held, {})
   for (const consumer of session.consumers.values()) {
-    // Of what the receive got nothing reached its client, who makes another one.
+    // None of the receive's messages reached the client, which starts a new receive.
     if (consumer.served && consumer.held?.length === 0) endConsumer(state, consumer)
     // The notice of a suspension may have been lost with the former connection.
     else unsuspend(state, consumer)
@@ -133,7 +133,10 @@ function supersededBy(session: Session): Refusal {
   return { code: 'Precondition', message: `connection ${session.connection} of the session is the latest` }
 }
 
-/** Starts the session's lease and grace. `reason` yields to the loss of its boot, from which time counts then. */
+/**
+ * Starts the session's lease and grace period. If its boot has ended, they count from then, and the reason is
+ * 'nodeLost'.
+ */
 export function detachSession(step: Step, session: Session, reason: DetachReason): void {
   const { state } = step
   const { attached } = session
@@ -153,7 +156,10 @@ export function detachSession(step: Step, session: Session, reason: DetachReason
   step.effects.push({ type: 'detached', to: attached.to, reason: isVoid ? 'nodeLost' : reason })
 }
 
-/** Brings back the open deliveries of a session that stays away for too long, but for those that it asked to keep. */
+/**
+ * Ends the grace period of a detached session: requeues its unacked deliveries, except those that the client asked to
+ * keep.
+ */
 export function endGrace(state: State, session: Session): void {
   state.timers.stop(session.grace)
   returnAllBut(state, session, keptDeliveries(state, session), { isDeath: true })
@@ -179,7 +185,9 @@ export function keptUntilMs({ timeMs }: State, session: Session): number {
   return latestMs
 }
 
-/** Everything of the session goes; its exclusive queues one by one. Returns how much it touched. */
+/**
+ * Ends the session with its consumers and listeners. Deferred work deletes its exclusive queues. Returns the work done.
+ */
 export function closeSession(step: Step, session: Session, reason: DetachReason): number {
   const { state } = step
   const touched = 1 + session.consumers.size + session.listeners.size
@@ -206,12 +214,15 @@ export function deleteNextExclusive(state: State, session: Session): boolean {
   return false
 }
 
-/** A node begins a new life, which ends its former one. False when a later one is known, or there are too many nodes. */
+/**
+ * Starts a new boot of the node, which ends the previous one. False if a later one is known, or there are too many
+ * nodes.
+ */
 export function startBoot(step: Step, node: string, bootId: number): boolean {
   return bootFor(step, node, bootId) instanceof BootState
 }
 
-/** The leader lost sight of this life. What is attached to it later is valid: it was alive after all. */
+/** The leader has lost contact with this boot. Later attachments to it are valid, since they prove that it is alive. */
 export function loseBoot(step: Step, node: string, bootId: number): void {
   const boot = step.state.boots.get(node)
   if (boot === undefined || boot.bootId !== bootId || boot.lost) return
@@ -237,7 +248,7 @@ function voidAttachments(step: Step, boot: BootState, below: number): void {
   step.state.work.push({ type: 'detachBoot', about: boot })
 }
 
-/** The node's latest boot, which a higher number makes. */
+/** Returns the node's latest boot. A higher boot id creates a new one. */
 function bootFor(step: Step, node: string, bootId: number): BootState | Refusal {
   const { boots } = step.state
   const latest = boots.get(node)

@@ -1,4 +1,4 @@
-/** Who consumes a queue. */
+/** Lists the consumers of a queue. */
 import type { QueueConsumer } from '../../../wire/frames/session.ts'
 import { type Consumer, inForce, type Queue } from '../state/state.ts'
 

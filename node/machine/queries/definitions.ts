@@ -1,4 +1,4 @@
-/** What operators and programs have set up: queues, bindings, settings and users, without any message. */
+/** Exports the definitions: queues, bindings, settings and users, without any message. */
 import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'

@@ -1,4 +1,4 @@
-/** What the cluster tells of its exchanges and their bindings. */
+/** Queries about exchanges and their bindings. */
 
 import type { DefinedExchange, ExchangeInfo, ExchangeRow, ExchangeState } from '../../../wire/frames/session.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -22,7 +22,7 @@ export function* exchangeRows({ exchanges }: State): IterableIterator<ExchangeRo
   }
 }
 
-/** All that were declared, and of the others those to which bindings lead. */
+/** The declared exchanges, and the built-in ones that are the target of a binding. */
 export function definedExchanges(state: State): DefinedExchange[] {
   const sorted = [...state.exchanges].sort((a, b) => (a.name < b.name ? -1 : 1))
   const all = sorted.map((exchange) => ({ ...infoOf(exchange), boundTo: boundTo(state, exchange) }))
@@ -56,7 +56,7 @@ function byTexts(a: object, b: object): number {
   return first === second ? 0 : first < second ? -1 : 1
 }
 
-/** Whatever the keys of the messages are. */
+/** Whether a message can reach a headers exchange from this one, with any routing key. */
 function reachesHeaders({ exchanges }: State, from: QueueExchange): boolean {
   const reached = new Set([from])
   for (const each of reached) {

@@ -1,6 +1,6 @@
 /**
- * Who would get a message that is published on a topic, or a request, and by which patterns. Operators ask this when
- * messages do not arrive where they expect them.
+ * Explains which queues would get a message on a topic, which responders would get a request, and by which patterns.
+ * Operators use it when messages do not arrive where they expect them.
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -37,7 +37,7 @@ export interface Destinations {
   readonly responders: readonly RoutedResponder[]
 }
 
-/** A message to an exchange, whose routing key is asked for in place of a topic. */
+/** A message to an exchange. Its routing key takes the place of the topic. */
 export interface ExchangeMessage {
   readonly exchange: string
   readonly headers?: string | undefined

@@ -1,6 +1,6 @@
 /**
- * Finds one message in all queues, by its place in the log. The lists are captured at once and looked through in slices,
- * so the answer is that of one moment, and long queues hold up nothing.
+ * Finds one message in all queues, by its position in the log. The lists are captured at once and scanned in time
+ * slices, so the result is consistent, and long queues do not block the event loop.
  */
 import type { FoundCopy } from '../../../wire/frames/session.ts'
 import type { CapturedBacklog } from '../backlog/backlog.ts'
@@ -11,7 +11,7 @@ import { holdsRun, type Runs } from '../base/ranges.ts'
 import { type Consumer, inForce, type Queue, type State } from '../state/state.ts'
 import { wallOf } from './stats.ts'
 
-/** Rows that are looked at in one slice: one or two milliseconds. */
+/** Rows that are scanned in one time slice: one or two milliseconds. */
 const ROWS_PER_SLICE = 16 * 1024
 
 /** A message in one queue. */
@@ -19,7 +19,7 @@ export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
   readonly deaths: readonly Death[]
 }
 
-/** Messages of one queue, with what is said of those that are found among them. */
+/** A run of messages of one queue. `describe` returns their state if the message is among them. */
 interface Row {
   readonly run: MessageRun
   readonly tell: () => Pick<MessageCopy, 'state'> & Partial<MessageCopy>
@@ -52,7 +52,7 @@ export function* findCopies(state: State, index: number, position: number): Gene
   return copies
 }
 
-/** Consumers with open deliveries. Those of consumers that have ended are on their way back to their queues. */
+/** Consumers with unacked deliveries, including ended ones whose deliveries are not requeued yet. */
 function holders({ consumers, work }: State): Consumer[] {
   const all = new Set(consumers.values())
   for (const { type, about } of work) if (type === 'return') all.add(about)

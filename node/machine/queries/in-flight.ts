@@ -1,4 +1,4 @@
-/** Who holds the messages of a queue, since when and until when. */
+/** Lists the in-flight messages of a queue, with their consumers, delivery times and deadlines. */
 import type { OpenDeliveries } from '../backlog/unacked.ts'
 import { holdsRun } from '../base/ranges.ts'
 import { type Consumer, inForce, type Queue, type State } from '../state/state.ts'
@@ -17,7 +17,7 @@ export interface Holding {
   readonly node?: string
   /** By the wall clock, milliseconds. Undefined if machine version 3 handed the message out. */
   readonly sinceMs?: number
-  /** The message comes back at this time, unless its consumer settles or extends it before. */
+  /** The message is requeued at this time, unless its consumer settles or extends it before. */
   readonly untilMs: number
 }
 
@@ -50,7 +50,7 @@ function startOf({ consumer, row }: Row): number {
   return consumer.open.startAt(row)
 }
 
-/** Whether the delivery is open, and does not return to its queue right now. */
+/** Whether the delivery is unacked and not being requeued. */
 function isHeld({ held }: Consumer, open: OpenDeliveries, row: number): boolean {
   return open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
 }

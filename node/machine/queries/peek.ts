@@ -1,4 +1,4 @@
-/** Looks at the first messages of a queue that no consumer holds, without taking them. */
+/** Returns the first ready messages of a queue without taking them. */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { Death } from '../backlog/message-metadata.ts'
 import { byOrder, type MessageRun } from '../backlog/order-key.ts'
@@ -13,12 +13,12 @@ export interface PeekedMessages {
   readonly deaths: readonly (readonly Death[] | undefined)[]
 }
 
-/** Chooses dead letters. Without a filter all messages are looked at. */
+/** Selects dead letters. Without a filter all messages match. */
 export interface DeadLetterFilter {
   /** The queue that they came from. */
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
-  /** Selects dead letters by their latest death. */
+  /** Selects dead letters by their latest record. */
   readonly isVisible?: ((death: Death) => boolean) | undefined
 }
 
@@ -38,7 +38,7 @@ export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter 
   for (const { ready } of lines) {
     for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
       const run = ready.next()
-      // All messages that nobody has got yet are alike in this, in each line.
+      // Within one list, the filter gives the same result for all messages that were never delivered.
       if (!fits(run, filter)) break
       runs.push(run)
       left -= run.count

@@ -1,9 +1,9 @@
-/** A queue as lists of all queues see it. */
+/** The summary of a queue, for listings of all queues. */
 import type { MessageRun } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
 import { countPresent } from './stats.ts'
 
-/** Reads the figures from the queue itself, so a list of many queues copies only those that it needs. */
+/** A live view of a queue's statistics, so a listing of many queues computes only the values that it needs. */
 export class QueueGlance {
   readonly #queue: Queue
 
@@ -72,7 +72,7 @@ export class QueueGlance {
     return this.#queue.deleted
   }
 
-  /** The message that has waited for longest. Undefined if none waits. */
+  /** The oldest ready message. Undefined if none is ready. */
   get oldest(): OldestMessage | undefined {
     const { oldest, firstSuspect } = this.#queue.backlog
     const [first, second] = [oldest, firstSuspect].map((run) => (run === undefined ? undefined : beginningOf(run)))
@@ -81,13 +81,13 @@ export class QueueGlance {
 }
 
 export interface OldestMessage {
-  /** The log entry with which the waiting began, so queues can be compared by it. */
+  /** The log index at which the message began to wait, so queues can be compared by it. */
   readonly index: number
-  /** Since when a dead letter waits, by the wall clock, milliseconds. For other messages the entry says it. */
+  /** The wall-clock time of dead-lettering, milliseconds. For other messages, the stamp of the entry has the time. */
   readonly wallMs?: number
 }
 
-/** A dead letter waits since its death, and every other message since it was published. */
+/** A dead letter's age counts from its dead-lettering, and that of any other message from its publish. */
 function beginningOf({ index, orderIndex, history }: MessageRun): OldestMessage {
   const death = history?.isDead ? history.deaths[0] : undefined
   return death === undefined ? { index } : { index: orderIndex === 0 ? index : orderIndex, wallMs: death.wallMs }

@@ -1,4 +1,4 @@
-/** Figures about queues and sessions, for the node and its users. They are small copies, made on request. */
+/** Statistics of queues and sessions, for the node and its users. They are small copies, made on request. */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { ExchangeSource } from '../../../wire/model/exchange.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
@@ -149,7 +149,7 @@ function redriveStats({
   }
 }
 
-/** The messages that wait in the queue, and its consumers. */
+/** The numbers of ready messages and of consumers. */
 export function countsOf(queue: Queue): { readonly ready: number; readonly consumers: number } {
   return { ready: queue.backlog.ready + queue.backlog.suspects, consumers: countPresent(queue) }
 }

@@ -1,6 +1,6 @@
 /**
- * Judges what sessions may do, by the rights of their users as of this entry. So every replica decides alike, and a
- * change of rights takes effect with the next entry. Sessions without a user may do everything.
+ * Authorizes sessions by the rights (permissions) of their users as of this entry. So every replica decides alike, and
+ * a change of rights takes effect with the next entry. Sessions without a user may do everything.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -13,7 +13,7 @@ import type { Session, State } from '../state/state.ts'
 import type { RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 
-/** Queues that a subscription makes for itself. A client may use its own ones without a right to their names. */
+/** Queues that a subscription creates for itself. A client may use its own without a right to their names. */
 const OWN_QUEUE = /^sub\.[^.]+$/
 
 /** Says which right the session lacks. The subject must be a valid name or pattern. */
@@ -34,9 +34,9 @@ export function isOwn(state: State, session: Session, name: string): boolean {
 }
 
 /**
- * Whether the user may have the dead letters that came from the queue of this name, without the right to the queue that
- * they wait in. Those of an exclusive queue are for its owner and for admins. A dead letter remembers its
- * `formerOwner`, since it outlasts such a queue.
+ * Whether the user may access the dead letters that came from the queue `origin`, without the right to the queue that
+ * holds them. Those of an exclusive queue are for its owner and for admins. A dead letter records its `formerOwner`,
+ * since it outlasts such a queue.
  */
 export function mayHaveDeadLettersOf(
   { users, queues }: State,
@@ -55,13 +55,15 @@ export function isSubscription(state: State, name: string): boolean {
   return OWN_QUEUE.test(name) && !state.queues.has(name)
 }
 
-/** Says which right the session lacks to lead messages from an exchange to others. Those of topics need the right of a subscriber. */
+/**
+ * Says which right the session lacks to bind from an exchange. Binding from `amq.topic` needs the right to subscribe.
+ */
 export function lackOfSource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
   if (exchange !== TOPICS_EXCHANGE) return lack(state, session, 'queues', exchange)
   return lack(state, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
 }
 
-/** Returns the judge of the topics and queues that the session publishes to. Undefined: it may publish everywhere. */
+/** Returns the function that authorizes the session's publish destinations. Undefined: it may publish everywhere. */
 export function publishJudge(
   state: State,
   session: Session,
@@ -69,7 +71,7 @@ export function publishJudge(
   if (session.user === '') return undefined
   const user = state.users.get(session.user)
   const lackOf = (topic: string): Rejection | undefined => {
-    // What is too long for a topic has no way, and no refusal may repeat it.
+    // An overlong topic has no route, and must not be quoted in a rejection.
     if (topic.length > limits.nameBytesMax || user?.mayPublish(topic)) return undefined
     return { code: 'Forbidden', message: missingRight(session.user, 'publish', topic) }
   }

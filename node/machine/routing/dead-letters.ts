@@ -1,8 +1,8 @@
 /**
- * Where dead letters go that are published again, through an exchange or on a topic. They may reach several queues, or none.
+ * Routes dead letters that are republished through an exchange or on a topic. They may reach several queues, or none.
  *
- * Never: an endless circle that no consumer takes part in, or copies without bound. A dead letter does not return to a queue
- * unless it was rejected or moved since it was there.
+ * The rules prevent unbounded copies, and endless cycles that involve no consumer: a dead letter does not return to a
+ * queue unless it was rejected or moved since it was there.
  */
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
@@ -22,15 +22,15 @@ import { DEAD_LETTER_COPIES_MAX, DEATHS_KEPT_MAX } from '../base/constants.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
 
-/** Characters of a destination that a message remembers. A message with more routing keys than fit in keeps the first ones. */
+/** Maximum length of the destination that a message stores. Routing keys that do not fit are dropped from the end. */
 const SENT_CHARS_MAX = 8192
 
-/** What the messages of a queue must remember, since their dead letters are published again with it. */
+/** The part of their destination that the messages of a queue must store, to be republished as dead letters. */
 export type Memory = 'nothing' | 'keys' | 'headers'
 
 /**
- * Headers come with the keys. If there is any headers exchange, all dead letters that are published again may come to it,
- * perhaps after a stay in other queues. Runs for each publish.
+ * `headers` includes the keys. If any headers exchange exists, every republished dead letter may reach it, perhaps by
+ * way of other queues. Runs for each publish.
  */
 export function memoryOf(state: State, queue: Queue): Memory {
   const route = state.overrides.size === 0 ? queue.settings.deadLetter : settingOf(state, queue, 'deadLetter')
@@ -39,7 +39,7 @@ export function memoryOf(state: State, queue: Queue): Memory {
   return 'exchange' in route && route.key === undefined ? 'keys' : 'nothing'
 }
 
-/** What message `i` of the frame remembers of the destination to which it is published. */
+/** The part of its destination that message `i` of the frame stores. */
 export function rememberedOf(published: PublishFrame, i: number, memory: Memory): string | undefined {
   if (memory === 'nothing') return undefined
   const destination = published.topic(published.topicNumber(i))
@@ -49,7 +49,7 @@ export function rememberedOf(published: PublishFrame, i: number, memory: Memory)
   return whole.length <= SENT_CHARS_MAX ? whole : remembered(destination)
 }
 
-/** The same without the headers. */
+/** Returns the destination without its headers, shortened to SENT_CHARS_MAX. */
 function remembered(destination: string): string {
   const way = destinedExchange(destination)
   if (way === undefined) return destination
@@ -60,7 +60,7 @@ function remembered(destination: string): string {
   return exchangeDestination({ exchange, keys: keys.slice(0, Math.max(1, fitting)) })
 }
 
-/** The exchange through which messages with this destination go, or would go. */
+/** Returns the exchange and routing keys that are equivalent to this destination. */
 function wayOf(destination: string): ExchangeDestination {
   const queue = destinedQueue(destination)
   if (queue !== undefined) return { exchange: DEFAULT_EXCHANGE, keys: [queue] }
@@ -80,26 +80,29 @@ export function deadLetterDestination(
   return exchangeDestination({ exchange, keys: wayOf(sent).keys })
 }
 
-/** Counts a death. A rejection is a consumer's doing, so the count begins anew with it. */
+/** Counts a dead-letter hop. A rejection comes from a consumer, so it resets the count. */
 export function nextHop(history: History | undefined, reason: DeathReason): Transfer {
   const { hops, copies } = history?.transfer ?? NO_HOPS
   return reason === 'rejected' ? NO_HOPS : { hops: hops + 1, copies }
 }
 
-/** The queues in which the dead letter has died since it was last published, rejected or moved. Undefined before machine version 5. */
+/**
+ * The queues that have dead-lettered the message since it was last published, rejected or moved. Undefined before
+ * machine version 5.
+ */
 export function queuesPassed({ deaths, transfer }: History): ReadonlySet<string> | undefined {
   return transfer && new Set(deaths.slice(0, transfer.hops).map(({ queue }) => queue))
 }
 
-/** Whether the dead letter would forget some of these queues with its next death. Then a circle could go unnoticed. */
+/** Whether the next hop would drop the record of one of these queues. A cycle could then go undetected. */
 export function hasTooManyHops({ transfer }: History): boolean {
   return transfer !== undefined && transfer.hops >= DEATHS_KEPT_MAX - 1
 }
 
 /**
- * Returns the queues that get a dead letter, whose latest death has its destination, and what it took to find them. `queues`
- * is undefined if the way depends on headers that the message does not remember, if it is too long, makes too many copies,
- * or leads to topics for which nobody had the right.
+ * Returns the queues that get a dead letter, whose latest record has its destination, and the cost of finding them.
+ * `queues` is undefined if the route depends on headers that the message does not store, has too many hops, makes too
+ * many copies, or leads to topics for which no user was authorized.
  */
 export function deadLetterRoute(
   state: State,
@@ -137,14 +140,14 @@ function exceedsCreator(state: State, name: string, { exchange, keys }: Exchange
   return !keys.every((key) => state.users.get(queue.creator)?.mayPublish(key))
 }
 
-/** The first fan-out of a dead letter is as free as that of a publish. */
+/** The first fan-out of a dead letter is unrestricted, like that of a publish. */
 function multipliesTooOften({ copies }: Transfer, queues: number): boolean {
   return copies > 1 && queues > 1 && copies * queues > DEAD_LETTER_COPIES_MAX
 }
 
 /**
- * A route that leads back to its own queue mostly had brought the message to all of its queues. If each of them publishes
- * its copy again, the copies are squared at once.
+ * A route that leads back to its own queue has usually delivered the message to all of its queues. If each of them
+ * republishes its copy, the number of copies is squared in one hop.
  */
 function feedEachOther(state: State, queues: readonly Queue[]): boolean {
   const publishing = queues.filter((queue) => {
@@ -154,7 +157,7 @@ function feedEachOther(state: State, queues: readonly Queue[]): boolean {
   return publishing.length ** 2 > DEAD_LETTER_COPIES_MAX
 }
 
-/** The rule of machine version 4, which does not notice moves, or circles longer than the list of deaths. */
+/** The rule of machine version 4, which detects neither moves nor cycles longer than the list of records. */
 function queuesSinceRejection(deaths: readonly Death[]): ReadonlySet<string> {
   const end = deaths.findIndex(({ reason }) => reason === 'rejected')
   return new Set((end < 0 ? deaths : deaths.slice(0, end)).map(({ queue }) => queue))

@@ -1,9 +1,9 @@
 /**
- * The way of a message from an exchange to queues. It may lead through other exchanges, each of which sees the message
- * once, so circles do no harm. An exchange passes a message that matches none of its bindings to its alternate exchange.
+ * Routes a message from an exchange to queues. The route may lead through other exchanges. Each is visited once, so
+ * cycles do no harm. An exchange passes a message that matches none of its bindings to its alternate exchange.
  *
- * The exchange `amq.topic` has the bindings of topics beside its own ones. So a message on a topic takes the same way as
- * one that is published to `amq.topic`.
+ * The exchange `amq.topic` has the topic bindings in addition to its own. So a message on a topic takes the same route
+ * as one that is published to `amq.topic`.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -15,7 +15,7 @@ import { Headers } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { Queue, type QueueExchange, type Route, type State } from '../state/state.ts'
 
-/** A refusal for which exchanges were looked at. */
+/** A rejection, with the routing work that was spent on it. */
 export type RoutingRejection = Rejection & { readonly cost?: number }
 
 const headersNeeded: Rejection = {
@@ -43,9 +43,9 @@ export function routeExchange(
 }
 
 /**
- * Whether a dead letter would arrive on a topic for which nobody had the right to publish. It has no publisher, so the
- * bindings that lead it to `amq.topic` stand in: whoever made them had the right for the keys that they match. One key
- * that matches must not take others along.
+ * Whether a dead letter would arrive on a topic for which no user was authorized to publish. A dead letter has no
+ * publisher, so the bindings that lead to `amq.topic` authorize it: their creators had the right for the keys that they
+ * match. One matching key must not authorize the other keys.
  */
 export function arrivesWithoutRight(state: State, { exchange, keys, headers }: ExchangeDestination): boolean {
   if (keys.length < 2 || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
@@ -69,12 +69,12 @@ function queuesNamed({ queues }: State, names: readonly string[]): Queue[] {
   return [...found].filter((queue) => queue !== undefined).sort((a, b) => a.id - b.id)
 }
 
-/** How far a message has come. */
+/** The queues and exchanges that a message reaches. */
 interface Spread {
   readonly queues: ReadonlySet<Queue>
   readonly exchanges: ReadonlySet<QueueExchange>
   readonly cost: number
-  /** True: some of the exchanges compare headers. Without headers, the rest of the way is not known then. */
+  /** True: some of the exchanges compare headers. Without headers, the route is then incomplete. */
   readonly usesHeaders: boolean
 }
 
@@ -89,7 +89,7 @@ export function spread(
   const read = new Headers(headers ?? NO_HEADERS)
   let cost = 1
   let usesHeaders = false
-  // Exchanges that the message reaches join the set, and the loop comes to them later.
+  // The set is a worklist: the loop also visits the exchanges that it adds.
   const exchanges = new Set([from])
   for (const each of exchanges) {
     usesHeaders ||= each.needsHeaders
@@ -109,7 +109,7 @@ export function spread(
   return { queues, exchanges, cost, usesHeaders }
 }
 
-/** Returns where a message leads to that is published to an exchange, or why it is refused. */
+/** Returns the route of a message that is published to an exchange, or why it is rejected. */
 export function routePublished(
   state: State,
   { exchange: name, keys, headers }: ExchangeDestination,
@@ -138,7 +138,7 @@ export function noSuchExchange(name: string): Rejection {
   return { code: 'NotFound', message: `there is no exchange '${name}'` }
 }
 
-/** Adds the queues that are bound to the keys as topics. Returns what it took. */
+/** Adds the queues that are bound to the keys as topics. Returns the cost. */
 function addBound({ bindings }: State, keys: readonly string[], queues: Set<Queue>): number {
   const visits = bindings.visits
   for (const key of keys) for (const queue of bindings.match(key)) queues.add(queue)

@@ -1,13 +1,13 @@
 /**
- * Listeners: the attached sessions that want the volatile messages of a topic, which are requests. These messages never
- * touch the log. Each node asks its own replica who listens.
+ * Listeners: the attached sessions that respond to the requests on a topic. Requests never enter the log. Each node
+ * looks the listeners up in its own replica.
  */
 import { limits } from '../../../wire/limits.ts'
 import type { Step } from '../state/apply-context.ts'
 import { inForce, type Listener, type Listening, type Session, type State } from '../state/state.ts'
 import { mayRespond } from './authorize.ts'
 
-/** Returns the new listener, or the reason why there is no room for one. */
+/** Returns the new listener, or the message about the limit that is reached. */
 export function startListening(step: Step, session: Session, pattern: string): Listening | string {
   if (session.listeners.size >= limits.listenersPerSessionMax) {
     return `the session has ${limits.listenersPerSessionMax} listeners already`
@@ -31,7 +31,7 @@ export function forgetHeard(state: State): void {
   state.heard.clear()
 }
 
-/** Returns the sessions that listen to the topic but are not attached. Their clients may come back. */
+/** Returns the sessions that listen to the topic but are not attached. Their clients may reconnect. */
 export function detachedListenersOf(state: State, topic: string): number[] {
   const away: number[] = []
   for (const { session } of state.listening.match(topic)) {

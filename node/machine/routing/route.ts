@@ -11,7 +11,7 @@ import { PLACE_CHARS_CACHED_MAX } from '../base/constants.ts'
 import type { Route, State } from '../state/state.ts'
 import { hasWaysBeside, type RoutingRejection, routeExchange, routePublished } from './exchanges.ts'
 
-/** Returns the way of the destination, or why its messages are refused. Most ways are remembered. */
+/** Returns the route of the destination, or why its messages are rejected. Most routes are cached. */
 export function route(state: State, destination: string): Route | RoutingRejection {
   const known = state.routes.get(destination)
   if (known !== undefined) return known
@@ -20,9 +20,9 @@ export function route(state: State, destination: string): Route | RoutingRejecti
     if (queue !== undefined) return routeToQueue(state, queue)
   }
   const exchange = state.rules.hasDestinations ? destinedExchange(destination) : undefined
-  // This way changes with each queue that comes or goes, and is short.
+  // Not cached: this route changes whenever a queue is created or deleted, and is cheap to find.
   if (exchange?.exchange === DEFAULT_EXCHANGE) return routePublished(state, exchange)
-  // Headers differ from message to message, so the ways through exchanges are remembered without them.
+  // Headers differ from message to message, so routes through exchanges are cached without them.
   const place = exchange?.headers === undefined ? destination : exchangeDestination({ ...exchange, headers: undefined })
   const remembered = place === destination ? undefined : state.routes.get(place)
   if (remembered !== undefined) return remembered
@@ -32,7 +32,7 @@ export function route(state: State, destination: string): Route | RoutingRejecti
   return found
 }
 
-/** Finds the way of a topic or an exchange anew. */
+/** Finds the route of a topic or an exchange without the cache. */
 export function findRoute(state: State, destination: string): Route | RoutingRejection {
   const exchange = state.rules.hasDestinations ? destinedExchange(destination) : undefined
   if (exchange !== undefined) return routePublished(state, exchange)
@@ -40,7 +40,7 @@ export function findRoute(state: State, destination: string): Route | RoutingRej
   if (problem !== undefined) return { code: 'Validation', message: problem }
   if (!hasWaysBeside(state)) return match(state, destination)
   const found = routeExchange(state, TOPICS_EXCHANGE, [destination], NO_HEADERS)
-  // A message on a topic has no headers that exchanges could compare, so its way does not depend on them.
+  // A message on a topic has no headers that exchanges could compare, so its route does not depend on them.
   return { ...found, usesHeaders: false }
 }
 
@@ -50,7 +50,10 @@ function match({ bindings }: State, topic: string): Route {
   return { queues, cost: bindings.visits - visits + queues.length }
 }
 
-/** The way of a message that is for one queue alone. It may belong to another session, as a topic may lead there too. */
+/**
+ * The route of a message that is sent to one queue by name. As with topics, the queue may be exclusive to another
+ * session.
+ */
 function routeToQueue(state: State, name: string): Route | RoutingRejection {
   const queue = state.queues.get(name)
   if (queue !== undefined) return { queues: [queue], cost: 1 }

@@ -1,6 +1,6 @@
 /**
- * One entry that is being applied: its place in the log, the work that it may still do, and its effects so far. The
- * functions that apply the entry hand this object on. It ends with the entry, and is not part of the state.
+ * The context for applying one entry: its log index, its remaining work budgets, and its effects so far. It is passed
+ * to all functions that apply the entry. It is discarded afterwards, and is not part of the state.
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { Death } from '../backlog/message-metadata.ts'
@@ -25,29 +25,29 @@ export type EntryWork = Readonly<
 export class Step {
   readonly state: State
   readonly index: number
-  /** The number of the frame in the entry. -1 during the work before the first frame: unfinished work and timers. */
+  /** The number of the frame in the entry. -1 during the deferred work and timers before the first frame. */
   frame = -1
-  /** Number of messages that joined a queue in another way than by being published. */
+  /** Number of messages that were enqueued other than by a publish. */
   #joined = 0
-  /** The last death in this entry. Messages that die together share it. */
+  /** The last dead-letter record of this entry. Messages that are dead-lettered together share it. */
   lastDeath: Death | undefined
   readonly effects: Effect[] = []
   /** How many messages became dead letters. Undefined while there is none, as in most entries. */
   deaths: Map<DeathReason, number> | undefined
-  /** Work that is left for continuations and timers. May go below 0 by one unit. */
+  /** Remaining budget for deferred work and timers. May go below 0 by one unit. */
   work = WORK_PER_ENTRY_MAX
-  /** Routes to queues that are left for publishes. May go below 0 by one run. */
+  /** Remaining routing budget for publishes. May go below 0 by one run. */
   routing = ROUTING_PER_ENTRY_MAX
-  /** The same for dead letters that are published again. */
+  /** Remaining routing budget for republished dead letters. */
   deadLetterRouting = DEAD_LETTER_ROUTING_PER_ENTRY_MAX
   readonly #walkedBefore: number
-  /** Rows of open deliveries that settles have looked at. Each frame has its own bound for them. */
+  /** Rows of unacked deliveries that settle frames have scanned. Each frame has its own limit. */
   settled = 0
-  /** Deliveries that are left for this entry. */
+  /** Number of deliveries that this entry may still dispatch. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
-  /** Queues that got messages and may hold more than they are allowed to. Their oldest messages leave at the end of the entry. */
+  /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
   readonly crowded = new Set<Queue>()
-  /** Queues that got messages which leave at the end of the entry unless a consumer has them by then. Mostly undefined. */
+  /** Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Mostly undefined. */
   passed: Set<Queue> | undefined
 
   constructor(state: State, index: number) {
@@ -56,12 +56,12 @@ export class Step {
     this.#walkedBefore = state.walked
   }
 
-  /** What commands may still walk through. May go below 0 by one command. */
+  /** Remaining budget for commands. May go below 0 by one command. */
   get commandWork(): number {
     return COMMAND_WORK_PER_ENTRY_MAX - (this.state.walked - this.#walkedBefore)
   }
 
-  /** What the entry has used of each of its allowances. */
+  /** How much of each budget the entry has used. */
   get used(): EntryWork {
     return {
       background: WORK_PER_ENTRY_MAX - this.work,
@@ -73,15 +73,15 @@ export class Step {
     }
   }
 
-  /** Returns the id that the current frame makes. A frame can make one id of each kind. */
+  /** Returns the id for an object that the current frame creates. A frame can create one object of each kind. */
   mint(): number {
     if (this.frame < 0) throw new InvariantError('an id is minted outside of a frame')
     return mintId(this.index, this.frame)
   }
 
   /**
-   * Returns the order key for `count` messages that join a queue now in another way than by being published. They stand
-   * behind all messages that joined before. With a count of 0 it is the key that the next such message gets.
+   * Reserves order keys for `count` messages that are enqueued other than by a publish, and returns the first. They
+   * sort after all messages enqueued so far. With a count of 0 it returns the key that the next such message gets.
    */
   join(count: number): Pick<MessageRun, 'orderIndex' | 'orderNumber'> {
     const orderNumber = joinedNumber(this.frame, this.#joined)

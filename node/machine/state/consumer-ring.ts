@@ -1,23 +1,23 @@
 /**
- * The consumers of a queue that have credit take turns, in a ring for each priority. So a message costs the same beside ten
- * thousand idle consumers as beside one. Most consumers have the priority 0. Their ring begins at `Queue.turn`, and the
- * other rings at `Queue.otherTurns`.
+ * The consumers of a queue that have credit are served round robin, in one ring for each priority. So the cost of a
+ * delivery does not depend on the number of consumers. Most consumers have priority 0. Their ring begins at
+ * `Queue.ring`, and the other rings at `Queue.otherRings`.
  */
 import type { Consumer, Queue } from './state.ts'
 
-/** Returns the consumer whose turn it is: one of those with the highest priority. */
+/** Returns the consumer that is served next, from the ring with the highest priority. */
 export function nextInTurn({ turn, otherTurns }: Queue): Consumer | undefined {
   const other = otherTurns?.[0]
   return other !== undefined && (turn === undefined || other.priority > 0) ? other : turn
 }
 
-/** Returns the consumer of each priority whose turn it is. The highest priority comes first. */
+/** Returns the first consumer of each ring, highest priority first. */
 export function turnsOf({ turn, otherTurns = [] }: Queue): readonly Consumer[] {
   if (turn === undefined) return otherTurns
   return otherTurns.length === 0 ? [turn] : [...otherTurns, turn].sort((a, b) => b.priority - a.priority)
 }
 
-/** All consumers that take turns, in their order. None may join or leave meanwhile. */
+/** Iterates over the consumers of all rings, in order. The rings must not change meanwhile. */
 export function* takersOf(queue: Queue): IterableIterator<Consumer> {
   for (const first of turnsOf(queue)) {
     yield first
@@ -25,7 +25,7 @@ export function* takersOf(queue: Queue): IterableIterator<Consumer> {
   }
 }
 
-/** Puts a consumer that takes no turns behind all others of its priority. */
+/** Appends a consumer, which must not be in a ring, to the ring of its priority. */
 export function joinTurns(consumer: Consumer): void {
   const { queue, priority } = consumer
   const first = turnOf(queue, priority)
@@ -42,7 +42,7 @@ export function joinTurns(consumer: Consumer): void {
   }
 }
 
-/** The consumer takes no turns any more. Without effect if it takes none. */
+/** Removes the consumer from its ring, if it is in one. */
 export function leaveTurns(consumer: Consumer): void {
   const { queue, priority, next, previous } = consumer
   if (next === undefined || previous === undefined) return
@@ -53,7 +53,7 @@ export function leaveTurns(consumer: Consumer): void {
   consumer.previous = undefined
 }
 
-/** The consumer has had its turn. Without effect if it takes none any more. */
+/** Advances the consumer's ring to the next consumer. Has no effect if the consumer has left the ring. */
 export function passTurn({ queue, priority, next }: Consumer): void {
   if (next !== undefined) setTurn(queue, priority, next)
 }
@@ -64,7 +64,7 @@ function turnOf({ turn, otherTurns }: Queue, priority: number): Consumer | undef
   return other?.priority === priority ? other : undefined
 }
 
-/** Returns the place behind all rings with a higher priority. Each consumer may have a priority of its own. */
+/** Returns the index after all rings with a higher priority. Each consumer may have a different priority. */
 function placeOf(turns: readonly Consumer[], priority: number): number {
   let low = 0
   let high = turns.length
@@ -76,7 +76,7 @@ function placeOf(turns: readonly Consumer[], priority: number): number {
   return low
 }
 
-/** Undefined: nobody with this priority takes turns any more. */
+/** Sets the first consumer of the ring with this priority. Undefined: the ring is empty. */
 function setTurn(queue: Queue, priority: number, consumer: Consumer | undefined): void {
   if (priority === 0) {
     queue.turn = consumer

@@ -1,6 +1,6 @@
 /**
- * Counts the dedup ids that are remembered, by user and by queue. Such an id points to its account. So the ids of a deleted
- * queue stop counting at once, however many there are.
+ * Counts the stored dedup ids by user and by queue. Each id points to its account, so the ids of a deleted queue are
+ * released in one step, however many there are.
  */
 import { Tally } from '../base/tally.ts'
 
@@ -12,7 +12,9 @@ export interface DedupAccount {
   readonly queue: number
   ids: number
   characters: number
-  /** The serial number of the release, by which a capture tells whether it came later. Infinity while the ids count. */
+  /**
+   * The serial number of the release, which a capture compares with its own. Infinity until the account is released.
+   */
   releasedAt: number
 }
 
@@ -40,7 +42,7 @@ export class DedupAccounts {
     return account
   }
 
-  /** Counts ids that come, or with negative numbers ids that go. */
+  /** Counts added ids, or removed ids if the numbers are negative. */
   count(account: DedupAccount, ids: number, characters: number): void {
     if (isReleased(account)) {
       this.released.ids += ids
@@ -58,7 +60,7 @@ export class DedupAccounts {
     if (ofQueue.size === 0) this.#open.delete(queue)
   }
 
-  /** The ids of the queue stop counting. Takes one step for each user who has some. */
+  /** Releases the ids of the queue, so that they count for no limit. Takes one step for each user who has some. */
   release(queue: number): void {
     for (const account of this.#open.get(queue)?.values() ?? []) {
       const { ids, characters } = account

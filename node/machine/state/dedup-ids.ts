@@ -1,16 +1,16 @@
 /**
- * The ids that publishers gave to their messages (`dedupId`). Each is remembered for a while, so that a second message
- * with the same id is not stored.
+ * The table of dedup ids. Each `dedupId` is retained for its deduplication window, so that a second message with the
+ * same id is not stored.
  *
- * The ids are grouped by the second in which they are forgotten, and stay in a group in the order in which they came. So
- * neither a publish nor a capture depends on how many ids there are.
+ * Ids are grouped by the second in which they expire, and keep their insertion order within a group. So neither a
+ * publish nor a capture depends on the number of ids.
  *
- * There may be a million ids, so they are rows of typed arrays, which the garbage collector need not look at. The rows are
- * divided into pages. A row never changes, but for its links. A page is dropped as a whole when all its ids are forgotten. So a
- * capture may share the pages.
+ * There may be a million ids, so they are rows in pages of typed arrays, which the garbage collector does not scan. A
+ * row is immutable except for its links, and a page is dropped when all its ids have expired. So a capture can share
+ * the pages.
  *
- * The ids of a deleted queue are released: they no longer count, but their rows stay. When half of all rows are such, a
- * sweep goes through the groups in bounded steps. It drops released rows and copies the others to new pages.
+ * The ids of a deleted queue are released: they count for no limit, but their rows stay. When half of all rows are
+ * released, an incremental sweep drops them and copies the other rows to new pages.
  */
 import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
 import { type DedupName, nameText } from './dedup-key.ts'
@@ -21,15 +21,15 @@ export interface FirstMessage {
   readonly sequence: number
 }
 
-/** For whom an id counts. */
+/** The user whose quota an id counts against. */
 export interface DedupOwner {
   /** Empty: no user. */
   readonly user: string
-  /** True: its queue was deleted, so it counts for nobody. */
+  /** True: its queue was deleted, so it counts against no quota. */
   readonly isReleased: boolean
 }
 
-/** How far a sweep has come. */
+/** The progress of a sweep. */
 export interface Sweep {
   /** The time of the group that it has reached. */
   readonly timeMs: number
@@ -37,20 +37,20 @@ export interface Sweep {
   readonly left: number
 }
 
-/** What a row stores of a name. */
+/** The fields of a key that a row stores. */
 type RowName = Pick<DedupName, 'bytes' | 'length' | 'characters' | 'hash'>
 
 /** An id that is remembered. */
 export interface DedupEntry extends FirstMessage, DedupOwner {
-  /** Where the message went, and its id (dedup-key.ts). */
+  /** The destination of the message, and its id (dedup-key.ts). */
   readonly name: Uint8Array
-  /** The machine time until which the id counts, milliseconds. */
+  /** The machine time at which the id expires, milliseconds. */
   readonly untilMs: number
 }
 
-/** The ids that are forgotten in one second. */
+/** The ids that expire in the same second. */
 interface Group {
-  /** The row that is forgotten next. */
+  /** The row that expires next. */
   first: number
   last: number
   size: number
@@ -68,12 +68,12 @@ const BUCKETS_MIN = 256
 const BUCKET_NUMBERS = 2
 const MARKS = 1
 /**
- * A publisher can choose ids that all fall into one bucket. When a bucket has this many rows, further ids whose bit is set go
- * to a Map, whose hashes nobody knows.
+ * Protects against hash flooding: a publisher can choose ids that all fall into one bucket. When a bucket has this many
+ * rows, further ids whose bit is set go to a Map, whose hash function is not predictable.
  */
 const BUCKET_ROWS_MAX = 16
 
-/** The numbers of a row: session and sequence of the first message, and the machine time until which the id counts. */
+/** The numbers of a row: session and sequence of the first message, and the machine time at which the id expires. */
 const ROW_NUMBERS = 3
 const SEQUENCE = 1
 const UNTIL_MS = 2
@@ -93,11 +93,11 @@ class Page {
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
   /** Has holes for the rows without an account. */
   readonly accounts: (DedupAccount | undefined)[] = []
-  /** One behind the other, in UTF-8. */
+  /** The names of the rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
   /** Number of rows that are written. */
   rows = 0
-  /** How many of them are not forgotten. */
+  /** Number of written rows that have not been removed. */
   left = 0
 
   constructor(number: number) {
@@ -121,7 +121,7 @@ class Page {
     return true
   }
 
-  /** Writes the next row, and returns its place in the page. */
+  /** Writes the next row, and returns its index in the page. */
   add({ bytes, length, characters, hash }: RowName, { session, sequence }: FirstMessage, untilMs: number): number {
     const at = this.rows++
     const start = this.nameStart(at)
@@ -144,18 +144,18 @@ class Page {
 
 export class DedupIds {
   #buckets = new Int32Array(BUCKET_NUMBERS * BUCKETS_MIN)
-  /** Undefined where no page is, and at 0, since row 0 stands for none. */
+  /** Undefined for unused page numbers, and at 0, since row 0 stands for none. */
   #pages: (Page | undefined)[] = [undefined]
   readonly #freePages: number[] = []
   /**
-   * The pages that get new rows, by the logarithm of the time for which their ids count. So the ids of a page are forgotten at
-   * about the same time, and no page stays for the sake of a few.
+   * The pages that get new rows, indexed by the logarithm of the deduplication window. So the ids of a page expire at
+   * about the same time, and a few long-lived ids do not pin many pages.
    */
   readonly #open: Page[] = []
-  /** Rows by their names, for ids that found their bucket crowded. */
+  /** Rows by their names, for ids whose bucket was full. */
   readonly #crowded = new Map<string, number>()
   readonly #groups = new Map<number, Group>()
-  /** The times at which the groups are forgotten, rising. */
+  /** The expiry times of the groups, ascending. */
   readonly #times: number[] = []
   /** The group that was added to last. */
   #lastGroup: Group | undefined
@@ -163,7 +163,7 @@ export class DedupIds {
   #size = 0
   #characters = 0
   readonly accounts = new DedupAccounts()
-  /** Undefined while none is under way. Others write it only when they restore a checkpoint. */
+  /** Undefined while no sweep is running. Other modules write it only to restore a checkpoint. */
   sweep: Sweep | undefined
 
   /** Number of rows, including those of ids that are released, or whose time is over. */
@@ -176,7 +176,7 @@ export class DedupIds {
     return this.#characters
   }
 
-  /** The machine time at which the next ids can be forgotten: 0 during a sweep, and infinity if there are none. */
+  /** The machine time at which the next ids can be removed: 0 during a sweep, and infinity if there are none. */
   get dueMs(): number {
     return this.sweep === undefined ? (this.#times[0] ?? Number.POSITIVE_INFINITY) : 0
   }
@@ -198,7 +198,7 @@ export class DedupIds {
     return isValid(page, row & AT_MASK, nowMs) ? firstMessage(page, row & AT_MASK) : undefined
   }
 
-  /** The ids of messages that were sent to this queue by name stop counting. */
+  /** Releases the ids of messages that were sent to this queue by name. */
   release(queue: number): void {
     this.accounts.release(queue)
     this.#considerSweep()
@@ -219,7 +219,7 @@ export class DedupIds {
     this.#characters += name.characters
   }
 
-  /** Forgets ids whose time is over, then goes on with a sweep. Returns the number of rows visited, at most `most`. */
+  /** Removes expired ids, then continues a sweep. Returns the number of rows visited, at most `most`. */
   forget(nowMs: number, most: number): number {
     let forgotten = 0
     while (forgotten < most && this.#times.length > 0 && this.#times[0]! <= nowMs) {
@@ -278,13 +278,13 @@ export class DedupIds {
     this.add(name, firstMessage(page, at), untilMs, nowMs, account && this.accounts.open(account.user, account.queue))
   }
 
-  /** The ids as of now, in the order in which they are forgotten, to be read later. */
+  /** Captures the ids in the order of their expiry, to be read later. */
   capture(): CapturedIds {
     const groups = this.#times.map((timeMs) => ({ ...this.#groups.get(timeMs)! }))
     return new CapturedIds([...this.#pages], groups, this.#size, this.accounts.releases)
   }
 
-  /** Returns a page that has room for an id which counts for so long. */
+  /** Returns a page with a free row for an id with this deduplication window. */
   #openPage(forMs: number): Page {
     const kind = Math.clz32(forMs)
     const known = this.#open[kind]
@@ -295,7 +295,7 @@ export class DedupIds {
     return page
   }
 
-  /** Adds the row to the group that is forgotten at this time. */
+  /** Adds the row to the group that expires at this time. */
   #append(row: number, timeMs: number): void {
     const group = this.#lastGroup !== undefined && this.#lastTimeMs === timeMs ? this.#lastGroup : this.#groupAt(timeMs)
     this.#lastGroup = group
@@ -330,7 +330,7 @@ export class DedupIds {
     else putFirst(this.#buckets, row, page)
   }
 
-  /** A sweep may copy an id whose time is over. It must not hide the same id that has come again since. */
+  /** A sweep may copy an expired id. That copy must not hide a newer row with the same id. */
   #crowd(name: string, row: number): void {
     const former = this.#crowded.get(name)
     if (former === undefined || this.#untilMsOf(former) <= this.#untilMsOf(row)) this.#crowded.set(name, row)
@@ -348,7 +348,7 @@ export class DedupIds {
     return this.#pages[row >>> PAGE_BITS]!.links[ROW_LINKS * (row & AT_MASK) + NEXT]!
   }
 
-  /** Takes the row out of its bucket, or out of `#crowded`. */
+  /** Removes the row from its bucket, or from `#overflow`. */
   #unlink(row: number, page: Page): void {
     const at = row & AT_MASK
     const bucket = bucketOf(this.#buckets, page.links[ROW_LINKS * at]!)
@@ -356,7 +356,7 @@ export class DedupIds {
     for (let next = this.#buckets[bucket]!; next !== row; next = this.#nextOf(next)) {
       if (next === 0) {
         const name = nameText(page.names.subarray(page.nameStart(at), page.nameEnd(at)))
-        // The same id may have come again after its time.
+        // The same id may have been added again after it expired.
         if (this.#crowded.get(name) === row) this.#crowded.delete(name)
         return
       }
@@ -402,7 +402,7 @@ export class DedupIds {
   }
 }
 
-/** The ids of a moment. They can be read once. */
+/** A snapshot of the ids. It can be read once. */
 export class CapturedIds {
   readonly #pages: readonly (Page | undefined)[]
   readonly #groups: readonly Group[]
@@ -447,7 +447,7 @@ function firstFrom(times: readonly number[], timeMs: number): number {
   return low
 }
 
-/** The place of the hash's bucket. The low bits of the hash choose it. */
+/** The offset of the hash's bucket, chosen by the low bits of the hash. */
 function bucketOf(buckets: Int32Array, hash: number): number {
   return Math.imul(hash, BUCKET_NUMBERS) & (buckets.length - 1)
 }

@@ -1,6 +1,6 @@
 /**
- * The name under which a message with a `dedupId` is remembered: the place that it went to, and the id. Names are kept as
- * UTF-8, since that is what publish frames have. So the id of a message becomes no string on its way.
+ * The key under which a message with a `dedupId` is remembered: its destination, then the id. Keys are stored as UTF-8,
+ * as in publish frames, so the id of a message is never decoded to a string.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -24,10 +24,10 @@ export class DedupName {
   readonly #startLength: number
   readonly #startCharacters: number
   readonly #startHash: number
-  /** Before the last step, which is only for the end of a name. */
+  /** The hash before its final mixing step. */
   #rawHash = HASH_START
 
-  /** `start` is the whole name, or what all names have that `read` is going to find. */
+  /** `start` is the whole key, or the prefix to which `read` appends ids. */
   constructor(start: string) {
     this.queue = start.startsWith('#') ? Number.parseInt(start.slice(1), 10) : 0
     const encoded = encoder.encode(start)
@@ -40,7 +40,7 @@ export class DedupName {
     this.#startHash = this.#rawHash
   }
 
-  /** Puts the id of message `i`, which must have one, behind the first part. */
+  /** Replaces the part after the prefix with the id of message `i`, which must have one. */
   read(frame: PublishFrame, i: number): void {
     this.length = frame.copyDedupId(i, this.bytes, this.#startLength)
     this.characters = this.#startCharacters
@@ -55,7 +55,7 @@ export class DedupName {
     for (let at = from; at < length; at++) {
       const byte = bytes[at]!
       hash = Math.imul(hash ^ byte, 0x01000193)
-      // The further bytes of a character do not count. A character of four bytes takes two places in a string.
+      // Continuation bytes do not count. A character of four bytes takes two UTF-16 code units.
       if (byte >= 0x80) characters += byte < 0xc0 ? -1 : byte >= 0xf0 ? 1 : 0
     }
     this.#rawHash = hash

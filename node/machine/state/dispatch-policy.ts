@@ -1,12 +1,12 @@
 /**
- * How the messages of a queue are shared out: the settings `perKey`, `rate` and `singleActive`. Backlog and credit need them
- * for each message, so they are looked up once, when they change.
+ * The dispatch policy of a queue: the settings `perKey`, `rate` and `singleActive`. Backlog and dispatch need them for
+ * each message, so they are looked up once, when they change.
  */
 import { RateLimiter } from '../base/rate-limiter.ts'
 import { settingText } from '../base/setting-text.ts'
 import { type Queue, type Shares, type State, settingOf } from './state.ts'
 
-/** Call it when settings of the queue have changed, and `mark` the queue then: more may be handed out now. */
+/** Call it when settings of the queue have changed. Then call `markDirty`, since more messages may be deliverable. */
 export function applyShares(state: State, queue: Queue): void {
   const { shares: former } = queue
   readShares(state, queue)
@@ -36,13 +36,13 @@ function readShares(state: State, queue: Queue): void {
   queue.shares = Object.keys(shares).length === 0 ? undefined : shares
 }
 
-/** How many messages the queue may hand out now. */
+/** How many messages the queue's rate limit allows now. */
 export function roomOf({ shares, pace }: Queue, nowMs: number): number {
   if (shares?.rate === undefined) return Number.POSITIVE_INFINITY
   return pace === undefined ? shares.rate.count : pace.room(shares.rate, nowMs)
 }
 
-/** The queue has handed out so many messages. */
+/** Counts deliveries against the queue's rate limit. */
 export function countHandedOut(state: State, queue: Queue, count: number): void {
   const rate = queue.shares?.rate
   if (rate === undefined) return
@@ -50,7 +50,7 @@ export function countHandedOut(state: State, queue: Queue, count: number): void 
   queue.pace.use(count, rate, state.timeMs)
 }
 
-/** Looks at the queue and at those of its keys whose time has come, at most `most`. Returns their number. */
+/** Updates the due rate limiters of the queue and of at most `most` keys. Returns the work done. */
 export function endRests(state: State, queue: Queue, most: number): number {
   const { shares, pace, backlog } = queue
   const { timeMs } = state
@@ -63,7 +63,7 @@ export function endRests(state: State, queue: Queue, most: number): number {
   return 1 + looked
 }
 
-/** Sets the timer to the time at which somebody must look again. */
+/** Sets the timer to the time at which the next rate limiter must be checked. */
 export function setRest({ timers }: State, queue: Queue): void {
   const untilMs = Math.min(queue.pace?.lookMs ?? Number.POSITIVE_INFINITY, queue.backlog.lookMs)
   if (untilMs === Number.POSITIVE_INFINITY) timers.stop(queue.rest)

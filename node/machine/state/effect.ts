@@ -1,8 +1,8 @@
 /**
  * Effects: what the nodes must do after an entry was applied. They are plain values, and the same on every replica.
  * Each replica performs the effects of the sessions that are attached to it, and ignores the others
- * (docs/ARCHITECTURE.md, idea 4). An effect may be performed twice, or never if the node dies. The receiver can tell by
- * sequences, delivery numbers and epochs.
+ * (docs/ARCHITECTURE.md, idea 4). An effect may be performed twice, or never if the node crashes. The receiver detects
+ * this by sequences, delivery numbers and epochs.
  *
  * Effects hold no functions, no bodies, and no references into the machine's state.
  */
@@ -10,7 +10,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
 import type { Death } from '../backlog/message-metadata.ts'
 
-/** The receiver of a session's effects: the attachment that was in force when the entry was applied. */
+/** The receiver of a session's effects: the attachment that was current when the entry was applied. */
 export interface Attachment {
   readonly session: number
   readonly node: string
@@ -19,7 +19,7 @@ export interface Attachment {
 }
 
 export type Effect =
-  /** Every publish of the session up to `upTo` is judged. The outcomes of those that failed come before this effect. */
+  /** Every publish of the session up to `upTo` is processed. The outcomes of those that failed precede this effect. */
   | { readonly type: 'confirm'; readonly to: Attachment; readonly upTo: number }
   /**
    * A rejection, or the result of a control command. A control command always gets an outcome; if it succeeded and has
@@ -28,12 +28,9 @@ export type Effect =
   | { readonly type: 'outcome'; readonly to: Attachment; readonly outcome: OutcomeNotice }
   /** A frame was not applied, since frames before it are missing. The gateway sends again from `expected` on. */
   | { readonly type: 'gap'; readonly to: Attachment; readonly expected: number }
-  /**
-   * A frame named an epoch that is not in force, and was not applied. The session is not attached where the sender
-   * believed.
-   */
+  /** A frame was not applied, since its epoch is not current: the session is no longer attached to the sender. */
   | { readonly type: 'staleFrame'; readonly session: number; readonly epoch: number }
-  /** `heldMs`: how long the consumer had the acknowledged message that it got first. Undefined if it acknowledged none. */
+  /** `heldMs`: the longest time in flight among the acknowledged messages. Undefined if none was acknowledged. */
   | {
       readonly type: 'settled'
       readonly to: Attachment
@@ -51,11 +48,14 @@ export type Effect =
       readonly indexes: readonly number[]
       readonly positions: readonly number[]
       readonly attempts: readonly number[]
-      /** For rows whose messages were dead letters before, their deaths. There are holes for the others. */
+      /** The dead-letter records of each row. Sparse: messages that were never dead-lettered have none. */
       readonly deaths?: readonly (readonly Death[] | undefined)[]
       /** True for rows whose messages came from another queue. There are holes for the others. */
       readonly transferred?: readonly (true | undefined)[]
-      /** Rises with each new consumer of a queue that has one at a time. Undefined for other queues. */
+      /**
+       * The fencing token, which increases with each new active consumer. Undefined unless the queue has
+       * `singleActive`.
+       */
       readonly fence?: number
     }
   /**
@@ -97,15 +97,15 @@ export type Effect =
       readonly code: 'SessionLost' | 'Precondition' | 'LimitExceeded' | 'Validation'
       readonly message: string
     }
-  /** The attachment has ended. If its socket is still open, nothing more can be done with it. */
+  /** The attachment has ended. If its socket is still open, the socket can no longer be used. */
   | {
       readonly type: 'detached'
       readonly to: Attachment
       readonly reason: 'moved' | 'closed' | 'nodeLost' | 'socketClosed' | 'expired'
     }
-  /** A user was made, changed or removed. Some of the user's connections may have to end. */
+  /** A user was created, changed or removed. Some of the user's connections may have to be closed. */
   | { readonly type: 'userChanged'; readonly user: string }
-  /** An operator has changed something, or was refused with the code. The session's node writes that into its log. */
+  /** An operator's change, or its rejection with `code`. The session's node writes it to its audit log. */
   | {
       readonly type: 'audited'
       readonly to: Attachment
@@ -113,13 +113,13 @@ export type Effect =
       readonly user: string
       readonly action: string
       readonly subject: string
-      /** Which binding of the subject. */
+      /** Names the binding that the command refers to. */
       readonly detail?: string
       readonly code?: string
     }
-  /** Messages in this queue have failed so often that they may fail for ever. */
+  /** Messages in this queue have failed so often that they may be poison messages. */
   | { readonly type: 'failsOften'; readonly queue: string; readonly failures: number }
-  /** So many messages have become dead letters in this entry, for this reason. */
+  /** The number of messages that this entry dead-lettered for this reason. */
   | { readonly type: 'deadLettered'; readonly reason: DeathReason; readonly count: number }
   /** `nodeStarted` had a lower boot id than another process of this node, so that process started later. */
   | { readonly type: 'bootRefused'; readonly node: string; readonly bootId: number }

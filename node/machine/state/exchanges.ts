@@ -1,6 +1,6 @@
 /**
- * The table of exchanges, with the bindings that lead from them. Each exchange finds the bindings that a message matches
- * in its own way. Messages walk through several exchanges in routing/exchanges.ts.
+ * The table of exchanges, with their outgoing bindings. Each exchange finds the bindings that match a message, by the
+ * rule of its kind. routing/exchanges.ts follows a message through several exchanges.
  *
  * `Q` is the type of a queue.
  */
@@ -19,7 +19,7 @@ export interface Binding<Q> {
   readonly arguments: string
 }
 
-/** What an exchange asks of a message: its bindings that match, and what it took to find them. */
+/** The bindings of an exchange that match a message, and the cost of finding them. */
 interface Match<Q> {
   readonly bindings: Iterable<Binding<Q>>
   readonly cost: number
@@ -31,7 +31,7 @@ export class Exchange<Q> {
   readonly durable: boolean
   readonly autoDelete: boolean
   readonly internal: boolean
-  /** Empty if there is none. It need not exist. */
+  /** The name of the alternate exchange, which need not exist. Empty if there is none. */
   readonly alternate: string
   /** The bindings that lead from it, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
@@ -39,7 +39,7 @@ export class Exchange<Q> {
   readonly #byKey = new Map<string, Set<Binding<Q>>>()
   /** The same by their patterns. Only topic exchanges have it. */
   readonly #trie = new TopicTrie<Binding<Q>>()
-  /** How their arguments are compared. Only headers exchanges have it. */
+  /** The matcher for the arguments of each binding. Only headers exchanges have it. */
   readonly #matchers = new Map<Binding<Q>, HeaderMatcher>()
 
   constructor(name: string, settings: ExchangeSettings) {
@@ -162,14 +162,16 @@ export class Exchanges<Q extends { readonly name: string }> {
     if (binding.from.kind === 'headers') this.#headersUses++
   }
 
-  /** Takes the binding away. An exchange that deletes itself goes with its last one. Has no effect if there is none. */
+  /** Removes the binding, if it exists. An auto-delete exchange is deleted with its last binding. */
   unbind(binding: Binding<Q>): void {
     if (this.#remove(binding)) this.delete(binding.from)
   }
 
-  /** Deletes the exchange with all bindings from it and to it, and other exchanges that delete themselves then. */
+  /**
+   * Deletes the exchange, its incoming and outgoing bindings, and auto-delete exchanges that lose their last binding.
+   */
   delete(exchange: Exchange<Q>): void {
-    // A chain of exchanges may be long, so this is no recursion. The loop comes to those that it adds.
+    // A chain of exchanges may be long, so this uses a worklist instead of recursion.
     const gone = [exchange]
     for (const each of gone) {
       if (this.#byName.get(each.name) !== each) continue
@@ -180,12 +182,12 @@ export class Exchanges<Q extends { readonly name: string }> {
     }
   }
 
-  /** The queue is deleted, so the bindings to it go. */
+  /** Removes the bindings to a deleted queue. */
   forget(queue: Q): void {
     for (const binding of this.leadingTo(queue)) this.unbind(binding)
   }
 
-  /** Returns whether the exchange of the binding deletes itself now. */
+  /** Returns whether the binding's source is an auto-delete exchange that must be deleted now. */
   #remove(binding: Binding<Q>): boolean {
     const known = this.#leadingTo.get(binding.to)
     const identity = identityOf(binding)
@@ -204,7 +206,7 @@ function isDeclaredForHeaders<Q>({ name, kind }: Exchange<Q>): boolean {
   return kind === 'headers' && !Object.hasOwn(standingExchanges, name)
 }
 
-/** What tells the binding from others to the same queue or exchange. Neither names nor keys have the character NUL. */
+/** Identifies the binding among those with the same target. Neither names nor keys contain NUL. */
 function identityOf<Q>({ from, key, arguments: values }: Binding<Q>): string {
   return `${from.name}\0${key}\0${values === NO_HEADERS ? '' : values}`
 }

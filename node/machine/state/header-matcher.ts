@@ -5,7 +5,7 @@
  */
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 
-/** A value that can be compared by `===`, but for the array of values that JSON lacks, which has one text. */
+/** A value that is compared by `===`. A value that JSON cannot represent is an array with one string. */
 type HeaderValue = null | boolean | number | string | readonly string[]
 
 /** The headers of one message. They are read when a headers exchange needs them. */
@@ -64,7 +64,7 @@ export class HeaderMatcher {
   matches({ values }: Headers): boolean {
     const isEqual = ([name, value]: Wanted): boolean => {
       const given = values.get(name)
-      // A binding without a value wants the header to be there.
+      // An argument without a value only requires the header to be present.
       return given !== undefined && (value === null || isSame(given, value))
     }
     return this.#isAny ? this.#wanted.some(isEqual) : this.#wanted.every(isEqual)

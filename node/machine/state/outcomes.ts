@@ -2,10 +2,10 @@
  * The outcomes of a session's sequenced messages and commands: rejections and results. The state keeps each of them
  * until the client has seen it. A message without an outcome has simply succeeded.
  *
- * A session keeps at most `limits.outcomesPerSessionMax` outcomes, and only a few when all sessions together keep
- * `limits.outcomesMax`. Above that, no outcome is forgotten. Instead, messages that may need an outcome are not judged.
- * To their sender this looks like a gap, and the sender repeats them. There is room again when a frame's `seen` says
- * which outcomes the client knows. Every frame has this field, even an empty settle frame.
+ * A session retains at most `limits.outcomesPerSessionMax` outcomes, and only a few when the total reaches
+ * `limits.outcomesMax`. At the limit no outcome is dropped. Instead, messages that may need an outcome are not applied.
+ * Their sender sees a gap, and sends them again. Capacity is freed when the `seen` field of a frame acknowledges
+ * outcomes. Every frame has this field, even an empty settle frame.
  */
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
@@ -25,7 +25,7 @@ export function isSequence(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 1
 }
 
-/** The client knows all outcomes up to `seen`, so they are forgotten. */
+/** Drops the outcomes up to `seen`, which the client has acknowledged. */
 export function forgetSeen(state: State, session: Session, seen: number): void {
   if (!isSequence(seen) || seen <= session.seen) return
   session.seen = Math.min(seen, session.lastSequence)
@@ -37,8 +37,8 @@ export function forgetSeen(state: State, session: Session, seen: number): void {
 }
 
 /**
- * Whether the session may keep one more outcome, or `count` more together. A few are always allowed, whatever the other
- * sessions keep, so that no client can stop another one. A session that keeps none may keep any number together.
+ * Whether the session may retain `count` more outcomes. A few are always allowed, whatever other sessions retain, so
+ * that no client can block another. A session that retains none may add any number at once.
  */
 export function hasRoom(state: State, session: Session, count = 1): boolean {
   const isFull = state.outcomes >= limits.outcomesMax
@@ -46,7 +46,7 @@ export function hasRoom(state: State, session: Session, count = 1): boolean {
   return size === 0 || size + count <= (isFull ? OUTCOMES_RESERVED : limits.outcomesPerSessionMax)
 }
 
-/** Keeps the outcome of the sequence that was just judged, and sends it to the client. */
+/** Retains the outcome of the sequence that was just applied, and sends it to the client. */
 export function keep(step: Step, session: Session, to: Attachment, outcome: OutcomeNotice): void {
   session.outcomes.set(outcome.sequence, outcome)
   step.state.outcomes++

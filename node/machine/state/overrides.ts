@@ -1,6 +1,6 @@
 /**
- * Settings that an operator gives to queues, by name or by pattern. They win over the settings that programs declare,
- * until the operator takes them back.
+ * Settings that an operator gives to queues, by name or by pattern. They take precedence over the settings that
+ * applications declare, until the operator unsets them.
  *
  * If several of them match a queue, each setting comes from the most specific one: a name comes before a pattern, a
  * pattern with more fixed words before one with fewer, and otherwise the one that was set last wins.
@@ -12,11 +12,13 @@ export interface Override {
   /** Matches the names of queues. */
   readonly pattern: string
   readonly settings: ChangeableSettings
-  /** True: its `deadLetter` does not apply to exclusive queues, since whoever set it may not read their messages. */
+  /**
+   * True: `deadLetter` does not apply to exclusive queues, since the operator who set it may not read their messages.
+   */
   readonly sparesExclusive: boolean
 }
 
-/** A queue. */
+/** The fields of a queue that overrides depend on. */
 interface Named {
   readonly name: string
   /** Undefined unless the queue is exclusive. */
@@ -30,9 +32,9 @@ export class Overrides {
   /** Rises with each call of `set`. */
   readonly #numbers = new WeakMap<Override, number>()
   #last = 0
-  /** What applies to a queue, as far as somebody has asked. This is a cache, and not part of the state. */
+  /** The merged overrides of each queue that was looked up. This is a cache, and not part of the state. */
   #found = new WeakMap<Named, ChangeableSettings>()
-  /** The queues that `deadLetter` names, and whether there is a `maxBytes`. Undefined until somebody asks. */
+  /** The queues that `deadLetter` names, and whether there is a `maxBytes`. Computed on first use. */
   #summary: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
 
   /** Whether one of the overrides has `maxBytes`. */
@@ -108,7 +110,7 @@ function settingsFor({ owner }: Named, { settings, sparesExclusive }: Override):
   return others
 }
 
-/** Infinity minus itself is no number. */
+/** Infinity minus infinity is NaN. */
 function difference(a: number, b: number): number {
   return a === b ? 0 : a - b
 }

@@ -1,13 +1,13 @@
 /**
- * The priorities of messages in their queues. Without `maxPriority` a message has the priority that it was published with,
- * or the usual one. With `maxPriority` a message without a priority has the lowest, and that is the usual one as well, since
- * queues keep usual messages in the least memory. Higher priorities follow it.
+ * Maps the priority of a message to a priority level of its queue. Without `maxPriority`, the level is the published
+ * priority, or the default. With `maxPriority`, a message without a priority has the lowest level. That level equals
+ * the default, which queues store most compactly, and higher priorities count up from it.
  */
 import { defaults, limits } from '../../../wire/limits.ts'
 import { type History, ordered } from '../backlog/message-metadata.ts'
 import type { Queue, State } from './state.ts'
 
-/** The highest place that a message can have. */
+/** The highest priority level that a message can have. */
 export const PRIORITY_PLACE_MAX = defaults.priority + limits.priorityMax
 
 /** The history of a message that is published into a queue with this `maxPriority`. */
@@ -36,7 +36,7 @@ function placeIn(maxPriority: number | undefined, priority: number | undefined):
   return defaults.priority + Math.min(priority ?? 0, maxPriority)
 }
 
-/** Returns the priority if the message's place does not tell it: it is too high, or has the place of messages without one. */
+/** Returns the priority if the level does not imply it: it is above `maxPriority`, or maps to the default level. */
 function hiddenIn(state: State, maxPriority: number | undefined, priority: number | undefined): number | undefined {
   if (priority === undefined || (maxPriority !== undefined && priority > maxPriority)) return priority
   return placeIn(maxPriority, priority) === defaults.priority && state.rules.keepsPriorities ? priority : undefined

@@ -1,6 +1,6 @@
 /**
- * Checks the quotas of users. A quota refuses what is new and takes nothing away, so a user may have more than a quota
- * that was set later.
+ * Checks the quotas of users. A quota rejects new resources and removes none, so a user may exceed a quota that was set
+ * later.
  */
 import { exceededQuota, type Quota, type QuotaUsage } from '../../../wire/model/quotas.ts'
 import type { State } from './state.ts'

@@ -1,12 +1,13 @@
 /**
- * Messages have no stored size unless some queue had `maxBytes` when they were published. They may still come to such a queue
- * later, by a move or as dead letters. So each queue sums up their sizes, and a message that leaves takes the average along.
+ * Messages have no stored size unless some queue had `maxBytes` when they were published. They may still reach such a
+ * queue later, by a move or as dead letters. So each queue sums their sizes, and a message that leaves it is assigned
+ * the average.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type History, roundedSize, withSize } from '../backlog/message-metadata.ts'
 import type { Queue, State } from './state.ts'
 
-/** The messages have been put into the queues without their sizes. The sums of a queue that was empty begin anew. */
+/** Adds messages that were stored without their sizes to the sums. The sums of a queue that was empty are reset. */
 export function countSizes(
   state: State,
   queues: readonly Queue[],

@@ -1,13 +1,12 @@
 /**
- * The state of one machine: sessions, queues, consumers, listeners, boots, timers and unfinished work. Everything here is a function
- * of the applied entries alone, but for the two caches, on which no result depends.
+ * The state of one machine: sessions, queues, consumers, listeners, boots, timers and deferred work. It is a function
+ * of the applied entries alone, except for the two caches, on which no result depends.
  *
- * Maps that are keyed by minted ids are filled in the order of the log, so their own order is that of the ids: iterating
- * one is as deterministic as sorting it, and a restored state that is filled in the order of ids behaves alike (trap 31).
+ * Maps keyed by generated ids are filled in log order, so they iterate in the order of the ids. Iteration is therefore
+ * deterministic, also in a restored state that is filled in that order (trap 31).
  *
- * What must be true of a state is listed in invariants.ts.
- *
- * Never: behaviour beyond small questions about one object; the rules are in the files named after them.
+ * This file has only data and simple accessors. The rules are in the other folders, and the invariants in
+ * invariants.ts.
  */
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
@@ -65,12 +64,13 @@ function timerFor(due: Due, id: number): Timer<Due> {
 }
 
 /**
- * Kinds of work that an entry begins and that later entries finish if it is too much for one, each with what it is about. Work is done in the
- * order in which it began, so it must not last: work that may is a timer (apply/timers.ts). Checkpoints hold the place in this list, so new
- * kinds go to the end. apply/deferred-work.ts has a rule for each.
+ * The kinds of deferred work, each with the type of its subject. One entry starts such work, and later entries finish
+ * it if it exceeds the budget. Work is done in FIFO order, so long-running work must be a timer instead
+ * (apply/timers.ts). Checkpoints store the index in this list, so new kinds go to the end. apply/deferred-work.ts has a
+ * rule for each.
  */
 export const workSubjects = {
-  /** Brings back the open deliveries of a consumer that are not in its `held`. */
+  /** Requeues the unacked deliveries of a consumer that are not in its `held`. */
   return: 'consumer',
   /** Ends the consumers of a deleted queue. */
   cancelConsumers: 'queue',
@@ -91,20 +91,20 @@ export type WorkType = keyof typeof workSubjects
 export type SubjectOf<T extends WorkType> = Subjects[(typeof workSubjects)[T]]
 export type Work = { readonly [T in WorkType]: { readonly type: T; readonly about: SubjectOf<T> } }[WorkType]
 
-/** A life of a node, as the log tells it. */
+/** One incarnation of a node, as recorded in the log. */
 export class BootState {
   readonly node: string
   readonly bootId: number
   /** Attached sessions. In order of their epochs, because each attachment puts its session at the end. */
   readonly sessions = new Set<Session>()
-  /** The leader lost sight of it, and nothing was attached to it since. */
+  /** The leader lost contact with this boot, and no session was attached to it since. */
   lost = false
-  /** Attachments with lower epochs are over, whether their sessions were already told or not. */
+  /** Attachments with lower epochs are invalid, even if their sessions are not detached yet. */
   voidBelow = 0
-  /** Machine time at which that happened: graces and leases count from here. */
+  /** Machine time at which they became invalid. Grace periods and leases count from here. */
   voidAtMs = 0
 
-  /** Sessions that this boot has opened, by the nonce it asked with: its latest OPENINGS_REMEMBERED_MAX, in the order of the log. */
+  /** The sessions that this boot has opened, by nonce: the latest OPENINGS_REMEMBERED_MAX, in log order. */
   readonly openings = new Map<number, number>()
 
   constructor(node: string, bootId: number) {
@@ -122,7 +122,7 @@ export class Session {
   readonly detachGraceMs: number
   /** Its client runs in the process of its node, and so cannot outlive that process. */
   isLocal = false
-  /** Last sequence judged. Invariant: rises by one with each message or command, never falls. */
+  /** Last sequence applied. Invariant: increases by one with each message or command. */
   lastSequence = 0
   /** The client knows all outcomes up to it. Invariant: ≤ lastSequence, never falls. */
   seen = 0
@@ -130,18 +130,18 @@ export class Session {
   readonly outcomes = new Map<number, OutcomeNotice>()
   /** Highest connection number that was attached. */
   connection: number
-  /** Undefined while detached. Ask `inForce` before believing it: its boot may be over. */
+  /** Undefined while detached. Its boot may have ended, so use `currentAttachment` to read it. */
   attached: { readonly to: Attachment; readonly boot: BootState } | undefined
   readonly consumers = new Map<number, Consumer>()
   readonly listeners = new Map<number, Listening>()
   readonly exclusiveQueues = new Set<Queue>()
-  /** Undefined if it never had one, as most sessions. */
+  /** Undefined if the session never had a channel, as is usual. */
   channels: Map<number, Channel> | undefined
   /** Open deliveries of all its consumers. */
   open = 0
   /** Runs while detached; ends the session. */
   readonly lease: Timer<Due>
-  /** Runs while detached; brings its open deliveries back. */
+  /** Runs while detached; requeues the session's unacked deliveries. */
   readonly grace: Timer<Due>
 
   constructor(id: number, name: string, leaseMs: number, detachGraceMs: number, connection: number, user = '') {
@@ -156,19 +156,19 @@ export class Session {
   }
 }
 
-/** Consumers of a session that share a limit. */
+/** Consumers of a session that share a prefetch limit. */
 export class Channel {
   readonly session: Session
   readonly number: number
-  /** Most deliveries that its consumers may have open together. */
+  /** Maximum number of unacked deliveries of all its consumers. */
   limit = Number.POSITIVE_INFINITY
-  /** Open deliveries of its consumers. Those of ended ones count until they are back in their queues. */
+  /** Unacked deliveries of its consumers. Those of ended consumers count until they are requeued. */
   open = 0
   /** In the order of their ids. */
   readonly consumers = new Map<number, Consumer>()
-  /** There was no room, so its consumers take no turns. */
+  /** The limit is reached, so its consumers are not in their rings. */
   isFull = false
-  /** The consumer that got the last message. Those behind it come first when there is room again. */
+  /** The consumer that got the last message. The consumers after it are served first when there is capacity again. */
   last = 0
 
   constructor(session: Session, number: number) {
@@ -182,12 +182,12 @@ export class Channel {
   }
 }
 
-/** A session's claim on a queue: until it is cancelled, or for one receive. */
+/** A session's subscription to a queue: until it is cancelled, or for one receive. */
 export class Consumer {
   readonly id: number
   readonly session: Session
   readonly queue: Queue
-  /** Most deliveries that may be open. Its credit is what is left of it, unless its channel has less room. */
+  /** Maximum number of unacked deliveries. The unused part is its credit, unless its channel has less capacity. */
   readonly prefetch: number
   /** Undefined for most consumers. */
   channel: Channel | undefined
@@ -196,41 +196,41 @@ export class Consumer {
   nextDelivery = 1
   readonly open = new OpenDeliveries()
   /**
-   * Set while a return is pending: only these deliveries are still open, whatever `open` says. Until it is done the queue
-   * assigns nothing, so no delivery comes in between.
+   * Set while a requeue is pending: only these deliveries are still in flight, whatever `open` contains. The queue
+   * dispatches nothing until the requeue is done.
    */
   held: Runs | undefined
   /** Cancelled, or its session or queue is gone. */
   ended = false
-  /** During a return, the deliveries that somebody may have had in hand. Undefined: any of them. */
+  /** During a requeue, the deliveries that may have been handed to a handler. Undefined: any of them. */
   touched: Runs | undefined
-  /** During a return: the holder is presumably dead. */
+  /** During a requeue: the client has presumably crashed. */
   isDead = false
   /** Open deliveries that stay open while the session is detached, until their deadlines. */
   readonly kept = new Set<number>()
   /** Its client reports which deliveries a handler has started, and resumes it after a suspension. */
   reportsStarts = false
-  /** The open deliveries that were reported so. */
+  /** The unacked deliveries that were reported as started. */
   readonly started = new Set<number>()
   /** It gets no messages (delivery/suspension.ts). */
   isSuspended = false
-  /** Neighbours among the consumers of the queue that have credit; undefined while it is not one of them. */
+  /** Links in the ring of consumers with credit. Undefined while the consumer is not in a ring. */
   next: Consumer | undefined
   previous: Consumer | undefined
   /** Runs at the earliest deadline of its open deliveries, or before. */
   readonly visibility: Timer<Due>
   /**
-   * Of a receive: runs while it waits, and ends it when nothing came. Undefined: this is no receive. Only `retireConsumer`
+   * For a receive: the timer that ends it if no message arrives. Undefined for other consumers. Only `retireConsumer`
    * changes it later.
    */
   wait: Timer<Consumer> | undefined
-  /** It is a receive and has got what it gets: it is over when none of that is open any more. */
+  /** A receive that has got its messages. It ends when all of them are settled or requeued. */
   served = false
-  /** The queue has no other consumer beside it, receives aside. */
+  /** The queue may have no other consumer, except receives. */
   isExclusive = false
-  /** Those with a higher one get messages first. */
+  /** Consumers with a higher priority get messages first. */
   priority = 0
-  /** The log index of the entry since which it is the only one to get messages. 0: it never was. */
+  /** The fencing token: the log index at which it became the single active consumer. 0: it never was. */
   fence = 0
 
   constructor(
@@ -251,7 +251,7 @@ export class Consumer {
   }
 }
 
-/** Settings that say how messages are shared out. */
+/** The settings that control how messages are dispatched. */
 export type Shares = Pick<ChangeableSettings, 'perKey' | 'rate' | 'singleActive'>
 
 export class Queue {
@@ -262,7 +262,10 @@ export class Queue {
   owner: Session | undefined
   /** The user for whose quota it counts. Empty: none. */
   creator = ''
-  /** What programs have declared. Ask `settingOf` for what applies. Only `changeSettings` writes it. */
+  /**
+   * The settings that applications have declared. `settingOf` returns the effective ones. Only `changeSettings` writes
+   * it.
+   */
   settings: KeptSettings = {}
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
@@ -270,25 +273,27 @@ export class Queue {
   readonly consumers = new Map<number, Consumer>()
   /** How many of its consumers are receives. */
   receives = 0
-  /** Its messages that nobody holds. */
+  /** Its messages that are not in flight. */
   readonly backlog = new Backlog()
-  /** Which of the consumers with credit and the priority 0 gets the next message. Only consumer-ring.ts writes it. */
+  /** The next consumer in the ring of priority 0. Only consumer-ring.ts writes it. */
   turn: Consumer | undefined
   /** The same for each other priority, the highest first. Undefined for most queues. */
   otherTurns: Consumer[] | undefined
-  /** A consumer that gets nothing until it has settled what it holds, and then a suspect. It takes no turns. */
+  /**
+   * A consumer that is reserved for a suspect, and gets nothing until it has settled its deliveries. It is in no ring.
+   */
   reserved: Consumer | undefined
   /** With `singleActive`, the only one to get messages. It may have ended: then the next one follows. */
   active: Consumer | undefined
-  /** Follow from the settings. Undefined for most queues. Only `applyShares` writes them. */
+  /** Derived from the settings. Undefined for most queues. Only `applyPolicy` writes it. */
   shares: Shares | undefined
-  /** Holds the queue to its rate. Undefined if it has none, or was not used for long enough. */
+  /** Enforces the queue's `rate`. Undefined if it has none, or was not used for long enough. */
   pace: RateLimiter | undefined
   unsettled = 0
-  /** Consumers with a pending return. */
+  /** Number of consumers with a pending requeue. */
   returning = 0
   deleted = false
-  /** Is in State.unassigned. */
+  /** Whether the queue is in `State.dirtyQueues`. */
   marked = false
   /** Runs when the first delayed message is due. */
   readonly release: Timer<Due>
@@ -296,17 +301,17 @@ export class Queue {
   readonly expiry: Timer<Due>
   /** The machine time since which it has had a TTL without a break. Infinity: it has none. Only `applyTtl` writes it. */
   ttlSinceMs = Number.POSITIVE_INFINITY
-  /** Runs while the queue holds more messages than it may, and lets the oldest ones go. */
+  /** Runs while the queue exceeds its length limits, and drops the oldest messages. */
   readonly overflow: Timer<Due>
-  /** An operator has stopped it from handing out messages. */
+  /** An operator has paused delivery from the queue. */
   isPaused = false
   /** Runs when the pause ends by itself. */
   readonly resumption: Timer<Due>
-  /** Runs when the queue or one of its keys may have rested for long enough. */
+  /** Runs when a rate limiter of the queue or of one of its keys must be checked. */
   readonly rest: Timer<Due>
   /** Runs when the wall clock shows the time of the first scheduled message. */
   readonly schedule: Timer<Due>
-  /** Runs when nobody has used the queue for its `expiresMs`. */
+  /** Runs when the queue has been unused for its `expiresMs`. */
   readonly disuse: Timer<Due>
   published = 0
   delivered = 0
@@ -339,8 +344,8 @@ export class Queue {
 }
 
 /**
- * Messages on their way from one queue to others, some at a time: dead letters that go back to the queues that they came
- * from, or to another one, or all messages that wait in a queue.
+ * An incremental transfer of messages out of a queue: either of dead letters, to their source queues or to another
+ * queue, or of all ready messages (a move).
  */
 export class Redrive {
   readonly id: number
@@ -348,7 +353,9 @@ export class Redrive {
   readonly queue: Queue
   /** True: all messages go, in their order. False: only dead letters. */
   readonly isMove: boolean
-  /** True: it stops at a full target, and leaves the messages of busy keys. Its client can tell that from a success. */
+  /**
+   * True: it stops at a full target, and skips the messages of busy keys. Its client can distinguish that from success.
+   */
   readonly mayStop: boolean
   /** Undefined: each goes to the queue that it came from, or the target was deleted. */
   to: Queue | undefined
@@ -362,7 +369,9 @@ export class Redrive {
   readonly perSecond: number
   /** The most messages that go. Infinity: no limit. */
   readonly max: number
-  /** Only those that joined before this order key, so that a message which dies again is not moved again. */
+  /**
+   * Only messages enqueued before this order key, so that a message which is dead-lettered again is not moved again.
+   */
   readonly endIndex: number
   readonly endNumber: number
   /** Dead letters are moved by origin, in the order of names. This is the one that is being moved. */
@@ -395,26 +404,26 @@ export class Redrive {
 
 export type QueueExchange = Exchange<Queue>
 
-/** Where messages of a topic go, or those with a routing key. */
+/** The queues that get the messages with a topic or a routing key. */
 export interface Route {
   /** Each once, in order of their ids. */
   readonly queues: readonly Queue[]
-  /** What it took to find them: trie nodes, bindings and queues. Follows from the bindings alone. */
+  /** The cost of finding them: trie nodes, bindings and queues visited. Depends on the bindings alone. */
   readonly cost: number
-  /** The headers of the message may have decided, so a message with the same key may go elsewhere. */
+  /** The route may depend on the message's headers, so another message with the same key may go elsewhere. */
   readonly usesHeaders?: boolean
   /** The message passes through `amq.topic` on its way from an exchange. */
   readonly reachesTopics?: boolean
 }
 
-/** A session's volatile interest in a pattern. */
+/** A session's registration as a responder to the requests that match a pattern. */
 export interface Listening {
   readonly id: number
   readonly session: Session
   readonly pattern: string
 }
 
-/** A session that hears volatile messages on a topic. */
+/** An attached session that responds to requests on a topic. */
 export interface Listener {
   readonly session: number
   readonly listener: number
@@ -433,28 +442,28 @@ export interface Totals {
   /** Deliveries with an attempt above 1; part of `delivered`. */
   redelivered: number
   acked: number
-  /** Deliveries given back by nack. */
+  /** Deliveries released by a nack. */
   released: number
   rejected: number
-  /** Deliveries that came back because their deadline passed. */
+  /** Deliveries requeued because their deadline passed. */
   expired: number
-  /** Deliveries that came back because their consumer went. */
+  /** Deliveries requeued because their consumer ended. */
   returned: number
-  /** Copies that went with their queue. */
+  /** Copies deleted with their queue. */
   dropped: number
-  /** Copies that joined a queue in another way than by a publish: dead letters, and those that were sent back. */
+  /** Copies enqueued other than by a publish: dead letters, and redriven or moved messages. */
   joined: number
-  /** Failures: by a handler, by a holder that was silent for too long, or by one that died with a suspect. */
+  /** Failures: reported by a handler, by a visibility timeout, or by the crash of a consumer that held a suspect. */
   failed: number
   /** Messages that left their queue because they had failed too often or were too old. */
   died: number
-  /** Dead letters that were sent back. */
+  /** Dead letters that were redriven. */
   redriven: number
   /** Messages that were not stored, because the cluster remembered their ids. */
   duplicates: number
   /** Messages that an operator moved to another queue. */
   moved: number
-  /** Messages that have failed so often, in a queue without `maxAttempts`, that they may fail for ever. */
+  /** Messages that have failed `FAILURES_REPORTED` times in a queue without `maxAttempts`. */
   failedOften: number
 }
 
@@ -486,9 +495,9 @@ export class State {
   readonly exchanges = new Exchanges<Queue>()
   readonly listening = new TopicTrie<Listening>()
   readonly timers = new TimerHeap<Due>()
-  /** Those that run by `clockMs`. */
+  /** Timers that run by `clockMs`. */
   readonly clockTimers = new TimerHeap<Due>()
-  /** Receives that wait. Apart from the other timers, because they are judged after all that an entry does. */
+  /** Timeouts of waiting receives. Separate from the other timers, because they run at the end of an entry. */
   readonly waits = new TimerHeap<Consumer>()
   readonly work = new Fifo<Work>()
   /** Queues that may have both a message and a consumer with credit. */
@@ -519,15 +528,15 @@ export class State {
   readonly overrides = new Overrides()
   readonly users = new Users()
   readonly dedup = new DedupIds()
-  /** Runs when ids of messages can be forgotten. */
+  /** Runs when dedup ids can be removed. */
   readonly forgetting = timerFor({ type: 'dedup' }, 0)
   /** Outcomes that all sessions keep. */
   outcomes = 0
   /** Number of queues for which a program has declared `maxBytes`. */
   byteLimits = 0
   /**
-   * Counts the queues, keys, consumers and bindings that commands and deletions walk through. It is not part of the state: only its rise within
-   * an entry counts (`Step.commandWork`).
+   * Counts the queues, keys, consumers and bindings that commands and deletions visit. It is not part of the state:
+   * only its increase within an entry matters (`ApplyContext.commandWork`).
    */
   walked = 0
   /** Cache: topic → queues. Cleared when a binding changes. */
@@ -558,7 +567,7 @@ export function queuedCopies({ totals }: State): number {
   return routedCopies + joined - acked - rejected - died - redriven - moved - dropped
 }
 
-/** Returns the setting that applies to the queue: what an operator has set, or else what a program has declared. */
+/** Returns the effective setting of the queue: an operator's override, or else what an application has declared. */
 export function settingOf<K extends keyof ChangeableSettings>(
   { overrides }: State,
   queue: Queue,

@@ -1,6 +1,6 @@
 /**
- * Remembers the queues or listeners of each topic. This is a cache and not part of the state, so no result may depend
- * on its contents. When it has too many topics, or too many queues and listeners in all, it forgets everything at once.
+ * Caches the queues or listeners of each topic. It is not part of the state, so no result may depend on its contents.
+ * It is cleared when it has too many topics, or too many queues and listeners in all.
  */
 import { ROUTE_ITEMS_CACHED_MAX, ROUTES_CACHED_MAX } from '../base/constants.ts'
 

@@ -15,7 +15,7 @@ interface TrieNode<T> {
   reachedIn: number
 }
 
-/** An empty pattern or topic has no word. Only exchanges have such ones. */
+/** An empty pattern or topic has no word. Only exchanges allow empty ones. */
 function wordsOf(name: string): readonly string[] {
   return name === '' ? [] : name.split('.')
 }

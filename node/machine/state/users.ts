@@ -17,7 +17,7 @@ import { Tally } from '../base/tally.ts'
 
 const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)] as readonly Right[]
 
-/** Rights that are not given are absent, and the others are in one order, so that equal rights look alike. */
+/** Drops empty rights and orders the others, so that equal rights have one representation. */
 function normalized(rights: UserRights): UserRights {
   const given = RIGHTS.filter((right) => (isPlainRight(right) ? rights[right] === true : rights[right]?.length))
   return Object.fromEntries(given.map((right) => [right, rights[right]]))
@@ -82,7 +82,7 @@ export class Users {
   readonly #byName = new Map<string, StoredUser>()
   readonly #byToken = new Map<string, StoredUser>()
   #patterns = 0
-  /** Queues by the names of those who made them. They outlast their user, as sessions do. */
+  /** Number of queues by creator. Queues outlast their user, as sessions do. */
   readonly queues = new Tally()
   /** Attached sessions by the names of their users. */
   readonly connections = new Tally()
