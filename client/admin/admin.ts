@@ -230,7 +230,8 @@ export class Admin {
     signal: AbortSignal | undefined,
   ) {
     checkPattern(queues)
-    const leftMs = await this.#untilSupported(signal)
+    const versions = Object.keys(settings ?? {}).map((name) => queueSettings[name as QueueSettingName].machineVersion)
+    const leftMs = await this.#untilInForce(Math.max(OVERRIDE_VERSION, ...versions), 'settings by operators', signal)
     const command = { type: 'overrideSettings', queues, settings } as const
     await this.#session.publisher.command(command, leftMs, undefined, signal)
   }

@@ -9,7 +9,7 @@ import { importsOf, type Source, type Sources } from './sources.ts'
 const allowed: Readonly<Record<string, readonly string[]>> = {
   'node:util': ['isDeepStrictEqual'],
   'wire/frames/settle.ts': ['SettleOutcome'],
-  'test/machine/support/frames.ts': ['attributesOf', 'errorsOf', 'WALL_AHEAD_MS'],
+  'test/machine/support/frames.ts': ['attributesOf', 'errorsOf', 'messageOf', 'WALL_AHEAD_MS'],
 }
 
 function isModel(file: string): boolean {

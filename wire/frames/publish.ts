@@ -23,7 +23,7 @@ import {
   type CommonAttributes,
   type MessageAttributes,
 } from '../message/attributes.ts'
-import { amqpPartsOf } from '../message/raw-message.ts'
+import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
 import { acksEnd, acksSize, type DeliveryAck, readAcks, TRANSACTION_MARK, writeAcks } from './transaction-acks.ts'
 
@@ -188,6 +188,7 @@ export class PublishFrame {
   readonly #topics: string[] = []
   /** Offset of the next topic in the table. */
   #topicAt: number
+  #countedSizeOf = countedSizeOf
 
   constructor(bytes: Uint8Array, view: DataView, at: number) {
     this.count = logHeader.count(view, at)
@@ -305,12 +306,14 @@ export class PublishFrame {
     return this.#end(i + count - 1) - (i === 0 ? 0 : this.#end(i - 1))
   }
 
-  /**
-   * The bytes with which message `i` counts in its queues: all of them, but for a message of AMQP those of its body alone, as
-   * its clients expect.
-   */
-  weight(i: number): number {
-    return amqpPartsOf(this.message(i))?.body.length ?? this.size(i)
+  /** The bytes of message `i` that count toward `maxBytes` of its queues. */
+  countedSize(i: number): number {
+    return this.#countedSizeOf(this.message(i))
+  }
+
+  /** Makes `countedSize` follow the rule of machine version 4. */
+  countSizesAsVersion4(): void {
+    this.#countedSizeOf = countedSizeInVersion4
   }
 
   /** Whether the frame ends at `end` and each number and offset in it is right. Never throws, whatever the bytes are. */

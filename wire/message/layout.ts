@@ -1,6 +1,8 @@
-/** How the bytes of a message (message.ts) begin. */
+/** The first bytes of a message (message.ts): flags, and the length of its properties. */
 
-/** The bit of the first byte that stands for properties. */
+/** Flag: the message has properties. */
 export const HAS_PROPERTIES = 1
-/** The properties begin here, behind the first byte and their length. */
+/** Flag: only the bytes of the body count toward `maxBytes` of a queue. Since machine version 5. */
+export const COUNTS_BODY_ONLY = 2
+/** The offset of the properties, after the flags and their length. */
 export const PROPERTIES_AT = 5

@@ -18,11 +18,6 @@ export interface MessageProperties {
   readonly replyTo?: string
   /** The MIME type of a body that is bytes. The consumer decodes some types (content-type.ts). */
   readonly contentType?: string
-  /**
-   * The properties that a client of AMQP gave the message, as AMQP encodes them. They are only there if the others here
-   * do not say the same.
-   */
-  readonly amqp?: Uint8Array
 }
 
 /** Undefined while the writer is in use: a getter or a toJSON of the user's may encode another message meanwhile. */

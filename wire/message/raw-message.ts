@@ -1,13 +1,20 @@
 /**
- * Messages whose body is bytes (message.ts), for doors that pass on many of them each second. They are written and read
- * here without a step for each value.
+ * Messages of protocol adapters. The body is bytes. The first property is opaque: its name is the protocol's tag, and its
+ * value holds the properties as that protocol encodes them. Such messages are written and read without the MessagePack
+ * codec, since adapters forward many of them each second.
  */
-import { HAS_PROPERTIES, PROPERTIES_AT } from './layout.ts'
+import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from './layout.ts'
 
-/** A MessagePack map with a 16-bit size, whose first key is `amqp`. */
+export interface ProtocolParts {
+  readonly properties: Uint8Array
+  readonly body: Uint8Array
+}
+
+/** A MessagePack map with a 16-bit size. */
 const MAP = 0xde
 const MAP_HEADER_BYTES = 3
-const KEY = [0xa4, 0x61, 0x6d, 0x71, 0x70]
+/** The first byte of a MessagePack string below 32 bytes is this plus its length. */
+const SHORT_STRING = 0xa0
 
 /** `properties` come from `encodeProperties` of message.ts. `allocate` returns new bytes, whatever is in them. */
 export function encodeBytes<B extends Uint8Array>(
@@ -19,7 +26,7 @@ export function encodeBytes<B extends Uint8Array>(
   const sizeBytes = length < 0x100 ? 1 : length < 0x10000 ? 2 : 4
   let at = PROPERTIES_AT + properties.length
   const message = allocate(at + 1 + sizeBytes + length)
-  message[0] = HAS_PROPERTIES
+  message[0] = HAS_PROPERTIES | COUNTS_BODY_ONLY
   for (let i = 0; i < 4; i++) message[1 + i] = properties.length >>> (8 * i)
   message.set(properties, PROPERTIES_AT)
   message[at++] = sizeBytes === 1 ? 0xc4 : sizeBytes === 2 ? 0xc5 : 0xc6
@@ -28,15 +35,33 @@ export function encodeBytes<B extends Uint8Array>(
   return message
 }
 
-/** Returns the property `amqp` and the body. Undefined unless `amqp` is the first property and the body is bytes. */
-export function amqpPartsOf(message: Uint8Array): { readonly amqp: Uint8Array; readonly body: Uint8Array } | undefined {
+/** Undefined unless the first property is named `protocol` (ASCII, below 32 characters) and the body is bytes. */
+export function protocolPartsOf(protocol: string, message: Uint8Array): ProtocolParts | undefined {
   if ((message[0]! & HAS_PROPERTIES) === 0 || message[PROPERTIES_AT] !== MAP) return undefined
-  const keyAt = PROPERTIES_AT + MAP_HEADER_BYTES
-  for (let i = 0; i < KEY.length; i++) if (message[keyAt + i] !== KEY[i]) return undefined
-  const bodyAt = PROPERTIES_AT + message[1]! + message[2]! * 2 ** 8 + message[3]! * 2 ** 16 + message[4]! * 2 ** 24
-  const amqp = binaryAt(message, keyAt + KEY.length, bodyAt)
+  let at = PROPERTIES_AT + MAP_HEADER_BYTES
+  if (message[at++] !== SHORT_STRING + protocol.length) return undefined
+  for (let i = 0; i < protocol.length; i++) if (message[at++] !== protocol.charCodeAt(i)) return undefined
+  const bodyAt = bodyOffsetOf(message)
+  const properties = binaryAt(message, at, bodyAt)
   const body = binaryAt(message, bodyAt, message.length)
-  return amqp === undefined || body === undefined ? undefined : { amqp, body }
+  return properties === undefined || body === undefined ? undefined : { properties, body }
+}
+
+/** The size that counts toward `maxBytes`: that of the body if the flags say so and it is bytes, else the whole message. */
+export function countedSizeOf(message: Uint8Array): number {
+  const flags = HAS_PROPERTIES | COUNTS_BODY_ONLY
+  if ((message[0]! & flags) !== flags) return message.length
+  return (binaryAt(message, bodyOffsetOf(message), message.length) ?? message).length
+}
+
+/** The same in machine version 4, which knew one protocol by name and ignored the flag. */
+export function countedSizeInVersion4(message: Uint8Array): number {
+  return (protocolPartsOf('amqp', message)?.body ?? message).length
+}
+
+/** NaN if the message is too short to have properties. */
+function bodyOffsetOf(message: Uint8Array): number {
+  return PROPERTIES_AT + message[1]! + message[2]! * 2 ** 8 + message[3]! * 2 ** 16 + message[4]! * 2 ** 24
 }
 
 /** Returns the bytes at this place if a value of bytes begins there and ends before `end`. */

@@ -6,6 +6,7 @@
  * meaning of a setting and these texts never change once their version is released.
  */
 import { limits } from '../limits.ts'
+import { MACHINE_VERSION } from '../machine-version.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
 
 export interface QueueSettings {
@@ -74,8 +75,13 @@ export interface QueueSettings {
    */
   readonly expiresMs?: number
   /**
-   * What an AMQP client said about the queue and no other setting tells. Other AMQP clients that declare the queue must
-   * say the same.
+   * Settings of another protocol that have no equivalent here. The adapter of that protocol writes and reads them; the
+   * cluster only stores them. Default: none.
+   */
+  readonly protocol?: ProtocolSettings
+  /**
+   * The arguments of an AMQP declaration, which later AMQP declarations of the queue must repeat. Opaque like `protocol`,
+   * but it cannot change. Default: none.
    */
   readonly amqp?: AmqpDeclaration
 }
@@ -91,6 +97,13 @@ export type DeadLetterRoute =
   | { readonly drop: true }
 
 export type AmqpDeclaration = Readonly<Record<string, string | number | boolean>>
+
+export interface ProtocolSettings {
+  /** The protocol's tag: 1 to 31 lower-case letters and digits. */
+  readonly name: string
+  /** Strings, integers and booleans; at most 1,000 characters as JSON. */
+  readonly values: Readonly<Record<string, string | number | boolean>>
+}
 
 /** At most `count` messages are handed out in any span of `perMs` milliseconds. */
 export interface Rate {
@@ -134,7 +147,8 @@ export interface QueueSetting {
     | 'rule per key'
     | 'rate'
     | 'priority'
-    | 'AMQP declaration'
+    | 'opaque map'
+    | 'protocol settings'
   /** True: the setting is given when the queue is created, and never changes. */
   readonly isFixed: boolean
   readonly machineVersion: number
@@ -156,7 +170,8 @@ export const queueSettings = {
   singleActive: { type: 'boolean', isFixed: false, machineVersion: 4 },
   maxPriority: { type: 'priority', isFixed: true, machineVersion: 4 },
   expiresMs: { type: 'age', isFixed: false, machineVersion: 4 },
-  amqp: { type: 'AMQP declaration', isFixed: true, machineVersion: 4 },
+  amqp: { type: 'opaque map', isFixed: true, machineVersion: 4 },
+  protocol: { type: 'protocol settings', isFixed: false, machineVersion: 5 },
 } as const satisfies Record<keyof QueueSettings, QueueSetting>
 
 export type QueueSettingName = keyof QueueSettings
@@ -183,10 +198,11 @@ const BYTES_MAX = limits.queueMessagesMax * limits.smallMessageBytesMax
 /** Messages that come back are put in their places one by one, so this is not high. */
 const CONCURRENCY_MAX = 1000
 const RATE_COUNT_MAX = 1_000_000
-const AMQP_CHARACTERS_MAX = 1000
+const OPAQUE_CHARACTERS_MAX = 1000
 
-export function isQueueSetting(name: string): name is QueueSettingName {
-  return Object.hasOwn(queueSettings, name)
+/** Whether this machine version has a setting of this name. */
+export function isQueueSetting(name: string, machineVersion: number = MACHINE_VERSION): name is QueueSettingName {
+  return Object.hasOwn(queueSettings, name) && queueSettings[name as QueueSettingName].machineVersion <= machineVersion
 }
 
 /** Says why the setting cannot have this value. Undefined if it can. Older machine versions have a lower `ttlMsMax`. */
@@ -220,8 +236,10 @@ export function queueSettingProblem(
       return retryProblem(name, value)
     case 'dead letters':
       return deadLetterProblem(name, value)
-    case 'AMQP declaration':
-      return amqpProblem(name, value)
+    case 'opaque map':
+      return opaqueMapProblem(name, value)
+    case 'protocol settings':
+      return protocolProblem(name, value)
     case 'rate':
       return rateProblem(name, value)
     case 'rule per key':
@@ -246,13 +264,23 @@ function deadLetterProblem(name: string, value: unknown): string | undefined {
   }
 }
 
-function amqpProblem(name: string, value: unknown): string | undefined {
+function protocolProblem(name: string, value: unknown): string | undefined {
+  if (!isMap(value) || Object.keys(value).sort().join() !== 'name,values') {
+    return `${name} must have name and values, and nothing else`
+  }
+  if (typeof value.name !== 'string' || !/^[a-z0-9]{1,31}$/.test(value.name)) {
+    return `${name}.name must be 1 to 31 lower-case letters and digits`
+  }
+  return opaqueMapProblem(`${name}.values`, value.values)
+}
+
+function opaqueMapProblem(name: string, value: unknown): string | undefined {
   if (!isMap(value)) return `${name} must be a map`
   const isPlain = (told: unknown) => typeof told === 'string' || typeof told === 'boolean' || Number.isSafeInteger(told)
   if (!Object.values(value).every(isPlain))
     return `${name} must have texts, whole numbers, true and false, and nothing else`
-  return JSON.stringify(value).length > AMQP_CHARACTERS_MAX
-    ? `${name} must have at most ${AMQP_CHARACTERS_MAX} characters as JSON`
+  return JSON.stringify(value).length > OPAQUE_CHARACTERS_MAX
+    ? `${name} must have at most ${OPAQUE_CHARACTERS_MAX} characters as JSON`
     : undefined
 }
 

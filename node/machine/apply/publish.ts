@@ -47,6 +47,7 @@ export function applyPublish(
   const isFirstVersion = !step.state.rules.hasAttributes
   const frame = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(step.state.rules))
   if (!step.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
+  if (!step.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   judgeFrame(step, session, to, view, at, frame?.count, (from) => {
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(step, session, to, frame!, from)
@@ -179,7 +180,8 @@ function publishRun(
     }
     const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + putMax(step, queues))
     const unknown = hasId && queues.length > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
-    const full = mayBeFull && (unfit ?? unknown) === undefined ? findFull(step, queues, frame.weight(i)) : undefined
+    const full =
+      mayBeFull && (unfit ?? unknown) === undefined ? findFull(step, queues, frame.countedSize(i)) : undefined
     const refusal = unfit ?? unknown ?? full?.rejection
     const taken = refusal === undefined ? Math.min(end - i, roomIn(state, queues)) : 0
     const runs = taken > 0 ? put(step, queues, frame, i, taken, attributes) : 0

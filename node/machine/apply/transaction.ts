@@ -157,7 +157,8 @@ function judge(
       characters += name.characters
     }
     const problem =
-      refusalOf(state, way, destination, attributes) ?? room.take(queues, frame.weight(i), isLater(state, attributes))
+      refusalOf(state, way, destination, attributes) ??
+      room.take(queues, frame.countedSize(i), isLater(state, attributes))
     refusal = problem && inTransaction(problem, i)
   }
   step.routing -= cost

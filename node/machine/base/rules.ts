@@ -85,6 +85,8 @@ const firstVersions = {
   estimatesSizes: 5,
   /** The work on open deliveries is counted without the holes among them, which a checkpoint does not keep. */
   countsNoHoles: 5,
+  /** A flag of the message, not the name of a protocol, says that only its body counts toward `maxBytes`. */
+  countsSizesByFlag: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -80,7 +80,7 @@ function changeOverrides({ state }: Step, session: Session, { queues: pattern, s
 
 /** A value of null unsets the setting. */
 function problemWith(state: State, name: string, value: unknown): string | undefined {
-  if (!isQueueSetting(name)) return 'a queue has no such setting'
+  if (!isQueueSetting(name, state.machineVersion)) return 'a queue has no such setting'
   if (queueSettings[name].isFixed) return `${name} cannot change, so only a program can set it`
   return changeProblem(state, name, value)
 }

@@ -151,7 +151,9 @@ function takeOver(state: State, name: string, heir: Session, durable: boolean | 
 
 function settingsProblem(state: State, settings: Fields): string | undefined {
   for (const [name, value] of Object.entries(settings)) {
-    const problem = isQueueSetting(name) ? changeProblem(state, name, value) : 'a queue has no such setting'
+    const problem = isQueueSetting(name, state.machineVersion)
+      ? changeProblem(state, name, value)
+      : 'a queue has no such setting'
     if (problem !== undefined) return problem
   }
   return undefined

@@ -213,7 +213,7 @@ export function divide(
   if (destinedExchange(published.topic(published.topicNumber(i))) === undefined) {
     return putAside(step, firstFull, published, i)
   }
-  const full = new Set(queues.filter((queue) => findFull(step, [queue], published.weight(i)) !== undefined))
+  const full = new Set(queues.filter((queue) => findFull(step, [queue], published.countedSize(i)) !== undefined))
   const others = queues.filter((queue) => !full.has(queue))
   if (others.length > 0 && roomIn(step.state, others) > 0) put(step, others, published, i, 1, attributes)
   for (const queue of full) putAside(step, queue, published, i)
@@ -226,7 +226,7 @@ function putAside(step: Step, queue: Queue, published: PublishFrame, i: number):
   const [part] = partsOf(published, i, 1, memoryOf(state, queue))
   const history = withSize(
     historyIn(state, queue, published, part!),
-    state.rules.tracksSizesInAllQueues ? roundedSize(published.weight(i)) : 0,
+    state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
   const place = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   makeDeadLetters(step, queue, { ...place, history }, 'length', undefined)

@@ -100,9 +100,9 @@ export function countsBytes(state: State, queue: Queue): boolean {
 /** Splits a run of published messages by their sizes, which go into their histories. `first` is its number in the frame. */
 export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun): IterableIterator<MessageRun> {
   for (let i = 0; i < run.count; ) {
-    const bytes = roundedSize(frame.weight(first + i))
+    const bytes = roundedSize(frame.countedSize(first + i))
     let end = i + 1
-    while (end < run.count && roundedSize(frame.weight(first + end)) === bytes) end++
+    while (end < run.count && roundedSize(frame.countedSize(first + end)) === bytes) end++
     yield withHistory(partOf(run, i, end - i), withSize(run.history, bytes))
     i = end
   }

@@ -47,6 +47,9 @@ describe('A queue', () => {
     { deadLetter: { drop: false } as never },
     { amqp: { a: [] } as never },
     { amqp: { a: 'x'.repeat(1000) } },
+    { protocol: { name: 'SQS', values: {} } },
+    { protocol: { name: 'sqs' } as never },
+    { protocol: { name: 'sqs', values: { a: 'x'.repeat(1000) } } },
   ])('cannot have %j', (settings) => {
     expect(codeOf(scene().declare(settings))).toBe('Validation')
   })

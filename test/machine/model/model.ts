@@ -13,7 +13,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import { attributesOf, errorsOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
+import { attributesOf, errorsOf, messageOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
 import { isFull, overflowOf, refuses, roundedBytes } from './capacity.ts'
 import { judge } from './commands.ts'
 import { lastingPriority, rememberedBy } from './dead-letters.ts'
@@ -293,15 +293,16 @@ export class Model extends ModelState {
     const topic = frame.topics[i]!
     const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
     const bytes = bytesOf(frame, i)
+    const { length } = messageOf(frame, i)
     const refusal = this.refusalOf(session, topic, attributes, bytes)
     const former = this.formerOf(topic, attributes)
     if (refusal !== undefined) {
       this.keep(session, to, { sequence, ...refusal })
-      if (refusal.code === 'QueueFull') this.divide(topic, this.frame * 2 ** 20 + i, attributes, bytes)
+      if (refusal.code === 'QueueFull') this.divide(topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
     } else if (former !== undefined) {
       this.keep(session, to, { sequence, result: { session: former.session, sequence: former.sequence } })
     } else {
-      this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes)
+      this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
       const { dedupId, dedupMs = 0 } = attributes
       if (dedupId === undefined || this.queuesOf(topic).length === 0) return
       const id = this.nameOf(topic, dedupId)
@@ -417,14 +418,14 @@ export class Model extends ModelState {
   }
 
   /** Some of the queues are full. Those behind an exchange are judged one by one. */
-  private divide(topic: string, position: number, attributes: MessageAttributes, bytes: number): void {
+  private divide(topic: string, position: number, attributes: MessageAttributes, bytes: number, length: number): void {
     if (this.machineVersion >= 5 && attributes.dedupId !== undefined) return
     const queues = this.queuesOf(topic)
     const full = queues.filter((queue) => isFull(this, queue, bytes))
     const isShared = destinedExchange(topic) !== undefined
     if (isShared) {
       const others = queues.filter((queue) => !full.includes(queue))
-      this.route(others, topic, position, attributes, bytes)
+      this.route(others, topic, position, attributes, bytes, length)
     }
     for (const queue of isShared ? full : full.slice(0, 1)) {
       if (overflowOf(this, queue) !== 'reject-dead-letter') continue
@@ -432,19 +433,21 @@ export class Model extends ModelState {
     }
   }
 
+  /** `bytes` is the size that counts toward limits. Estimates use `length`, that of the whole message. */
   private route(
     queues: readonly ModelQueue[],
     topic: string,
     position: number,
     attributes: MessageAttributes,
     bytes: number,
+    length: number,
   ): void {
     const { delayMs, deliverAtMs = 0, ttlMs } = attributes
     for (const queue of queues) {
       const message = this.messageFor(queue, topic, position, attributes, bytes)
       this.totals.routedCopies++
       if (this.machineVersion >= 5 && !this.limitsBytes()) {
-        queue.unsized = [...(this.messages.some((each) => each.queue === queue) ? (queue.unsized ?? []) : []), bytes]
+        queue.unsized = [...(this.messages.some((each) => each.queue === queue) ? (queue.unsized ?? []) : []), length]
       }
       if (!this.isLater(attributes)) join(this, message, queue, ttlMs)
       else if (delayMs === undefined) {
@@ -481,7 +484,9 @@ export class Model extends ModelState {
       const consumer = this.consumers.find((each) => each.id === item.consumer && each.session === session)
       const lastKnown = this.machineVersion >= 4 ? SettleOutcome.kept : SettleOutcome.extended
       const isKnown = consumer?.reportsStarts || item.outcome <= lastKnown
-      if (consumer !== undefined && isKnown && item.outcome === SettleOutcome.resumed) {
+      // A cancelled consumer ends with its last delivery, also in the middle of a frame.
+      const hasEnded = consumer === undefined || (consumer.served && this.openOf(consumer).length === 0)
+      if (!hasEnded && isKnown && item.outcome === SettleOutcome.resumed) {
         consumer.isSuspended = false
         continue
       }

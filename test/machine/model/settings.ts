@@ -43,6 +43,9 @@ const isKey: Check = (value) => typeof value === 'string' && isRoutingKey(value)
 const isRate = map({ count: integer(1, 1_000_000), perMs: integer(1, DAY_MS) }, 'count', 'perMs')
 const perKey = { concurrency: integer(1, 1000), rate: isRate }
 const isPlain = either(isText, isBoolean, Number.isSafeInteger)
+const isOpaque: Check = (value) =>
+  isMap(value) && Object.values(value).every(isPlain) && JSON.stringify(value).length <= 1000
+const isTag: Check = (value) => typeof value === 'string' && /^[a-z\d]+$/.test(value) && value.length < 32
 
 const checks: Readonly<Record<keyof QueueSettings, Check>> = {
   durable: isBoolean,
@@ -66,7 +69,8 @@ const checks: Readonly<Record<keyof QueueSettings, Check>> = {
   singleActive: isBoolean,
   maxPriority: integer(0, 255),
   expiresMs: integer(1, DECADE_MS),
-  amqp: (value) => isMap(value) && Object.values(value).every(isPlain) && JSON.stringify(value).length <= 1000,
+  amqp: isOpaque,
+  protocol: map({ name: isTag, values: isOpaque }, 'name', 'values'),
 }
 
 /** The settings that are given when a queue is created, and never change. */
@@ -76,6 +80,7 @@ export const FIXED_SETTINGS: readonly string[] = ['durable', 'exclusive', 'maxPr
 export function areSettings(changes: object, machineVersion: number): boolean {
   return Object.entries(changes).every(([setting, value]) => {
     if (!Object.hasOwn(checks, setting)) return false
+    if (machineVersion < 5 && setting === 'protocol') return false
     if (machineVersion < 5 && ['ttlMs', 'expiresMs'].includes(setting) && value > YEAR_MS) return false
     return value === null ? !FIXED_SETTINGS.includes(setting) : checks[setting as keyof QueueSettings](value)
   })

@@ -140,7 +140,9 @@ function publishFrame(draw: Draw): TestFrame {
   const topics = some(dice, () => common ?? destination())
   const hasAttributes = isNew && dice.chance(0.7)
   const attributes = topics.map(() => (hasAttributes ? drawAttributes(dice, model.clockMs) : {}))
-  const published = { ...stamp(draw), topics, sizes: topics.map(() => dice.oneOf(2, 2, 40, 130, 999)), attributes }
+  const sizes = topics.map(() => dice.oneOf(2, 2, 40, 130, 999))
+  const protocol = model.machineVersion < 5 ? undefined : dice.maybe(0.2, 'sqs')
+  const published = { ...stamp(draw), topics, sizes, protocol, attributes }
   if (dice.chance(0.04)) return { ...published, kind: 'refused' }
   // A part of a transaction is never sent again.
   const isTransaction = isNew && published.sequence > session.lastSequence && dice.chance(0.2)

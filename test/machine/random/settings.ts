@@ -41,6 +41,10 @@ const settingValues: Values<QueueSettings> = {
   maxPriority: [0, 3, 9],
   expiresMs: [150, 150, 2000, 2000, 2 ** 27 * 1000],
   amqp: [{ 'x-queue-type': 'quorum' }, { 'x-queue-mode': 'lazy', autoDelete: true }],
+  protocol: [
+    { name: 'sqs', values: { DelaySeconds: 5, FifoQueue: true } },
+    { name: 'redis', values: {} },
+  ],
 }
 
 /** Most settings can have none of these. */

@@ -6,6 +6,8 @@ import { refusePublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { encodeSettleFrame, type SettleItem } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { encodeProperties } from '../../../wire/message/message.ts'
+import { encodeBytes } from '../../../wire/message/raw-message.ts'
 
 /** Who sends a frame, under which attachment. */
 export interface Sender {
@@ -19,6 +21,8 @@ interface Published extends Sender {
   readonly topics: readonly string[]
   /** The bytes of each message. */
   readonly sizes?: readonly number[]
+  /** The messages come from the adapter of this protocol: `sizes` are those of their bodies. */
+  readonly protocol?: string | undefined
   /** What all messages of the frame have, or a list with what each of them has. */
   readonly attributes?: MessageAttributes | readonly MessageAttributes[]
 }
@@ -65,7 +69,11 @@ export function partsOf(frame: TestFrame): TestFrame[] {
   }))
 }
 
-const message = Uint8Array.of(0, 1)
+export function messageOf({ sizes, protocol }: Published, i: number): Uint8Array {
+  const bytes = sizes === undefined ? Uint8Array.of(0, 1) : new Uint8Array(sizes[i]!)
+  if (protocol === undefined) return bytes
+  return encodeBytes(encodeProperties({ [protocol]: new Uint8Array(50) }), bytes, (length) => new Uint8Array(length))
+}
 
 export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
   if (frame.kind === 'node') return encodeNodeCommand(group, frame.command)
@@ -74,10 +82,7 @@ export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
     case 'publish':
     case 'refused': {
       const builder = new PublishFrameBuilder(frame.kind === 'publish' ? frame.acks : undefined)
-      for (const [i, topic] of frame.topics.entries()) {
-        const size = frame.sizes?.[i]
-        builder.add(topic, size === undefined ? message : new Uint8Array(size), attributesOf(frame, i))
-      }
+      for (const [i, topic] of frame.topics.entries()) builder.add(topic, messageOf(frame, i), attributesOf(frame, i))
       const published = builder.finish({ group, session, epoch, sequence: frame.sequence, seen })
       return frame.kind === 'publish' ? published : refusePublishFrame(published, 'DiskFull')
     }

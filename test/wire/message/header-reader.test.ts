@@ -24,8 +24,8 @@ describe('The headers of an encoded message', () => {
     const given = fc.record({ body: text, headers: fc.dictionary(name, plain), correlationId: text })
     fc.assert(
       fc.property(given, ({ body, headers, correlationId }) => {
-        const amqp = new Uint8Array(300)
-        const message = encodeMessage(body, { amqp, correlationId, headers })
+        const opaque = { amqp: new Uint8Array(300) }
+        const message = encodeMessage(body, { ...opaque, correlationId, headers })
         expect(headersTextIn(message)).toBe(headersText(headers))
       }),
     )

@@ -11,7 +11,7 @@ import {
   encodeProperties,
   type MessageProperties,
 } from '../../../../wire/message/message.ts'
-import { amqpPartsOf, encodeBytes } from '../../../../wire/message/raw-message.ts'
+import { encodeBytes, protocolPartsOf } from '../../../../wire/message/raw-message.ts'
 import { noProperties, readProperties, writeProperties } from '../codec/properties.ts'
 import type { Content, Properties } from '../codec/types.ts'
 import { headersOf, tableOf } from './headers.ts'
@@ -26,6 +26,8 @@ export interface Delivered {
   readonly row: Pick<IncomingDelivery, 'message' | 'topic' | 'wallMs' | 'priority' | 'deaths'>
 }
 
+/** The name of the opaque property that holds the AMQP properties (wire/message/raw-message.ts). */
+const PROTOCOL = 'amqp'
 /** The most bytes of a short text in AMQP. */
 const SHORT_BYTES_MAX = 255
 /** Encodings that leave the bytes of a body as they are. Some clients name the charset of a text here. */
@@ -53,7 +55,7 @@ function keptOf(properties: Uint8Array): Uint8Array {
   // The SDK cannot decode a body that is compressed, so its handler gets the bytes.
   const isPlain = contentEncoding === undefined || plainEncodings.has(contentEncoding.toLowerCase())
   // The reader expects the bytes of AMQP in front.
-  const kept: Mutable<MessageProperties> = { amqp: properties }
+  const kept: Mutable<MessageProperties> & { [PROTOCOL]: Uint8Array } = { [PROTOCOL]: properties }
   if (contentType !== undefined && isPlain) kept.contentType = contentType
   if (correlationId !== undefined) kept.correlationId = correlationId
   // A handler passes this name to `client.queue`.
@@ -67,8 +69,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 /** Returns the message for a client of AMQP. Never throws, whatever the publisher sent. */
 export function contentOf(delivered: Delivered): Content {
   const { deaths, message, topic } = delivered.row
-  const parts = amqpPartsOf(message)
-  const content = parts === undefined ? converted(delivered) : { properties: parts.amqp, body: parts.body }
+  const content = protocolPartsOf(PROTOCOL, message) ?? converted(delivered)
   return deaths === undefined ? content : { ...content, properties: withDeaths(content.properties, deaths, topic) }
 }
 
