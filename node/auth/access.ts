@@ -1,11 +1,10 @@
 /**
- * Who a caller is, and what the caller may do. Every credential is checked here, whichever door it came through, and
- * the doors and the gateway ask here for every right. The replicated machine judges log frames by the same rules
- * (`isAllowed`), so that all replicas decide alike.
+ * Authentication and authorization. The listeners and the gateway check every credential and every right (permission)
+ * here. The state machine checks log frames by the same rules (`isAllowed`), so that all replicas decide alike.
  *
- * The users are part of the replicated state, and their rights are looked up at each question. So a change takes effect
- * at once, for open connections too. Holders of a token of the configuration may do everything. While
- * the node has no tokens and the cluster has no users, everybody may do everything.
+ * Users are part of the replicated state, and their rights are looked up on every check. So a change takes effect at
+ * once, for open connections too. A token from the configuration grants all rights. While the node has no tokens and
+ * the cluster has no users, every caller has all rights.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../../raft/index.ts'
@@ -17,10 +16,10 @@ import type { Logger } from '../logging/logger.ts'
 import { Logins } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, nobodysPassword } from './passwords.ts'
 
-/** Users whose passwords are remembered. */
+/** Most users whose verified passwords are cached. */
 const SHOWN_MAX = 10_000
 
-/** What a caller shows: a token, or a user's name and password. A ticket of an earlier login saves the password's check. */
+/** A token, or a user name and password. A ticket from an earlier login skips the password check. */
 export interface Credentials {
   readonly token?: string | undefined
   readonly user?: string | undefined
@@ -28,12 +27,12 @@ export interface Credentials {
   readonly ticket?: string | undefined
 }
 
-/** Who a caller is. The rights follow from the present state of the cluster, so `Access.may` has to be asked for them. */
+/** An authenticated caller. Rights depend on the current cluster state: check them with `Access.may`. */
 export interface User {
-  /** The name of a replicated user; empty for everybody else. Sessions belong to it. */
+  /** The name of a replicated user, who owns its sessions. Empty for other callers. */
   readonly name: string
   readonly kind: 'anybody' | 'tokenHolder' | 'user'
-  /** What the user has logged in with: the stored hash of the password, or the digest of the token. */
+  /** The credential of the login: the stored hash of the password, or the digest of the token. */
   readonly proof?: string
 }
 
@@ -42,7 +41,7 @@ export interface KnownUser extends Permissions {
   readonly name: string
   /** A hash; empty if the user has no password. */
   readonly password: string
-  /** Digests by the names of the tokens. */
+  /** Token digests by token name. */
   readonly tokens: ReadonlyMap<string, string>
 }
 
@@ -57,11 +56,11 @@ export interface UserDirectory {
 export interface AccessOptions {
   /** Default: there are no users. */
   readonly users?: () => UserDirectory
-  /** What the members share. Tickets of one node are valid on all of them. */
+  /** The cluster secret. It makes the tickets of one node valid on all nodes. */
   readonly secret?: string
   /** A token for clients within this process. */
   readonly ownToken?: string | undefined
-  /** Gets the audit log. Default: nobody does. */
+  /** Receives the audit log. Default: no audit log. */
   readonly logger?: Logger
   readonly clock?: Pick<Clock, 'now' | 'setTimer'>
 }
@@ -75,7 +74,7 @@ export class Access {
   readonly #ownToken: Buffer | undefined
   readonly #options: AccessOptions
   readonly #logins: Logins
-  /** The password that each user has shown last, as a digest with its stored hash. So it is hashed once, not each time. */
+  /** Per user: a digest of the last verified password with its stored hash. Avoids running scrypt on every login. */
   readonly #shown = new Map<string, Buffer>()
   readonly #failureLog: FailedLoginLog | undefined
   #failed = 0
@@ -90,7 +89,7 @@ export class Access {
     this.#failureLog = logger && new FailedLoginLog(logger, () => clock.now())
   }
 
-  /** Everybody may do everything: the node has no tokens, and the cluster no users. */
+  /** Authentication is off: the node has no tokens, and the cluster has no users. */
   get isOpen(): boolean {
     return this.#tokens.length === 0 && this.#users.userCount === 0
   }
@@ -109,15 +108,15 @@ export class Access {
   }
 
   /**
-   * Resolves with the user who shows these credentials. Rejects with MeshError: Unauthorized, or Overloaded if too many
-   * passwords wait for their check. `address` is the caller's.
+   * Resolves with the user of these credentials. Rejects with MeshError: Unauthorized, or Overloaded if too many
+   * password checks are queued. `address` is the caller's.
    */
   async authenticate(credentials: Credentials, address = ''): Promise<User> {
     const known = this.recognise(credentials)
     if (known !== undefined) return known
     const { user: name = '', password } = credentials
     if (password === undefined) throw this.refusal(credentials, address)
-    // Unknown users take as long as others, so that the delay does not tell who exists.
+    // An unknown user takes as long as a known one, so that timing does not reveal which users exist.
     const stored = this.#users.user(name)?.password || nobodysPassword
     const check = () => this.#isPassword(name, password, stored)
     const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
@@ -126,7 +125,7 @@ export class Access {
     return { name, kind: 'user', proof: stored }
   }
 
-  /** Returns the user if that takes no time: for everything but a password that has to be hashed. */
+  /** Authenticates synchronously. Undefined for invalid credentials, and for a password that has to be hashed. */
   recognise({ token, user, password, ticket }: Credentials): User | undefined {
     if (token !== undefined && this.#ownToken !== undefined && timingSafeEqual(this.#ownToken, digest(token))) {
       return tokenHolder
@@ -137,7 +136,7 @@ export class Access {
     const text = token?.trim() ?? ''
     if (text === '') return undefined
     const shown = digest(text)
-    // Every token is compared, each in constant time, so the delay of the answer tells nothing about the tokens.
+    // Every token is compared, each in constant time, so timing reveals nothing about the tokens.
     const matches = this.#tokens.filter((known) => timingSafeEqual(known, shown))
     if (matches.length > 0) return tokenHolder
     const proof = digestToken(text)
@@ -145,7 +144,7 @@ export class Access {
     return known === undefined ? undefined : { name: known.name, kind: 'user', proof }
   }
 
-  /** Counts and logs a failed login. Returns the error for the caller, which tells strangers nothing about users. */
+  /** Counts and logs a failed login. Returns the error for the caller, which reveals nothing about users. */
   refusal({ token, user, password }: Credentials, address?: string): MeshError {
     this.#failed++
     if (user !== undefined || password !== undefined) {
@@ -153,7 +152,7 @@ export class Access {
       this.#failureLog?.add(isName ? user : 'unknown', address || undefined, 'password')
       return new MeshError('Unauthorized', 'the user or the password is not accepted')
     }
-    // Browsers first come without credentials, to learn whether they need any.
+    // Browsers first connect without credentials, to find out whether any are needed.
     if (token !== undefined) this.#failureLog?.add('unknown', address || undefined, 'token')
     const problem =
       token === undefined ? 'the cluster needs a token, or a user and a password' : 'the token is not accepted'
@@ -182,20 +181,20 @@ export class Access {
     if (!this.may(user, right, subject)) throw new MeshError('Forbidden', missingRight(user.name, right, subject))
   }
 
-  /** Writes a line of the audit log about something that the user has asked this node for. */
+  /** Writes an audit log line about a request of the user to this node. */
   audit(user: User, entry: Omit<AuditEntry, 'by'>): void {
     const { logger } = this.#options
     if (logger !== undefined) tellAudit(logger, { by: user.name || user.kind, ...entry })
   }
 
-  /** Hashes a new password, for the log. */
+  /** Hashes a new password, for the Raft log. */
   hashPassword(password: string, address = ''): Promise<string> {
     return this.#logins.inTurn(address, () => hashPassword(password))
   }
 
-  /** Digests a new token, for the log. */
+  /** Digests a new token, for the Raft log. */
   digestToken(token: string): string {
-    // White space around a token does not count when it is shown.
+    // White space around a token is ignored at login.
     return digestToken(token.trim())
   }
 
@@ -222,7 +221,7 @@ export class Access {
     return isValid ? { name, kind: 'user', proof } : undefined
   }
 
-  /** Somebody who knows only a checkpoint, or only the secret, cannot make a ticket. */
+  /** Forging a ticket takes both the stored hash (which checkpoints contain) and the cluster secret. */
   #signature(name: string, proof: string): string {
     return createHmac('sha256', `${this.#options.secret ?? ''}\n${proof}`)
       .update(name)

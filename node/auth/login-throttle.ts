@@ -1,19 +1,20 @@
 /**
- * Checks passwords one at a time, and slows down whoever guesses them.
+ * Checks passwords one at a time, and throttles password guessing.
  *
- * After a few failures of one user from one address, each further attempt from there waits longer, two seconds at most.
- * So a guesser gets nowhere, and keeps nobody else out: the same user from another address does not wait. Addresses take
- * turns, so that many attempts from one of them do not hold up the others.
+ * After a few failures of one user from one address, further attempts of that pair are delayed by a backoff of up to
+ * two seconds. An attacker cannot lock a user out, because other addresses are not delayed. Addresses are served round
+ * robin, so that many attempts from one do not delay the others.
  *
- * Attempts with the same password that wait together are one guess, and share one check. So all workers of a machine can
- * log in at once.
+ * Concurrent attempts with the same password count as one guess and share one check. So all workers on a host can log
+ * in at once.
  *
- * Tokens and tickets do not come here. Nobody can guess them, and programs must get in again at once after a restart.
+ * Tokens and tickets are not throttled: they cannot be guessed, and applications must reconnect at once after a
+ * restart.
  */
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 
-/** So many failures cost nothing, since people mistype. */
+/** Failures without a backoff, since people mistype. */
 const FREE_FAILURES = 3
 const PAUSE_MS = 100
 const PAUSE_MS_MAX = 2_000
@@ -21,7 +22,7 @@ const PAUSE_MS_MAX = 2_000
 const FORGET_MS = 15 * 60_000
 /** The most pairs of a user and an address that are remembered. */
 const GUESSERS_MAX = 10_000
-/** The most different passwords that wait: for one user from one address, and from one address. */
+/** Most distinct passwords that may be queued: per user and address, and per address. */
 const WAITING_PER_GUESSER_MAX = 4
 const WAITING_PER_ADDRESS_MAX = 256
 /** The most attempts that share one check. */
@@ -36,15 +37,15 @@ interface Guesser {
   failures: number
   /** By the fingerprints of their passwords. */
   readonly waiting: Map<unknown, Guess>
-  /** The next attempt waits until then. */
+  /** End of the backoff. */
   untilMs: number
 }
 
 export class Logins {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>
-  /** By user and address. Those that failed last come last. */
+  /** By user and address, least recently used first. */
   readonly #guessers = new Map<string, Guesser>()
-  /** The attempts of each address that wait for their turn. */
+  /** The queued attempts of each address. */
   readonly #lines = new Map<string, (() => Promise<unknown>)[]>()
   #isBusy = false
 
@@ -53,8 +54,8 @@ export class Logins {
   }
 
   /**
-   * Resolves with the answer of `check`. Rejects with MeshError Overloaded if too many attempts wait already. Attempts
-   * with the same `fingerprint` must have checks with the same answer.
+   * Resolves with the result of `check`. Rejects with MeshError Overloaded if too many attempts are queued. Attempts
+   * with the same `fingerprint` must have checks with the same result.
    */
   async attempt(
     user: string,
@@ -65,7 +66,8 @@ export class Logins {
     const guesser = this.#guesser(`${address} ${user}`)
     const { waiting } = guesser
     const known = waiting.get(fingerprint)
-    // A full list refuses the passwords in it too. Otherwise refusals would tell a guesser, at no cost, which ones wait.
+    // At the limit, queued passwords are rejected too. Otherwise rejections would reveal, at no cost, which passwords
+    // are queued.
     if (waiting.size >= WAITING_PER_GUESSER_MAX || known?.attempts === ATTEMPTS_PER_GUESS_MAX) {
       throw tooMany(`of the user '${user}' from this address`)
     }
@@ -110,7 +112,7 @@ export class Logins {
     guesser.untilMs = this.#clock.now() + pauseMs
   }
 
-  /** Does long work, such as a hash, when no other is under way. Rejects with Overloaded if too much waits already. */
+  /** Queues expensive work, such as a hash, to run one at a time. Rejects with Overloaded if the queue is full. */
   inTurn<T>(address: string, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#checkCapacity(address)
@@ -127,7 +129,7 @@ export class Logins {
     this.#isBusy = false
   }
 
-  /** The address whose work is taken goes to the end. */
+  /** Round robin: the address that is served moves to the end. */
   #next(): (() => Promise<unknown>) | undefined {
     for (const [address, line] of this.#lines) {
       const work = line.shift()

@@ -1,6 +1,6 @@
 /**
  * Reads a whole backup and makes the state of a new cluster from it. A restore begins with this, and `meshmq backup`
- * does the same with the bytes that it writes. So both judge a backup alike.
+ * does the same with the bytes that it writes. So both validate a backup in the same way.
  */
 import { createHash, type Hash } from 'node:crypto'
 import { decodeMembership, type LogIndex, type Membership } from '../../raft/index.ts'
@@ -16,9 +16,9 @@ export interface BackupContents {
   readonly facts: BackupFacts
   /** The membership of the former cluster. */
   readonly membership: Membership
-  /** Has taken in the checksums of all records. */
+  /** Covers the checksums of all records. */
   readonly hash: Hash
-  /** Undefined if the cluster followed a machine version that this program does not know. */
+  /** Undefined if the cluster used a machine version that this release does not support. */
   readonly state: BackupState | undefined
 }
 

@@ -4,8 +4,8 @@
  *     head     "meshmqBK" | u32 format
  *     record   u32 checksum | u32 bytes of the body | u32 type | body
  *
- * The checksum covers all that follows it in the record, and begins with the number of the record. So a record that is
- * damaged, missing or in another place is found. The last record says that the file is whole.
+ * The checksum covers all that follows it in the record, and is seeded with the record's number. So a record that is
+ * damaged, missing or out of order is detected. The last record marks the file as complete.
  */
 import { crc32 } from 'node:zlib'
 import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
@@ -17,23 +17,23 @@ const MAGIC = Buffer.from('meshmqBK')
 const ENTRY_HEAD_BYTES = 17
 
 export const RecordType = {
-  /** What the backup is: `BackupFacts` in JSON. The first record. */
+  /** The backup's metadata: `BackupInfo` in JSON. The first record. */
   facts: 1,
-  /** A chunk of the checkpoint. They are in their order. */
+  /** A chunk of the checkpoint. Chunks are in order. */
   chunk: 2,
-  /** A log entry with bodies of messages: u8 type, f64 index, f64 term, data. Indexes rise. */
+  /** A log entry with bodies of messages: u8 type, f64 index, f64 term, data. Indexes increase. */
   entry: 3,
-  /** The end of a whole file. It has no body. */
+  /** The end of a complete file. It has no body. */
   end: 4,
 } as const
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
-/** What the first record says. */
+/** The content of the first record. */
 export interface BackupFacts {
   /** Of the checkpoint: the state of the cluster right after this log entry. */
   readonly index: number
   readonly term: number
-  /** The membership that was in force, in base64. */
+  /** The active membership, in base64. */
   readonly membership: string
   readonly chunks: number
   /** Wall clock, milliseconds. */
@@ -60,7 +60,7 @@ export function encodeHead(): Uint8Array {
   return head
 }
 
-/** Returns the format of the file; undefined if it is no backup. */
+/** Returns the format of the file; undefined if it is not a backup. */
 export function readHead(head: Buffer): number | undefined {
   return head.length === HEAD_BYTES && head.subarray(0, MAGIC.length).equals(MAGIC)
     ? head.readUInt32LE(MAGIC.length)
@@ -80,7 +80,7 @@ export function encodeRecordHead(number: number, type: RecordType, body: readonl
   return head
 }
 
-/** `head` is the first part of the record. Returns whether the record is whole and has this number. */
+/** `head` is the first part of the record. Returns whether the record is intact and has this number. */
 export function isWhole(number: number, head: Buffer, body: Uint8Array): boolean {
   return head.readUInt32LE(0) === crc32(body, crc32(head.subarray(4), number))
 }

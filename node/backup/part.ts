@@ -1,7 +1,7 @@
 /** A part of a backup: records that are sent or written together. */
 import { encodeRecordHead, type RecordType } from './format.ts'
 
-/** A part ends behind the record that passes this size. With the largest record they fit into a frame. */
+/** A part ends after the record that exceeds this size. Even with the largest record it fits into a frame. */
 const PART_BYTES = 1536 * 1024
 
 export class Part {

@@ -12,7 +12,7 @@ import {
 /** No node writes a longer record, bytes. */
 const BODY_BYTES_MAX = 2 ** 30
 
-/** The file is no whole backup. Nothing of it was restored. */
+/** The file is not a complete, intact backup. Nothing of it was restored. */
 export class BackupFileError extends Error {
   override readonly name = 'BackupFileError'
   readonly code: 'DamagedBackup' | 'UnknownFormat'
@@ -24,7 +24,7 @@ export class BackupFileError extends Error {
 }
 
 export interface BackupStream {
-  /** What errors call the backup. */
+  /** The name of the backup in error messages. */
   readonly name: string
   /** The bytes, in parts of any size. A part must not change later. */
   readonly parts: AsyncIterable<Uint8Array>

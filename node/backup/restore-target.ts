@@ -1,10 +1,10 @@
 /**
- * The directory that a restore fills. It may be a mount point or a link, and somebody has chosen its owner and mode. So
- * it is filled in place and never replaced.
+ * The directory that a restore fills. It may be a mount point or a link, with an owner and mode that an operator chose.
+ * So it is filled in place and never replaced.
  *
- * While the restore is under way, the directory has the folder `restoring`. No node starts on it then (open-storage.ts).
- * That folder is a store: its lock keeps a second restore out, and its one key says that the other files are the
- * remains of a restore, which the next attempt may delete.
+ * While the restore is in progress, the directory has the folder `restoring`. No node starts on it then
+ * (open-storage.ts). That folder is a store: its lock keeps a second restore out, and its one key marks the other files
+ * as the remains of a restore, which the next attempt may delete.
  */
 import { lchown, readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ import { RESTORING, type StorageOptions } from '../storage/open-storage.ts'
 
 const BEGUN = 'begun'
 const NAMES_SHOWN_MAX = 5
-/** What a restore makes. */
+/** The files and folders that a restore creates. */
 const PARTS = ['boot', 'boot.new', 'store', 'wal']
 
 /**
@@ -32,7 +32,7 @@ export async function fillDirectory<T>(
   const removeParts = () => Promise.all(PARTS.map((name) => rm(join(dataDir, name), { recursive: true, force: true })))
   const release = async () => {
     await files.syncDirectory(dataDir)
-    // If the disk is full, this write fails. The key goes with the folder then.
+    // If the disk is full, this write fails. The key is then deleted with the folder.
     await lock.write({ deletes: [BEGUN] }).catch(() => {})
     await rm(scratch, { recursive: true, force: true })
     await files.syncDirectory(dataDir)
@@ -65,7 +65,7 @@ function namesIn(directory: string): Promise<string[] | undefined> {
   })
 }
 
-/** File systems and tools leave folders and hidden files in an empty volume. `lost-…` holds data that was set aside. */
+/** File systems and tools leave folders and hidden files in an empty volume. `lost-…` holds quarantined data. */
 function checkEmpty(dataDir: string, names: readonly string[]): void {
   const others = names.filter((name) => name !== RESTORING && !/^(\.|lost\+found$|lost-)/.test(name)).sort()
   if (others.length === 0) return

@@ -1,12 +1,12 @@
 /**
- * Makes the data directory of one member of a new cluster from a backup. All members are made from the same file with the
- * same options, and derive the same state, cluster id and membership. So they need not talk to each other.
+ * Makes the data directory of one member of a new cluster from a backup. All members are made from the same file with
+ * the same options, and derive the same state, cluster id and membership. So they need no coordination.
  *
  * - The whole file is checked before the node's files are written. No node starts on them before they are complete.
- * - The former clients are gone, so their sessions end in good order: messages that they held are back in their queues.
- * - Message ids stay as they were, and new ones never repeat them: the log goes on far above the backup's index.
+ * - The former clients are gone, so their sessions end gracefully: messages that they held are back in their queues.
+ * - Message ids stay as they were, and new ones never repeat them: the log continues far above the backup's index.
  * - Each directory begins in doubt (docs/internals/RAFT.md). So the first election needs all members, and a member that
- *   is restored once more later cannot make the others forget anything.
+ *   is restored again later cannot make the others lose data.
  */
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
@@ -56,7 +56,7 @@ export interface RestoreReport {
   readonly missingEntries?: number
 }
 
-/** What all members have in common. */
+/** The initial state, which all members share. */
 interface Beginning extends BackupState {
   readonly facts: BackupFacts
   readonly clusterId: string
@@ -97,8 +97,9 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
 }
 
 /**
- * A restore reads the backup twice, since the files of a member name its incarnation, which follows from the whole backup.
- * So a stream is first copied into the folder `scratch`. The file stays open, because the next backup may take its name.
+ * A restore reads the backup twice, since the files of a member name its incarnation, which is derived from the whole
+ * backup. So a stream is first copied into the folder `scratch`. The file stays open, because the next backup may
+ * overwrite its path.
  */
 async function openBackup(source: RestoreOptions['file'], scratch: string): Promise<OpenBackup> {
   const isPath = typeof source === 'string'
@@ -125,7 +126,8 @@ async function readBeginning(stream: BackupStream, { cluster, id, group }: Resto
   }
   const { machine } = state
   const index = machine.appliedIndex
-  // Release 0.2.0 restores the same file without some of these queues. Its members must not pass for members of this cluster.
+  // Release 0.2.0 restores the same file without some of these queues. Its members must not be mistaken for members of
+  // this cluster.
   if (machine.queueNames().some((name) => !machine.queueFigures(name)!.durable)) hash.update('auto-delete queues')
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
   const origin = hash.update(JSON.stringify(members)).digest()

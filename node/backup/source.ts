@@ -1,9 +1,9 @@
 /**
- * Gives a backup of the running cluster, part by part: a checkpoint that has everything that was confirmed before the
- * backup began, and the bodies of its messages. The node works on meanwhile. It keeps that checkpoint with its bodies until
- * PIN_MS after the last question.
+ * Serves a backup of the running cluster, part by part: a checkpoint that has everything that was confirmed before the
+ * backup began, and the bodies of its messages. The node keeps serving meanwhile. It keeps that checkpoint with its
+ * bodies until PIN_MS after the last query.
  *
- * The answer to a question depends on the question alone. So the client may ask again after a lost connection.
+ * An answer depends only on its query, so the client may retry after a lost connection.
  */
 import type { Clock, LogIndex } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -16,11 +16,11 @@ import type { Machine } from '../machine/index.ts'
 import { encodeEntryBody, encodeHead, encodeRecordHead, factsOf, RecordType } from './format.ts'
 import { Part } from './part.ts'
 
-/** How long the checkpoint outlives the last question, milliseconds. */
+/** How long the checkpoint outlives the last query, milliseconds. */
 const PIN_MS = 60_000
 /** Queues of one answer with definitions. */
 const QUEUES_MAX = 1_000
-/** An answer is due after this time, even if there is nothing to tell yet, milliseconds. */
+/** An answer is due after this time, even if there is no data yet, milliseconds. */
 const ANSWER_MS = 2_000
 
 export interface BackupSourceOptions {
@@ -32,7 +32,7 @@ export interface BackupSourceOptions {
   readonly entries: Pick<HeldEntries, 'readHeld' | 'missing'>
   readonly checkpointer: {
     readonly inForce: InForce
-    /** Resolves when a checkpoint is in force that has this entry. */
+    /** Resolves when a durable checkpoint covers this entry. */
     reach(index: LogIndex): Promise<void>
   }
   readonly appliedIndex: () => LogIndex
@@ -68,13 +68,13 @@ export class BackupSource {
     this.#pins.clear()
   }
 
-  /** Returns what is set up, without messages. */
+  /** Returns a page of the definitions, without messages. */
   definitions(user: User, after: string): Definitions {
     this.#options.access.require(user, 'admin')
     return this.#options.machine.definitions(after, QUEUES_MAX)
   }
 
-  /** Returns the next part of the file. Without a place: the first one. Rejects with MeshError. */
+  /** Returns the next part of the file. Without `place`: the first one. Rejects with MeshError. */
   async part(user: User, place: BackupPlace = { index: this.#options.appliedIndex() }): Promise<BackupPart> {
     this.#options.access.require(user, 'admin')
     if (place.record === undefined) return this.#begin(place.index)
@@ -88,7 +88,7 @@ export class BackupSource {
     return this.#entries(pin, { ...place, record: place.record, entry: entry ?? 0 })
   }
 
-  /** Makes a checkpoint that reaches `index`. That may take longer than a question may. */
+  /** Makes a checkpoint that covers `index`. That may take longer than one query is allowed to. */
   async #begin(index: LogIndex): Promise<BackupPart> {
     const { checkpointer, clock, release, wallNow } = this.#options
     const isMade = await Promise.race([

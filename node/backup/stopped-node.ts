@@ -1,5 +1,5 @@
 /**
- * Makes a backup from the storage of a node that does not run: its checkpoint, with its log applied to it.
+ * Makes a backup from the storage of a stopped node: its checkpoint, with its log applied to it.
  *
  * The whole log is applied, also the entries that this node does not know to be committed. The other nodes may have
  * committed them, and a client may have its confirmation. If they have not, applying them is like a late commit.
@@ -21,7 +21,7 @@ export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'gr
   readonly release: string
 }
 
-/** Gives the bytes of the backup. Entries that the storage has lost are left out. */
+/** Yields the bytes of the backup. Entries that the storage has lost are left out. */
 export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenerator<Uint8Array, void> {
   const { group, release, storage, wallNow } = options
   const { machine, mark } = await replay(options)

@@ -1,5 +1,6 @@
 /**
- * The production clock: Node's monotonic timer behind Raft's clock port. All of a node but its sockets runs on this port.
+ * The production clock: Node's monotonic timer behind Raft's clock port. Every part of a node except its sockets uses
+ * this port.
  *
  * The wall clock is not used here. It only gives the timestamps of messages and the first value of boot ids; server.ts passes it on.
  */
@@ -12,17 +13,14 @@ export const systemClock: Clock = {
     const timer = setTimeout(callback, ms)
     return () => clearTimeout(timer)
   },
-  // The check phase follows the poll phase. So everything that sockets and disk had ready in this turn is gathered first.
+  // The check phase follows the poll phase, so all I/O events of this event-loop turn are handled before the callback.
   defer: (callback) => void setImmediate(callback),
 }
 
-/**
- * Node's `process.nextTick`. Fake timers of a test runner may replace that function while a node runs in the test, and
- * the node has to go on.
- */
+/** The original `process.nextTick`, so that a node in a test keeps running when fake timers replace that function. */
 export const { nextTick } = process
 
-/** A clock whose timers do not keep the process alive, for code that only watches. */
+/** A clock whose timers do not keep the process alive, for monitoring code. */
 export const backgroundClock: Clock = {
   ...systemClock,
   setTimer(ms, callback) {
@@ -31,19 +29,18 @@ export const backgroundClock: Clock = {
   },
 }
 
-/** What a virtual clock, which a test moves, adds to a clock. Every other clock fits this type too. */
+/** A clock with the extensions of the virtual clock of tests. Every other clock satisfies this type too. */
 export interface NodeClock extends Clock {
   /** A virtual clock may postpone a `periodic` timer while nothing else happens. */
   setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void
-  /** True: a pause that only limits the load of the node would make a test wait for no reason. */
+  /** True for a virtual clock. Delays that only limit the node's load are skipped then. */
   readonly isVirtual?: boolean
 }
 
 /**
- * Calls back every `ms` until the returned function is called. If a stall made it miss several calls, it calls back once.
+ * Calls back every `ms` until the returned function is called. Calls missed during a stall are merged into one.
  *
- * The calls come at whole multiples of `ms`, so that all who want to be called each second share one wake-up of the
- * process. An idle node would otherwise wake up for each of them.
+ * Calls are aligned to multiples of `ms`, so that periodic tasks share one wake-up of an idle process.
  */
 export function every(clock: NodeClock, ms: number, callback: () => void): () => void {
   const untilNext = () => {
@@ -59,7 +56,7 @@ export function every(clock: NodeClock, ms: number, callback: () => void): () =>
   return () => cancel()
 }
 
-/** Passes a call on, unless it passed one on within the last `ms`. This is for log lines that would come again and again. */
+/** Throttles `callback` to one call per `ms` and drops the others. Used for log lines that would repeat. */
 export function atMostEvery<T extends unknown[]>(
   clock: Clock,
   ms: number,

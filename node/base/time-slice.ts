@@ -1,10 +1,10 @@
-/** Goes through long lists a slice at a time, so that the event loop does other work in between. */
+/** Splits long work into time slices, so that the event loop can run other work in between. */
 import type { Clock } from '../../raft/index.ts'
 
-/** A slice of queues takes less than a millisecond. */
+/** Items per slice. This many queues take less than a millisecond. */
 const SLICE = 500
 
-/** Resolves when the event loop has done what waits for it now. */
+/** Resolves after the event loop has handled its pending events. */
 export function nextTurn(clock: Pick<Clock, 'defer'>): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve))
 }
@@ -24,12 +24,12 @@ export async function inSlices<T>(
   }
 }
 
-/** How long work in the background may hold up a node at a time, milliseconds. */
+/** How long background work may block the event loop at a time, milliseconds. */
 export const SLICE_MS = 3
 
 /**
- * Bounds work in the background by time. A number of rows is no bound: code that runs once in some seconds is often not
- * compiled, and a busy machine is several times slower than an idle one.
+ * Limits background work by time. A row count would not limit it: code that runs only every few seconds is often not
+ * JIT-compiled, and a busy machine is several times slower than an idle one.
  */
 export class TimeSlice {
   readonly #clock: Pick<Clock, 'now'>
@@ -40,12 +40,12 @@ export class TimeSlice {
     this.begin()
   }
 
-  /** Whether the work must pause until a later turn. */
+  /** Whether the work must yield to the event loop. */
   get isOver(): boolean {
     return this.#clock.now() >= this.#endMs
   }
 
-  /** Begins the next slice, after the pause. */
+  /** Begins the next slice, after yielding. */
   begin(): void {
     this.#endMs = this.#clock.now() + SLICE_MS
   }

@@ -1,6 +1,6 @@
 /**
- * Fetches entries by index from one peer after the other, and keeps them beside the log. Committed entries are the same
- * everywhere, so any peer that holds one may give it.
+ * Fetches entries by index from one peer after the other, and stores them as retained entries. Committed entries are
+ * the same everywhere, so any peer that holds one can serve it.
  *
  * Bounded: at most PULLS_MAX answers are in flight or being written, however many entries are wanted.
  */
@@ -10,7 +10,7 @@ import type { Entry, LogIndex } from './ports.ts'
 
 const PULLS_MAX = 3
 
-/** A peer that leaves a question unanswered this many times is skipped for the rest of the round. */
+/** A peer that leaves a query unanswered this many times is skipped for the rest of the round. */
 const TRIES_MAX = 3
 
 export interface BodyFetcherOptions {
@@ -27,8 +27,8 @@ export class BodyFetcher {
   }
 
   /**
-   * Runs one round: asks the peers in turn for the entries that are still wanted. Resolves with the indexes that no
-   * peer gave. Rejects when the disk fails.
+   * Runs one round: queries each peer for the entries that are still wanted. Resolves with the indexes that no peer
+   * returned. Rejects when the disk fails.
    */
   async fetch(wanted: Iterable<LogIndex>, peers: readonly string[], signal: AbortSignal): Promise<LogIndex[]> {
     let left = [...wanted].sort((a, b) => a - b)
@@ -65,7 +65,7 @@ export class BodyFetcher {
   }
 }
 
-/** Indexes that are still to be asked for, in order, in lists that each fit into one question. */
+/** The indexes that are still to be fetched, in order, in batches that each fit into one query. */
 class Batches {
   #lists: (readonly LogIndex[])[] = []
 

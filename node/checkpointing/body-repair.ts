@@ -1,24 +1,24 @@
 /**
  * Fetches bodies that this node has lost (a damaged sector, a missing file) from any peer, in the background. Consumers
- * that wait for a body are called back when it is here. Committed entries are the same everywhere, so any peer may give
- * them.
+ * that wait for a body are called back when it is here. Committed entries are the same everywhere, so any peer can
+ * serve them.
  *
- * Bounded by the number of entries that the checkpoint and the open deliveries refer to. The fetcher limits the number
- * of requests that are under way.
+ * Bounded by the number of entries that the checkpoint and the in-flight deliveries refer to. The fetcher limits the
+ * number of concurrent requests.
  */
 import type { BodyFetcher } from './body-fetcher.ts'
 import type { CheckpointingBasics, LogIndex } from './ports.ts'
 
-/** Pause between two rounds while bodies are still missing, milliseconds. */
+/** Backoff between two rounds while bodies are still missing, milliseconds. */
 const PAUSE_MS_MIN = 200
 const PAUSE_MS_MAX = 10_000
 
-/** Operators are told of a body that no peer has given for this long, milliseconds. */
+/** A body that no peer has returned for this long is reported to operators, milliseconds. */
 const LONG_MS = 10_000
 
 export interface BodyRepairOptions extends CheckpointingBasics {
   readonly bodies: BodyFetcher
-  /** Peers that can be asked now. */
+  /** The peers that are reachable now. */
   readonly peers: () => readonly string[]
 }
 
@@ -44,7 +44,7 @@ export class BodyRepair {
     return this.#wanted.size
   }
 
-  /** Bodies that were missing and are here again, since the process began. */
+  /** Bodies that were repaired since the process started. */
   get repaired(): number {
     return this.#repaired
   }
@@ -73,7 +73,7 @@ export class BodyRepair {
     this.#wake?.()
   }
 
-  /** Gives up the bodies that no message refers to any more. Their waiters are called, and look again. */
+  /** Stops fetching bodies that no message refers to any more. Their waiters are called, and repeat their lookup. */
   forget(isObsolete: (index: LogIndex) => boolean): void {
     for (const [index, { waiters }] of [...this.#wanted]) {
       if (!isObsolete(index)) continue
@@ -107,7 +107,7 @@ export class BodyRepair {
       await this.#pause(pauseMs)
       pauseMs = repaired.length > 0 ? PAUSE_MS_MIN : Math.min(2 * pauseMs, PAUSE_MS_MAX)
     }
-    // In the same turn as the loop's last check, so that nothing is added between the two.
+    // Synchronous with the loop's last check, so that nothing is added between the two.
     this.#running = false
   }
 

@@ -1,15 +1,15 @@
 /**
- * Makes the node's own checkpoints, and drops the log that they make unnecessary. When enough of the log was applied
- * since the last checkpoint, the machine's state is captured. It is encoded in slices of time while the machine goes on.
- * It is written beside the old checkpoint, which it replaces in one synced step (paper §7).
+ * Makes the node's own checkpoints (snapshots), and drops the log that they make unnecessary. When enough of the log
+ * was applied since the last checkpoint, the machine's state is captured. It is encoded in time slices while the
+ * machine continues. It is written beside the old checkpoint, which it replaces in one synced step (paper §7).
  *
  * Invariants:
  * 1. One checkpoint is made at a time, and none while an install is written.
  * 2. A checkpoint is never ahead of the log that is synced here. Otherwise a crash would leave a node that has a state,
- *    but not the promises that belong to it.
- * 3. The log keeps what a peer may still ask for: the entries that followers lack, within a bound in bytes, and all
+ *    but not the term and log entries that belong to it.
+ * 3. The log keeps what a peer may still need: the entries that followers lack, within a bound in bytes, and all
  *    entries above a mark that is being installed somewhere (trap 28). While the disk is nearly full, nothing is kept
- *    for peers that do not answer.
+ *    for peers that do not respond.
  */
 import { invariant, type RaftStatus } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
@@ -29,14 +29,14 @@ import type {
 import { TrailingLog } from './trailing-log.ts'
 
 /**
- * Bytes of log below a checkpoint that stay even if no follower lacks them. So a peer that was away for a moment needs
- * no install.
+ * Bytes of log below a checkpoint that stay even if no follower lacks them, so that a briefly absent peer needs no
+ * install.
  */
 const TRAILING_BYTES = 16 * 1024 * 1024
 
 /**
  * Limit of the log above a mark that a peer installs: this many times what is kept for followers, and at least
- * PINNED_BYTES_MIN. A peer that takes longer begins once more, with the bodies that it has by then. So the disk use
+ * PINNED_BYTES_MIN. A peer that takes longer restarts its install, and keeps the bodies that it has. So the disk use
  * stays bounded.
  */
 const PINNED_FACTOR_MAX = 4
@@ -46,38 +46,38 @@ const PINNED_BYTES_MIN = 64 * 1024 * 1024
 const SYNC_LOOK_MS = 10
 
 /**
- * A checkpoint of at most this size, bytes, is quick to write. So one is made before a stop, and now and then when
- * little happens.
+ * A checkpoint of at most this size, bytes, is quick to write. So one is made before a stop, and periodically under low
+ * traffic.
  */
 const CHEAP_BYTES_MAX = 16 * 1024 * 1024
 
 /**
- * How often to make a checkpoint when little happens, milliseconds. Acks are a small log, but consumed messages take up
- * the disk until the next checkpoint.
+ * Checkpoint interval under low traffic, milliseconds. Acks add little log, but consumed messages occupy the disk until
+ * the next checkpoint.
  */
 const QUIET_MS = 60_000
 
 /**
- * How often to free space while the disk is nearly full, milliseconds. No log comes then that would make a checkpoint
- * due.
+ * How often to free space while the disk is nearly full, milliseconds. The log hardly grows then, so no checkpoint
+ * would become due.
  */
 const SHORT_OF_ROOM_MS = 5_000
 
 /**
  * The inverse of the golden ratio. Few of its multiples are near a whole number, so the checkpoints of two nodes rarely
- * meet, even after several crashes.
+ * coincide, even after several crashes.
  */
 const SHARE_OFFSET = 0.618
 
 export interface CheckpointerOptions extends CheckpointingBasics {
   readonly group: GroupId
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'begin'>
-  /** Entries that the checkpoint found at the start refers to. Without meaning when there was none. */
+  /** Entries that the checkpoint found at startup refers to. Ignored if there was none. */
   readonly references: LiveEntries
   readonly machine: { checkpoint(): MachineCheckpoint }
   readonly driver: {
     status(): Pick<RaftStatus, 'appliedIndex' | 'persistedIndex' | 'firstIndex'> & {
-      /** What a leader knows of its peers; empty on other nodes. */
+      /** The leader's replication state of its peers; empty on other nodes. */
       readonly peers: readonly { readonly matchIndex: LogIndex; readonly mode: string }[]
     }
     mark(index: LogIndex): SnapshotMark
@@ -85,7 +85,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
     compact(throughIndex: LogIndex): void
   }
   readonly compact: (plan: CompactionPlan) => Promise<unknown>
-  /** Entries and log that are needed by peers which install now. */
+  /** The entries and the log that ongoing installs of peers need. */
   readonly pins: { pinned(): LiveEntries[]; logFloor(): LogIndex | undefined }
   /** How much log must be applied at least before the next checkpoint is due, bytes. */
   readonly checkpointBytes: number
@@ -96,7 +96,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   readonly firstShare?: number
   /** How much log is kept at most for followers that lack it, bytes. */
   readonly trailingLogBytesMax: number
-  /** Called when another checkpoint of this node's own is in force. */
+  /** Called when a new local checkpoint is durable. */
   readonly onMade: () => void
 }
 
@@ -132,20 +132,20 @@ export class Checkpointer {
   /** Log bytes applied since the mark of the last checkpoint. */
   #bytes = 0
   #dueBytes: number
-  /** Whether the last checkpoint was made because enough log had come. Then the node keeps its distance from the others. */
+  /** Whether the last checkpoint was triggered by log growth. The node then stays staggered against the others. */
   #isBusy = false
   /** The current checkpoint is damaged, so even one at the same index is better. */
   #isUseless = false
   #running: Promise<void> | undefined
-  /** A compaction that has yet to begin. `keepsLog`: it does not shorten the log. */
+  /** A pending compaction. `keepsLog`: it does not shorten the log. */
   #uncompacted: { readonly keepsLog: boolean } | undefined
   #isCompacting = false
   #isStopped = false
-  /** How many callers want this class to hold still, for an install or a stop (invariant 1). */
+  /** How many callers have suspended checkpoints, for an install or a stop (invariant 1). */
   #suspensions = 0
   /** When the last checkpoint was begun. */
   #startedMs = Number.NEGATIVE_INFINITY
-  /** When `makeRoom` was last called, and when space was last freed because of that. */
+  /** When `reclaimSpace` was last called, and when it last freed space. */
   #shortMs = Number.NEGATIVE_INFINITY
   #roomMs = Number.NEGATIVE_INFINITY
   #endLooks: (() => void) | undefined
@@ -169,7 +169,7 @@ export class Checkpointer {
     return this.#inForce
   }
 
-  /** Entries that the checkpoint in force refers to. */
+  /** Entries that the durable checkpoint refers to. */
   get references(): LiveEntries {
     return this.#inForce.references
   }
@@ -187,28 +187,28 @@ export class Checkpointer {
     // It is not known yet how much log there is, and which peers lack it.
     if (this.#inForce.mark !== undefined) this.#compact({ keepsLog: true })
     this.#endLooks = every(this.#options.clock, QUIET_MS, () => {
-      // This timer may fire on all nodes at the same time. So a busy node waits until enough log has come.
+      // This timer may fire on all nodes at the same time. So a busy node waits until enough log has accumulated.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
       if (this.#bytes > 0 && this.#isCheap && !hasRecent) this.#start()
     })
   }
 
-  /** Called again and again while the disk is nearly full: a new checkpoint may let much of the log go. */
+  /** Called repeatedly while the disk is nearly full: a new checkpoint may free much of the log. */
   makeRoom(): void {
     const nowMs = this.#options.clock.now()
     this.#shortMs = nowMs
     if (nowMs - Math.max(this.#startedMs, this.#roomMs) < SHORT_OF_ROOM_MS) return
     this.#roomMs = nowMs
     if (this.#bytes > 0 && this.#suspensions === 0) this.#start()
-    // There is nothing new to write, or it cannot be written now. But the log that was kept for others can go.
+    // There is nothing new to write, or it cannot be written now. But the log that was kept for peers can be dropped.
     else if (this.#inForce.mark !== undefined) this.#compact({ keepsLog: false })
   }
 
-  /** Resolves when a checkpoint is in force that has this entry, which must be applied. */
+  /** Resolves when a durable checkpoint covers this entry, which must be applied. */
   async reach(index: LogIndex): Promise<void> {
     while ((this.#inForce.mark?.index ?? 0) < index && !this.#isStopped) {
       this.#start()
-      // It may be one that was begun before, or none while an install is written.
+      // The running checkpoint may be older than `index`, and none runs while an install is written.
       await (this.#running ?? new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_LOOK_MS, resolve)))
     }
   }
@@ -233,14 +233,14 @@ export class Checkpointer {
     }
   }
 
-  /** For an orderly stop: makes a last checkpoint, if that is quick, so that the next start has little to apply. */
+  /** For a graceful stop: makes a last checkpoint, if that is quick, so that the next start has little to apply. */
   async finish(): Promise<void> {
     if (this.#bytes > 0 && this.#isCheap) this.#start()
     await this.#running
     this.stop()
   }
 
-  /** Begins nothing more, and abandons what is under way. */
+  /** Starts no more work, and abandons the checkpoint in progress. */
   stop(): void {
     this.#isStopped = true
     this.#suspensions++
@@ -257,7 +257,7 @@ export class Checkpointer {
   }
 
   /**
-   * Called when the adopted checkpoint is in force and the log begins after it. Nothing else of the old log is needed.
+   * Called when the adopted checkpoint is active and the log begins after it. Nothing else of the old log is needed.
    */
   installed(): void {
     this.#trailing.clear()
@@ -276,8 +276,8 @@ export class Checkpointer {
 
   #nextDue(): number {
     if (this.#isUseless) return 0
-    // A large state is written again only after as much log has come as the state takes itself. So checkpoints are at
-    // most half of all writing.
+    // A large state is written again only after the log has grown by the state's size. So checkpoints are at most half
+    // of all writing.
     const { checkpointBytes, checkpoints, firstShare = 1 } = this.#options
     return (this.#isBusy ? 1 : firstShare) * Math.max(checkpointBytes, checkpoints.current?.bytes ?? 0)
   }
@@ -296,7 +296,8 @@ export class Checkpointer {
   }
 
   /**
-   * Resolves in a turn of its own. Between the entries of one turn, the machine and the driver may be one entry apart.
+   * Resolves in a later event-loop turn. While a batch of entries is applied, the machine and the driver may be one
+   * entry apart.
    */
   #turn(): Promise<void> {
     return nextTurn(this.#options.clock)
@@ -314,7 +315,7 @@ export class Checkpointer {
     const captured = machine.checkpoint()
     this.#isBusy = this.#bytes >= this.#dueBytes
     this.#bytes = 0
-    // Entries that are applied from here on count for the next checkpoint, whatever becomes of this one.
+    // Entries that are applied from here on count for the next checkpoint, even if this one is abandoned.
     this.#dueBytes = this.#nextDue()
     const info = await this.#write(mark, captured)
     if (info === undefined) return
@@ -350,8 +351,8 @@ export class Checkpointer {
   }
 
   /**
-   * Begins a compaction. It may take long, since it is paced. Meanwhile only the compaction for the newest checkpoint
-   * waits.
+   * Starts a compaction. It is throttled and may take long. Meanwhile only the compaction for the newest checkpoint is
+   * queued.
    */
   #compact(wanted: { readonly keepsLog: boolean }): void {
     this.#uncompacted = wanted
@@ -398,8 +399,8 @@ export class Checkpointer {
     const { appliedIndex, firstIndex, peers, persistedIndex } = driver.status()
     // An installed checkpoint may be ahead of the log, when the log caught up by itself at the last moment.
     const behind = Math.min(mark.index, appliedIndex, persistedIndex) + 1
-    // A peer that gets an install has no claim on the log below it. While room is needed, neither has a peer that does
-    // not answer.
+    // No log is kept for a peer that gets an install. While the disk is nearly full, none is kept for an unresponsive
+    // peer either.
     const claimants = peers.filter(({ mode }) => mode === 'replicate' || (mode === 'probe' && !this.#isShort))
     const claims = claimants.map(({ matchIndex }) => matchIndex + 1)
     const forNobody = this.#isShort ? behind : (this.#trailing.startOf(TRAILING_BYTES) ?? behind)

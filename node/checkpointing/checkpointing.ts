@@ -1,9 +1,9 @@
 /**
- * Connects all of a node's work around checkpoints: it makes its own, gives them to peers and installs theirs, repairs
- * bodies, and reads entries wherever they are held. The group reports applied entries and leaders; the mesh brings
- * questions and answers.
+ * Coordinates a node's checkpoint (snapshot) work: it makes checkpoints, serves them to peers and installs theirs,
+ * repairs bodies, and reads entries wherever they are stored. The group reports applied entries and leaders; the mesh
+ * delivers fetch requests and responses.
  *
- * raft/ decides when an install is due, and queue/ what is in a state.
+ * raft/ decides when an install is due, and node/machine/ what is in a state.
  */
 import type { RaftDriver, SnapshotMark } from '../../raft/index.ts'
 import type { EntrySource } from '../group/body-reader.ts'
@@ -27,9 +27,9 @@ export interface CheckpointingOptions
   readonly log: HeldEntries
   readonly machine: Machine
   readonly driver: RaftDriver
-  /** Replaces the machine's state and everything that follows from it. */
+  /** Replaces the machine's state and everything that is derived from it. */
   readonly restore: (mark: SnapshotMark, restored: RestoredState) => void
-  /** Entries that the checkpoint found at the start refers to. */
+  /** Entries that the checkpoint found at startup refers to. */
   readonly references: LiveEntries | undefined
   /** Ids of the nodes whose addresses this one has. */
   readonly peers: readonly string[]
@@ -43,7 +43,7 @@ export interface CheckpointingOptions
 }
 
 export interface CheckpointingStatus {
-  /** Size of the checkpoint in force. */
+  /** Size of the current checkpoint. */
   readonly bytes: number
   /** Checkpoints that this process has made, and that it has installed. */
   readonly made: number
@@ -58,7 +58,7 @@ export interface CheckpointingStatus {
 }
 
 export class Checkpointing implements CheckpointKeeper, FetchInbox {
-  /** Entries for deliveries: from memory, from the log, from those kept beside it, or from a peer. */
+  /** Entries for deliveries: from memory, from the log, from the retained entries, or from a peer. */
   readonly entries: EntrySource
   readonly #options: CheckpointingOptions
   readonly #client: FetchClient
@@ -66,7 +66,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   readonly #checkpointer: Checkpointer
   readonly #installer: Installer
   readonly #repair: BodyRepair
-  /** Tells which entries backups need. */
+  /** Returns the entries that backups need. */
   #pinnedByBackups: () => readonly LiveEntries[] = () => []
 
   constructor(options: CheckpointingOptions) {
@@ -118,7 +118,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     }
   }
 
-  /** Compactions keep the entries that `pinned` tells, too. */
+  /** Makes compactions keep the entries that `pinned` returns, too. */
   keepForBackups(pinned: () => readonly LiveEntries[]): void {
     this.#pinnedByBackups = pinned
   }
@@ -189,13 +189,13 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     this.#checkpointer.makeRoom()
   }
 
-  /** For an orderly stop, while the node still runs. */
+  /** For a graceful stop, while the node still runs. */
   async finish(): Promise<void> {
     await this.#installer.stop()
     await this.#checkpointer.finish()
   }
 
-  /** Begins nothing more. What is under way ends soon. */
+  /** Starts no more work. Work in progress ends soon. */
   stop(): void {
     this.#checkpointer.stop()
     void this.#installer.stop()
@@ -206,7 +206,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   async #repairMissing(): Promise<void> {
     const { driver, log, logger } = this.#options
     const missing = await log.missing(this.#checkpointer.references, driver.status().commitIndex)
-    // Another checkpoint may have taken its place meanwhile.
+    // Another checkpoint may have replaced it meanwhile.
     const wanted = missing.filter((index) => !this.#isObsolete(index))
     if (wanted.length === 0) return
     logger.error('bodies of messages are missing or damaged', { entries: wanted.length })
@@ -219,7 +219,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /**
-   * Entries that a compaction must keep beside the live ones: those that peers install from here, those that backups
+   * Entries that a compaction must keep besides the live ones: those that peers install from here, those that backups
    * need, and those that this node installs.
    */
   #pinned(): LiveEntries[] {
@@ -232,16 +232,15 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   #recover(index: LogIndex, done: (isHeld: boolean) => void): void {
     if (this.#isObsolete(index)) return done(false)
     if (!this.#options.isAlone()) return this.#repair.want(index, () => done(true))
-    // Nobody else ever had this entry. The queue goes on without it, and its message comes up again at each visibility
+    // No other node ever had this entry. The queue continues without it, and its message is retried at each visibility
     // timeout.
     this.#repair.want(index)
     done(false)
   }
 
   /**
-   * Whether no message refers to this entry any more, so that it may be gone. This is so when the checkpoint in force
-   * has passed the entry and does not refer to it. If a delivery still waits for the entry, it is not open in the
-   * machine either.
+   * Whether no message refers to this entry any more, so that it may be gone: the durable checkpoint covers the entry
+   * and does not refer to it. A delivery that still waits for the entry is no longer in flight in the machine.
    */
   #isObsolete(index: LogIndex): boolean {
     const { mark, references } = this.#checkpointer.inForce
@@ -249,7 +248,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 }
 
-/** Reads a checkpoint's chunks into a state, which `restore` then puts in force. */
+/** Reads a checkpoint's chunks into a state, which `restore` then activates. */
 class StagedReader {
   readonly #restore: (mark: SnapshotMark, restored: RestoredState) => void
   readonly #reader = new CheckpointReader()

@@ -1,12 +1,12 @@
 /**
- * Tells compactions which messages of an entry are needed: those that some checkpoint in use refers to. All others were
- * settled or dropped in the committed history.
+ * Determines for compactions which messages of an entry are needed: those that some checkpoint in use refers to. All
+ * others were settled or dropped in the committed history.
  */
 import { cutEntry, normalizeRuns, References, type Run } from '../machine/index.ts'
 import type { EntryCutter, LiveEntries, LogIndex } from './ports.ts'
 
 /**
- * Returns undefined if some checkpoint does not tell its messages. This is so until a node makes the first checkpoint
+ * Returns undefined if some checkpoint does not list its messages. This is so until a node makes the first checkpoint
  * of its own after a start or an install, and with machine version 3.
  */
 export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefined {
@@ -22,7 +22,7 @@ export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefin
   return {
     needed(index) {
       const needed = all.length === 1 ? all[0]!.count(index) : messages(index).reduce((sum, run) => sum + run[1], 0)
-      // 0: the log gave the entry up after these checkpoints were made.
+      // 0: the entry was compacted after these checkpoints were made.
       return needed === 0 ? undefined : needed
     },
     cut(entry) {

@@ -1,26 +1,26 @@
 /**
- * Asks peers for chunks and entries, and repeats each question until it is answered. The mesh may drop a question or
- * its answer, and a peer that has no room for an answer now says nothing.
+ * Requests chunks and entries from peers, and retries each query until it is answered. The mesh may drop a query or its
+ * answer, and a peer without capacity for an answer does not respond.
  *
- * A question gets one answer at most. What to ask for is decided in installer.ts and body-fetcher.ts.
+ * A query gets at most one answer. installer.ts and body-fetcher.ts decide what to fetch.
  */
 import type { Clock } from '../../raft/index.ts'
 import type { FetchAnswer, FetchQuestion, FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 
-/** A question without an answer is repeated after this time, milliseconds. */
+/** An unanswered query is resent after this time, milliseconds. */
 export const FETCH_RESEND_MS = 1_000
 
 export interface FetchClientOptions {
   readonly clock: Clock
   readonly random: () => number
-  /** Returns false when there is no way to that peer now. */
+  /** Returns false when no link to that peer is available. */
   readonly send: (to: string, request: FetchRequest) => boolean
 }
 
 interface OpenQuestion {
   readonly peer: string
   readonly what: FetchQuestion['what']
-  /** How often it was asked since the peer has answered anything. */
+  /** Attempts since the peer's last answer to any query. */
   tries: number
   readonly settle: (answer: FetchAnswer | undefined) => void
 }
@@ -29,8 +29,8 @@ export class FetchClient {
   readonly #options: FetchClientOptions
   readonly #open = new Map<number, OpenQuestion>()
   /**
-   * Begins at random, so that an answer to an earlier process of this node is not taken for an answer to this one (trap
-   * 10).
+   * Starts at a random value, so that an answer to an earlier process of this node is not mistaken for an answer to
+   * this one (trap 10).
    */
   #lastId: number
 
@@ -40,8 +40,8 @@ export class FetchClient {
   }
 
   /**
-   * Undefined when `signal` is aborted, or when `triesMax` attempts in a row got no answer. While the peer answers other
-   * questions, this answer may wait behind them: large bodies take long on a slow line.
+   * Undefined when `signal` is aborted, or when `triesMax` attempts in a row got no answer. While the peer answers
+   * other queries, this answer may wait behind them: large bodies take long on a slow link.
    */
   ask(
     peer: string,
@@ -73,7 +73,7 @@ export class FetchClient {
     })
   }
 
-  /** Takes an answer, if it comes from the peer that was asked. */
+  /** Accepts an answer if it comes from the peer that was queried. */
   onResponse(from: string, { id, answer }: FetchResponse): void {
     for (const each of this.#open.values()) if (each.peer === from) each.tries = 0
     const open = this.#open.get(id)

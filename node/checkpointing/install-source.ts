@@ -1,13 +1,13 @@
 /**
- * The giving side of installs and repairs: answers peers that ask for chunks of this node's checkpoint, or for
+ * The sending side of installs and repairs: serves peers' queries for chunks of this node's checkpoint, or for
  * committed entries.
  *
  * While a peer pulls a checkpoint, that checkpoint is pinned, with the bodies that it refers to and the log above its
- * mark. The pin ends PIN_MS after the peer's last question. Without it a newer checkpoint would make every install
- * begin again (trap 28). Bounded: there is one pin for each peer, and SERVES_MAX questions of a peer are answered at a
- * time. Further questions are dropped, since the peer asks again.
+ * mark. The pin ends PIN_MS after the peer's last query. Without it a newer checkpoint would make every install restart
+ * (trap 28). Bounded: there is one pin for each peer, and SERVES_MAX queries of a peer are answered at a time. Further
+ * queries are dropped, and the peer retries.
  *
- * An entry that is not applied here is never given: another leader's entry may still be committed in its place.
+ * An entry that is not applied here is never served: another leader's entry may still be committed in its place.
  */
 
 import { FETCH_BYTES_MAX, type FetchAnswer, type FetchQuestion, type FetchResponse } from '../peers/fetch-codec.ts'
@@ -22,10 +22,10 @@ import type {
   LogIndex,
 } from './ports.ts'
 
-/** How long a pin outlives the last question of its peer, milliseconds. */
+/** How long a pin outlives the last query of its peer, milliseconds. */
 export const PIN_MS = 15_000
 
-/** Questions of one peer that are answered at a time. */
+/** Queries of one peer that are answered at a time. */
 const SERVES_MAX = 4
 
 export interface InstallSourceOptions extends CheckpointingBasics {
@@ -34,9 +34,9 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   /** Entries that the current checkpoint refers to. */
   readonly references: () => LiveEntries
   readonly appliedIndex: () => LogIndex
-  /** Drops the answer when there is no way to the peer, or too much is on the way. The peer asks again. */
+  /** Drops the answer when there is no link to the peer, or its send buffer is full. The peer retries. */
   readonly send: (to: string, response: FetchResponse) => void
-  /** Called when a chunk of the current checkpoint is damaged, so that the checkpoint is of no use to anybody. */
+  /** Called when a chunk of the current checkpoint is damaged, which makes the checkpoint unusable. */
   readonly onDamaged: (error: Error) => void
 }
 
@@ -51,7 +51,7 @@ export class InstallSource {
   readonly #options: InstallSourceOptions
   /** By peer. */
   readonly #pins = new Map<string, Pin>()
-  /** Questions under way, by peer. */
+  /** Queries in progress, by peer. */
   readonly #serving = new Map<string, number>()
   #cancelTimer: (() => void) | undefined
 
@@ -59,12 +59,14 @@ export class InstallSource {
     this.#options = options
   }
 
-  /** Entries that a compaction must keep beside the live ones. */
+  /** Entries that a compaction must keep besides the live ones. */
   pinned(): LiveEntries[] {
     return [...new Set([...this.#pins.values()].map(({ references }) => references))]
   }
 
-  /** The log must not begin above this index. Otherwise the peers that install now could not go on from it. */
+  /**
+   * The log must not begin above this index. Otherwise the peers that install now could not continue from their marks.
+   */
   logFloor(): LogIndex | undefined {
     const marks = [...this.#pins.values()].map(({ info }) => info.mark.index + 1)
     return marks.length === 0 ? undefined : Math.min(...marks)

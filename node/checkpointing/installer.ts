@@ -1,11 +1,12 @@
 /**
- * The taking side of an install. This node's log ends before the leader's begins. So the node fetches the leader's
- * checkpoint with every body that it refers to, and goes on from the checkpoint's mark (paper §7).
+ * The receiving side of an install (InstallSnapshot). This node's log ends before the leader's begins. So the node
+ * fetches the leader's checkpoint with every body that it refers to, and continues from the checkpoint's mark (paper
+ * §7).
  *
- * The order of the steps matters. Bodies are kept and synced before the checkpoint becomes current, and only then does
- * the driver hear of it. From then on the answer to the leader, the match index and the right to campaign all mean that
+ * The order of the steps matters. Bodies are stored and synced before the checkpoint becomes current, and only then is
+ * the driver notified. From then on the answer to the leader, the match index and the right to campaign all mean that
  * everything is on this disk. A crash in between leaves the old checkpoint and log, or the new checkpoint, and then the
- * next start begins a new log after it. Bodies that were kept are not fetched again.
+ * next start begins a new log after it. Bodies that were stored are not fetched again.
  *
  * Bounded: PULLS_MAX chunks are in flight. The Raft core decides whether an install is needed.
  */
@@ -25,18 +26,18 @@ import type {
 
 const PULLS_MAX = 3
 
-/** A checkpoint that could not be fetched is not asked for again for this long, milliseconds. */
+/** A checkpoint that could not be fetched is not requested again for this long, milliseconds. */
 const RETRY_MS = 1_000
 
-/** A state that was read from chunks and is not in force yet. */
+/** A state that was read from chunks and is not active yet. */
 export interface StagedState {
   readonly references: LiveEntries
-  /** Puts this state in force, in place of the machine's present one. */
+  /** Replaces the machine's state with this one. */
   restore(mark: SnapshotMark): void
 }
 
 export interface StateReader {
-  /** Throws when the bytes are no part of a checkpoint. */
+  /** Throws when the bytes are not part of a checkpoint. */
   push(chunk: Uint8Array): void
   finish(): StagedState
 }
@@ -52,7 +53,7 @@ export interface InstallerOptions extends CheckpointingBasics {
     installed(mark: SnapshotMark, restore: () => void): boolean
   }
   readonly read: () => StateReader
-  /** Peers that may be asked for bodies that the leader lacks. */
+  /** Peers that may have bodies that the leader lacks. */
   readonly peers: () => readonly string[]
 }
 
@@ -66,7 +67,7 @@ interface Install {
 export class Installer {
   readonly #options: InstallerOptions
   #current: Install | undefined
-  /** Settles when the last install has let go of everything. */
+  /** Settles when the last install has released its resources. */
   #done: Promise<void> = Promise.resolve()
   /** The mark of a checkpoint that could not be fetched, and when it is worth another try. */
   #refused: { readonly index: number; readonly untilMs: number } | undefined
@@ -84,8 +85,8 @@ export class Installer {
   }
 
   /**
-   * Entries that the state being installed refers to. A compaction must keep them, though nothing in force needs them
-   * yet.
+   * Entries that the state being installed refers to. A compaction must keep them, though the active state does not
+   * need them.
    */
   get staged(): LiveEntries | undefined {
     return this.#staged
@@ -97,8 +98,8 @@ export class Installer {
   }
 
   /**
-   * Takes an offer of the leader, which has nothing else for this node and repeats the offer until it is installed. One
-   * install runs at a time: that of the leader's first offer.
+   * Handles an offer of the leader, which has nothing else for this node and repeats the offer until it is installed.
+   * One install runs at a time: that of the leader's first offer.
    */
   offer(offer: InstallOffer): void {
     if (this.#stopped) return
@@ -148,26 +149,25 @@ export class Installer {
         logger.info('an install was given up', { from: from.id, index: mark.index })
         return
       }
-      // This waits until the log has all terms that this node knows: the mark must not be durable before the term in
+      // Waits until the log has persisted this node's current term: the mark must not be durable before the term in
       // which it was committed.
       await entries.keep([])
       await writer.commit()
       checkpointer.adopt(staged.references)
-      // If the log has caught up by itself at the last moment, it goes on as it is, and the checkpoint serves the next
-      // start.
+      // If the log has caught up by itself at the last moment, it is kept, and the checkpoint serves the next start.
       if (!this.#options.driver.installed(mark, () => staged.restore(mark))) return
       this.#installed++
       logger.info('an install is done', { from: from.id, index: mark.index, references: staged.references.size })
       checkpointer.installed()
     } finally {
-      // Open questions would otherwise be repeated for ever, perhaps to a leader that is gone.
+      // Pending queries would otherwise be retried forever, perhaps to a leader that is gone.
       controller.abort()
       this.#staged = undefined
       resume()
     }
   }
 
-  /** Fetches the whole checkpoint with all its bodies, and stages it; undefined when it cannot be had. */
+  /** Fetches the whole checkpoint with all its bodies, and stages it; undefined if that fails. */
   async #fetch(install: Install, writer: CheckpointWriter): Promise<StagedState | undefined> {
     const { offer, controller } = install
     const reader = this.#options.read()
@@ -183,8 +183,8 @@ export class Installer {
   }
 
   /**
-   * Fetches the chunks. They are read and staged in their order, however the answers come. Returns false when the
-   * install was given up.
+   * Fetches the chunks. They are read and staged in order, regardless of the order of the answers. Returns false when
+   * the install was aborted.
    */
   async #fetchChunks(offer: InstallOffer, reader: StateReader, writer: CheckpointWriter, signal: AbortSignal) {
     const { client } = this.#options
@@ -207,8 +207,8 @@ export class Installer {
   }
 
   /**
-   * Returns undefined when the bytes do not decode: another version wrote them, or they were damaged on the way. This
-   * node cannot use the checkpoint, but goes on.
+   * Returns undefined when the bytes do not decode: another version wrote them, or they were damaged in transit. This
+   * node cannot use the checkpoint, but keeps running.
    */
   #tryRead<T>(offer: InstallOffer, read: () => T): T | undefined {
     try {
@@ -226,8 +226,8 @@ export class Installer {
   }
 
   /**
-   * Fetches bodies until all are here or the install is given up. Another peer may hold a body that the leader has
-   * lost. If nobody holds it, a newer checkpoint may not refer to it any more.
+   * Fetches bodies until all are here or the install is aborted. Another peer may hold a body that the leader has lost.
+   * If no node holds it, a newer checkpoint may not refer to it any more.
    */
   async #fetchBodies(install: Install, references: LiveEntries): Promise<boolean> {
     const { offer, controller } = install

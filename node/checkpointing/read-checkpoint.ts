@@ -1,4 +1,4 @@
-/** Reads back the state of the checkpoint in force, chunk by chunk, when a node starts. */
+/** Reads back the state of the current checkpoint, chunk by chunk, when a node starts. */
 import { invariant } from '../../raft/index.ts'
 import type { RecoveredState } from '../group/group.ts'
 import { CheckpointFormatError, CheckpointReader } from '../machine/index.ts'
@@ -23,7 +23,7 @@ export async function readCheckpoint(
   return { mark, restored: reader.finish() }
 }
 
-/** Resolves with the reason if a node could not start with this checkpoint, although its bytes are as they were written. */
+/** Resolves with the reason if a node could not start with this checkpoint, although its checksums are correct. */
 export async function whyUnreadable(
   checkpoints: Pick<CheckpointStore, 'current' | 'readChunk'>,
 ): Promise<string | undefined> {

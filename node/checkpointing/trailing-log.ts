@@ -1,6 +1,6 @@
 /**
- * Tells roughly where the last part of the log begins, for a given size of that part. It keeps a few samples of the
- * applied entries, not one for each. Entries that an earlier process has applied are unknown, and count as far away.
+ * Estimates the index at which a log suffix of a given size begins. It keeps a few samples of the applied entries, not
+ * one for each. Entries that an earlier process has applied are unknown, and count as far away.
  *
  * Bounded: SAMPLES_MAX samples, however much is applied.
  */
@@ -11,11 +11,11 @@ const SAMPLES_MAX = 128
 
 export class TrailingLog {
   readonly #sampleBytes: number
-  /** Each sample has an index, and the bytes that were applied before it. Both rise. */
+  /** Each sample has an index, and the bytes that were applied before it. Both increase. */
   #samples: { readonly index: LogIndex; readonly before: number }[] = []
   #total = 0
 
-  /** `bytesMax`: the most that `startOf` will ever be asked for. */
+  /** `bytesMax`: the largest argument of `startOf`. */
   constructor(bytesMax: number) {
     this.#sampleBytes = Math.max(1, Math.floor((2 * bytesMax) / SAMPLES_MAX))
   }
@@ -32,7 +32,7 @@ export class TrailingLog {
     if (this.#samples.length > SAMPLES_MAX) this.#samples = this.#samples.slice(SAMPLES_MAX / 4)
   }
 
-  /** Called when another log has taken the place of this one. Its earlier entries are unknown. */
+  /** Called when another log has replaced this one. Its earlier entries are unknown. */
   clear(): void {
     this.#samples = []
   }

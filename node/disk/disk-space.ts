@@ -1,37 +1,36 @@
 /**
- * Watches the free space of the disk that holds the node's log. Below a reserve the cluster must stop taking messages, while it can
- * still write down that messages were consumed.
+ * Monitors the free space of the disk that holds the node's log. Below a reserve the cluster must reject publishes,
+ * while it can still record that messages were consumed.
  *
- * A look at the disk takes time, and a fast disk fills between two looks. So bytes written since the last look count eightfold
- * (COST_MAX). Once they could have used up the space above the reserve, the disk counts as full until the next look.
+ * A fast disk can fill up between two polls. So bytes written since the last poll count eightfold (COST_MAX). Once they
+ * could have used up the space above the reserve, the disk counts as full until the next poll.
  *
- * The reserve is for the work that goes on: settles, checkpoints, rewritten segments. proposer.ts decides what is refused.
+ * The reserve is for work that continues: settles, checkpoints, segment rewrites. proposer.ts decides what is rejected.
  */
 import type { Clock } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
 
 /**
- * A full disk counts as full until this share of the reserve is free beside the reserve. So the state does not change from second to
- * second.
+ * A full disk counts as full until this fraction of the reserve is free on top of the reserve. This prevents flapping.
  */
 const HYSTERESIS = 0.25
 
 const LOOK_MS = 1_000
-/** Used while the free space is near the reserve, because others may write to the disk too. */
+/** Poll interval while the free space is near the reserve, because other processes may write to the disk too. */
 const NEAR_LOOK_MS = 100
 /** The free space is near the reserve when it is less than this many times the reserve. */
 const NEAR = 4
 
 /**
- * How much of the disk one written byte may take at most. The next segment is filled with zeros at twice the log's pace, small batches
- * do not fill their sectors, the store has a log and tables, and other nodes may be on the same disk.
+ * Most disk space that one written byte may consume. The next segment is zero-filled at twice the log's write rate,
+ * small batches do not fill their sectors, the store has a log and tables, and other nodes may share the disk.
  */
 const COST_MAX = 8
 /** The same for one large message, which may need a file of its own beside the next one. */
 const LARGE_COST = 2
 /**
- * A look is due when this share of the space above the reserve may be gone. That is early, so that the result is there before it is
- * needed.
+ * The disk is polled early when this fraction of the space above the reserve may be used, so that the result arrives
+ * before it is needed.
  */
 const LOOK_SHARE = 1 / 8
 
@@ -41,18 +40,18 @@ export interface DiskSpaceOptions {
   /** 0: the disk never counts as full. */
   readonly reserveBytes: () => number
   readonly freeBytes: () => Promise<number>
-  /** Bytes that this node has written so far. Never falls. Called for each publish, so it must be cheap. */
+  /** Bytes that this node has written so far. Never decreases. Called for each publish, so it must be cheap. */
   readonly writtenBytes: () => number
-  /** Called at each look that finds the disk full. */
+  /** Called at each poll that finds the disk full. */
   readonly onFull: () => void
-  /** Called when the disk has room again. */
+  /** Called when the disk has free space again. */
   readonly onRoom: () => void
 }
 
 export class DiskSpace {
   readonly #options: DiskSpaceOptions
   #freeBytes: number | undefined
-  /** Bytes that had been written when the last look began. */
+  /** Bytes that had been written when the last poll began. */
   #writtenBefore = 0
   #isFull = false
   #isLooking = false
@@ -68,7 +67,7 @@ export class DiskSpace {
     return this.isFullFor(0)
   }
 
-  /** The same after one more write of so many bytes. */
+  /** Whether the disk is full after one more write of this size. */
   isFullFor(bytes: number): boolean {
     if (this.#isFull || this.#freeBytes === undefined) return this.#isFull
     const reserveBytes = this.#options.reserveBytes()
@@ -79,7 +78,7 @@ export class DiskSpace {
     return cost > left
   }
 
-  /** Undefined until the first look is done, and where the system does not report free space. */
+  /** Undefined until the first poll is done, and where the system does not report free space. */
   get freeBytes(): number | undefined {
     return this.#freeBytes
   }

@@ -1,8 +1,8 @@
 /**
- * Tells whether there is room for more messages, on this node's disk and on the disks of enough others. Each node reports its own disk
- * to the others.
+ * Determines whether there is space for more messages, on this node's disk and on the disks of a quorum. Each node
+ * reports the state of its own disk to the others.
  *
- * proposer.ts decides what is refused.
+ * proposer.ts decides what is rejected.
  */
 import type { Clock } from '../../raft/index.ts'
 import { diskReserveBytesMin, type NodeConfig } from '../config/config.ts'
@@ -20,9 +20,9 @@ export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
   readonly writtenBytes: () => number
   /** Size of the current checkpoint, if there is one. */
   readonly checkpointBytes: () => number | undefined
-  /** Called at each look that finds this node's disk nearly full. */
+  /** Called at each poll that finds this node's disk nearly full. */
   readonly onFull: () => void
-  /** Tells the other nodes whether this node's disk is nearly full. */
+  /** Notifies the other nodes whether this node's disk is nearly full. */
   readonly mesh: Pick<Mesh, 'sendNotes'>
   readonly others: readonly string[]
 }
@@ -56,17 +56,17 @@ export class FreeSpace implements SpaceInbox {
     return this.isShortFor(0)
   }
 
-  /** Whether there is no room for one more publish of this size. Called for each of them, so it must be cheap. */
+  /** Whether there is no space for one more publish of this size. Called for each of them, so it must be cheap. */
   isShortFor(bytes: number): boolean {
     return this.disk.isFullFor(bytes) || this.peers.isShort
   }
 
-  /** Other nodes tell whether their disks are full. */
+  /** Handles the disk reports of other nodes. */
   onNotes(from: string, notes: readonly VolatileNote[]): void {
     for (const note of notes) if (note.type === 'disk') this.peers.heard(from, note.isFull)
   }
 
-  /** There is a new path to the peer. The last note that it got on the former path may be out of date. */
+  /** There is a new route to the peer. The last note that it received on the previous route may be stale. */
   onRoute(peer: string): void {
     this.#tell(peer, this.disk.isFull)
   }

@@ -1,6 +1,7 @@
 /**
- * Keeps the reports of members whose disks are nearly full. A node with a full disk stops. So a leader takes no more messages when the
- * voters with room are no longer a majority. Otherwise the cluster would take a few last messages, and nobody could consume them.
+ * Tracks the members that report a nearly full disk. A node with a full disk stops, so the leader rejects publishes
+ * when the voters with free space are no longer a majority. Otherwise the cluster would accept a few last messages that
+ * could not be consumed.
  *
  * A report is valid for three seconds and is repeated while true, so a node that is gone stops counting as full. A node that comes back
  * reports again.
@@ -9,7 +10,7 @@
  */
 import { type Clock, type Electorate, type NodeId, reachedByQuorum } from '../../raft/index.ts'
 
-/** How long a report is valid, milliseconds: three looks of a node at its disk. */
+/** How long a report is valid, milliseconds: three disk polls. */
 const HOLDS_MS = 3_000
 
 export interface PeerSpaceOptions {
@@ -20,14 +21,14 @@ export interface PeerSpaceOptions {
 
 export class PeerSpace {
   readonly #options: PeerSpaceOptions
-  /** The nodes with a nearly full disk. Each has a function that cancels the end of its report. */
+  /** The nodes with a nearly full disk, each with a function that cancels the expiry of its report. */
   readonly #full = new Map<NodeId, () => void>()
 
   constructor(options: PeerSpaceOptions) {
     this.#options = options
   }
 
-  /** Takes a node's report on its disk. */
+  /** Records a node's disk report. */
   heard(node: NodeId, isFull: boolean): void {
     this.#full.get(node)?.()
     this.#full.delete(node)
@@ -36,7 +37,7 @@ export class PeerSpace {
     this.#full.set(node, cancel)
   }
 
-  /** Whether the voters with room are no majority. Called for each publish; mostly there are no reports. */
+  /** Whether the voters with free space are not a majority. Called for each publish; usually there are no reports. */
   get isShort(): boolean {
     if (this.#full.size === 0) return false
     const electorate = this.#options.electorate()

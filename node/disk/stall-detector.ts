@@ -1,27 +1,27 @@
 /**
- * Notices that a write of the log does not come back. Such a write gives no error, so nothing else would report it. Either the disk
- * stands still, or other work of the process has taken all threads of Node's pool, through which every write goes. That may be the work
- * of a service that embeds the node.
+ * Detects a stalled log write. Such a write returns no error, so nothing else would report it. Either the disk hangs,
+ * or other work, for example of a service that embeds the node, occupies all threads of Node's pool, which every write
+ * needs.
  *
- * This counts looks, not time. After a stall of the whole process only one look is due, and what the disk did meanwhile is known before
- * the next one.
+ * The detector counts polls, not time. After a pause of the whole process only one poll is due, and writes that
+ * finished meanwhile complete before the next one.
  *
- * The node is not stopped: the write may still succeed, and then all is well.
+ * The node is not stopped, because the write may still succeed.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 
 const LOOK_MS = 1_000
-/** A write does not come back if it was under way at this many looks in a row. */
+/** A write is stalled if it was pending at this many consecutive polls. */
 const LOOKS_MAX = 5
 
 export interface WriteWatchOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** Number of the write that is under way; undefined when there is none. */
+  /** Number of the write in progress; undefined when there is none. */
   readonly pending: () => number | undefined
-  /** Called when a write is found not to come back, and after every further LOOKS_MAX looks while this lasts. */
+  /** Called when a stall is detected, and after every further POLLS_MAX polls while it lasts. */
   readonly onStill: () => void
 }
 

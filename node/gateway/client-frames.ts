@@ -1,6 +1,6 @@
 /**
  * Reads the MessagePack frames of clients, and checks the type of every field. A field of another type is a MeshError
- * `Protocol`, which ends the client's socket. The code that acts on the frame then checks whether names, sizes and
+ * `Protocol`, which closes the client's socket. The code that acts on the frame then checks whether names, sizes and
  * times are allowed.
  */
 
@@ -19,11 +19,11 @@ import {
 } from '../../wire/frames/session.ts'
 import { boundedText } from '../../wire/values/truncate.ts'
 
-/** Longest name of a question, characters. All names that exist are shorter. */
+/** Longest name of a query, characters. All names that exist are shorter. */
 const WHAT_CHARS_MAX = 64
 /** Longest token of a request, characters. All tokens that nodes write are shorter. */
 const TOKEN_CHARS_MAX = 256
-/** The text of a responder's failure is cut at this length, characters. */
+/** The error message of a responder is truncated to this length, characters. */
 const ERROR_CHARS_MAX = 4_096
 
 /** Throws MeshError `Protocol`. */
@@ -43,7 +43,7 @@ export function readQuery(frame: Uint8Array): Query {
       throw new MeshError('Protocol', `the query's ${field} is not a string`)
     }
   }
-  // An unknown question gets a coded answer, since a later protocol may have more questions.
+  // An unknown query gets an error code and does not close the socket, since a later protocol may add queries.
   return {
     id,
     what: what as Query['what'],
@@ -133,7 +133,7 @@ function readValue(frame: Uint8Array, decode = decodeSessionFrame): unknown {
   }
 }
 
-/** Whether the value can number a request or a query. The number goes back to the client unchanged. */
+/** Whether the value is a valid id of a request or a query. The id is returned to the client unchanged. */
 function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }

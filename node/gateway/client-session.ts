@@ -1,7 +1,7 @@
 /**
- * One attached session on its socket. The session checks the headers of the client's log frames and gives the frames to
- * the router, unread. It sends the client confirms, outcomes and deliveries. All decisions about queues are the
- * machine's.
+ * One attached session on its socket. The session checks the headers of the client's log frames and passes the frames
+ * to the router without decoding their bodies. It sends the client confirms, outcomes and deliveries. The state machine
+ * makes all decisions about queues.
  */
 
 import { atTurnEnd } from '../../client/ws/flush-queue.ts'
@@ -37,21 +37,21 @@ import type { Bindings } from './dispatch-topic.ts'
 import { QueryTurns } from './query-scheduler.ts'
 import { type Traffic, UnjudgedFrames } from './traffic.ts'
 
-/** The largest frame that is no publish frame: a full request with its envelope. */
+/** Size limit of all frames but publishes: a full request with its envelope. */
 const SMALL_FRAME_BYTES_MAX = limits.smallFrameBytesMax + 64 * 1024
 
-/** A session is given up when the bytes that its client has not read exceed `bufferBytesMax` times this factor. */
+/** A client is disconnected when its unread bytes exceed `bufferBytesMax` times this factor. */
 const UNSENT_FACTOR_MAX = 4
 
-/** `Requests`: requests to other clients, and replies to them. None of them are in the log. */
+/** `Requests`: request-reply between clients, which bypasses the log. */
 export interface RequestDesk {
   ask(session: ClientSession, items: readonly RequestItem[]): void
   answer(items: readonly ReplyItem[]): void
-  /** The client never got these requests: its socket closed before. */
+  /** Reports requests that the client never received, because its socket closed first. */
   unseen(items: readonly RequestedItem[]): void
 }
 
-/** `Queries`: questions that the node answers itself. */
+/** `Queries`: the queries that the node answers from its replica. */
 export interface QueryDesk {
   answer(session: ClientSession, query: Query): void
 }
@@ -60,7 +60,7 @@ export interface SessionOptions {
   readonly access: Access
   readonly clock: Clock
   readonly group: number
-  /** A client gets no more deliveries while more bytes than this wait for it. */
+  /** Deliveries pause while more bytes than this are buffered for the client. */
   readonly bufferBytesMax: number
   readonly router: Router
   readonly bodies: Bodies
@@ -69,18 +69,18 @@ export interface SessionOptions {
   readonly queries: QueryDesk
   readonly traffic: Traffic
   readonly logger: Logger
-  /** The machine version that is in force. */
+  /** The active machine version. */
   readonly machineVersion: () => number
-  /** The largest frame that the client takes. */
+  /** The largest frame that the client accepts. */
   readonly clientFrameBytesMax: number
 }
 
 export class ClientSession {
   readonly attachment: Attachment
-  /** Who opened this connection, for checks of rights. */
+  /** The user of this connection, for checks of rights. */
   readonly user: User
   readonly socket: FrameSocket
-  /** Spreads the answers to the client's queries over turns of the event loop. */
+  /** Spreads the answers to the client's queries over event-loop turns. */
   readonly queryTurns: QueryTurns
   readonly #options: SessionOptions
   readonly #pump: DeliveryPump
@@ -91,7 +91,7 @@ export class ClientSession {
   #requested: RequestedItem[] = []
   #replied: RepliedItem[] = []
   #scheduled = false
-  /** The client has no other node to go to, and will be away for a while. It takes no more requests. */
+  /** The client has no other node to move to, and will be disconnected for a while. It accepts no more requests. */
   #isLeaving = false
 
   constructor(attachment: Attachment, user: User, lastSequence: number, socket: FrameSocket, options: SessionOptions) {
@@ -131,8 +131,8 @@ export class ClientSession {
         return this.#options.queries.answer(this, readQuery(frame))
       case FrameKind.leave:
         this.#isLeaving ||= readLeave(frame).ends
-        // Earlier frames were taken in when they came. Requests of this turn leave first, since the client still has to
-        // answer them.
+        // Earlier frames are already processed. Pending requests are sent first, since the client still has to answer
+        // them.
         this.#flush()
         return this.send(partedFrame)
       case FrameKind.heartbeat:
@@ -163,7 +163,7 @@ export class ClientSession {
     const count = frame[0] === FrameKind.control ? 1 : logHeader.count(view, 0)
     if (count < 1 || count > limits.frameMessagesMax)
       throw new MeshError('Protocol', 'the frame has no messages, or too many')
-    // A frame behind a gap is never applied, so the router would send it to the leader for ever.
+    // A frame after a gap is never applied, so the router would resend it forever.
     if (sequence > this.#lastSequence + 1) throw new MeshError('Protocol', 'the frame skips a sequence')
     const last = sequence + count - 1
     if (frame[0] === FrameKind.publish && sequence > this.#lastSequence) this.#unjudged.add(sequence, count)
@@ -208,8 +208,8 @@ export class ClientSession {
   }
 
   /**
-   * A later state has replaced the machine's. The notice says where this session stands in it, and all open deliveries
-   * follow.
+   * Called when a later state has replaced the machine's. The notice describes this session in the new state, and all
+   * in-flight deliveries follow.
    */
   resumed(notice: Resumed): void {
     this.#confirmUpTo = 0
@@ -218,31 +218,31 @@ export class ClientSession {
     this.send(encodeSessionFrame(FrameKind.resumed, notice))
   }
 
-  /** Sends a request to this client, which responds to its topic. Requests and replies of one turn travel together. */
+  /** Sends a request to this client as its responder. Requests and replies of one event-loop turn are batched. */
   requested(item: RequestedItem): void {
     this.#requested.push(item)
     this.#schedule()
   }
 
-  /** Sends a reply to this client, which asked for it. */
+  /** Sends a reply to this client as the requester. */
   replied(item: RepliedItem): void {
     this.#replied.push(item)
     this.#schedule()
   }
 
-  /** Whether the client takes a frame of this size. */
+  /** Whether the client accepts a frame of this size. */
   takes({ length }: Uint8Array): boolean {
     return length <= this.#options.clientFrameBytesMax
   }
 
-  /** The client reads too slowly to get more. */
+  /** Whether the client reads too slowly to get more deliveries. */
   get congested(): boolean {
     return this.socket.bufferedBytes > this.#options.bufferBytesMax
   }
 
   /**
-   * Sends any frame but a delivery. Deliveries wait until the client reads (delivery-pump.ts); other frames cannot wait
-   * and pile up here, so a client that never reads is let go.
+   * Sends any frame but a delivery. Deliveries wait until the client reads (delivery-pump.ts). Other frames cannot wait
+   * and accumulate in the socket, so a client that never reads is disconnected.
    */
   send(frame: Uint8Array): void {
     // A delivery may be larger than the whole buffer. The client may still be reading it.
@@ -257,12 +257,12 @@ export class ClientSession {
     return this.socket.open && !this.#isLeaving && !this.congested
   }
 
-  /** The node is about to stop. */
+  /** Notifies the client that the node is about to stop. */
   goodbye(graceMs: number): void {
     this.send(encodeSessionFrame(FrameKind.goodbye, { graceMs }))
   }
 
-  /** Sends now what this turn has for the client, since its socket is about to be closed. */
+  /** Sends the batched frames now, before the socket is closed. */
   flush(): void {
     this.#flush()
   }

@@ -1,12 +1,12 @@
 /**
  * The label of a cluster is the first part of its id, before the dot. Ids of messages begin with it, so that two
- * clusters that are founded one after the other never give the same ids.
+ * clusters that are bootstrapped one after the other never generate the same ids.
  *
- * Ids of clusters that dd7a707 founded have no dot. Those clusters have no label, and the ids of their messages stay as
- * they always were.
+ * Clusters that release 0.1.0 bootstrapped have no dot in their id. They have no label, and their message ids are
+ * unchanged.
  */
 
-/** Labels have these characters, since they stand between dashes in the ids of messages. */
+/** The characters of a label. No dash, since dashes separate the parts of a message id. */
 export const labelAlphabet = '0123456789abcdefghijklmnopqrstuvwxyz'
 export const LABEL_CHARS = 8
 

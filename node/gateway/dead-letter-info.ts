@@ -1,9 +1,9 @@
-/** What clients are told of a message that was a dead letter: its deaths, and where it was published to since. */
+/** The dead-letter records of a message in the form that clients receive, and the topic that it was republished to. */
 import type { OutgoingDelivery, Death as ToldDeath } from '../../wire/frames/deliver.ts'
 import { toldDestination } from '../../wire/model/destination.ts'
 import type { Death } from '../machine/index.ts'
 
-/** `error` is the text of the death's error. `published`: the message as its publisher has sent it, if that is known. */
+/** `error` is the error message of the record. `published`: the message as its publisher sent it, if known. */
 export function toldDeath(
   { error: _error, from, to: _to, origin: _origin, owner: _owner, ...death }: Death,
   error: string | undefined,
@@ -18,7 +18,7 @@ export function toldDeath(
   }
 }
 
-/** The message as it came to its queue: dead letters that were published again have another topic than before. */
+/** The message as it arrived in its queue: a republished dead letter has a new topic. */
 export function withDeaths(
   published: OutgoingDelivery,
   deaths: readonly Death[],

@@ -1,13 +1,13 @@
 /**
  * Turns the deliveries that the machine assigned to one client into frames. The pump holds references and no bodies,
- * and reads and sends nothing while the client's socket is above its bound. So a client that reads slowly costs little
+ * and reads and sends nothing while the client's socket buffer is above its limit. So a slow client costs little
  * memory.
  *
  * Deliveries of one consumer keep their order, even when some bodies are read from the log and others are in memory.
- * Consumers do not wait for each other: they take turns, a frame each, and a consumer whose next body comes from the
- * disk is passed over.
+ * Consumers do not block each other: they are served round robin, one frame each, and a consumer is skipped while its
+ * next body is read from disk.
  *
- * The machine bounds what waits here, since a consumer's open deliveries are at most its prefetch.
+ * The backlog here is bounded, since the machine limits a consumer's in-flight deliveries to its prefetch.
  */
 import { encodeDeliverFrame, type OutgoingDelivery, type Death as ToldDeath } from '../../wire/frames/deliver.ts'
 import { limits } from '../../wire/limits.ts'
@@ -20,7 +20,7 @@ import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
 
-/** The most bytes that a deliver frame has beside its largest message. */
+/** The most bytes that a deliver frame has in addition to its largest message. */
 const REST_BYTES_MAX = 1024 * 1024
 
 export interface PumpOptions {
@@ -28,18 +28,18 @@ export interface PumpOptions {
   readonly bodies: Bodies
   readonly bindings: Bindings
   readonly logger: Logger
-  /** Nothing is sent while more bytes than this wait for the client. */
+  /** Nothing is sent while more bytes than this are buffered for the client. */
   readonly bufferBytesMax: number
-  /** The largest frame that the client takes. */
+  /** The largest frame that the client accepts. */
   readonly clientFrameBytesMax: number
 }
 
-/** Deliveries that one consumer has not been sent yet. A lane exists while it has some. */
+/** The unsent deliveries of one consumer. An outbox exists only while it has some. */
 interface Lane {
   readonly effects: Deliver[]
   /** Number of rows of the first effect that are sent already. */
   sent: number
-  /** The errors of dead letters that are about to be sent, by their places in the log. */
+  /** The errors of dead letters that are about to be sent, by their positions in the log. */
   readonly errors: Map<string, string | undefined>
 }
 
@@ -47,7 +47,7 @@ function placeOf({ index, position }: NonNullable<Death['error']>): string {
   return `${index} ${position}`
 }
 
-/** The deaths with the texts of their errors, as clients get them. */
+/** The dead-letter records with their error messages, as clients receive them. */
 function told({ errors }: Lane, deaths: readonly Death[], published: OutgoingDelivery): ToldDeath[] {
   return deaths.map((death) => toldDeath(death, death.error && errors.get(placeOf(death.error)), published))
 }
@@ -58,7 +58,7 @@ export class DeliveryPump {
   readonly #bodies: Bodies
   readonly #reader = new MessageReader()
   readonly #lanes = new Map<number, Lane>()
-  /** Lanes that wait for no body, in the order of their turns. */
+  /** Outboxes that are not waiting for a body, in round-robin order. */
   #ready: Lane[] = []
   /** Entries with errors of dead letters that no node has any more. */
   readonly #lostErrors = new Set<number>()
@@ -89,7 +89,7 @@ export class DeliveryPump {
     this.#pump()
   }
 
-  /** The consumer is gone. The client would drop its deliveries. */
+  /** Drops the unsent deliveries of a cancelled consumer, which the client would ignore. */
   cancel(consumer: number): void {
     const lane = this.#lanes.get(consumer)
     if (lane === undefined) return
@@ -97,7 +97,7 @@ export class DeliveryPump {
     this.#ready = this.#ready.filter((each) => each !== lane)
   }
 
-  /** Forgets everything that was not sent, since all open deliveries are pushed again. */
+  /** Drops all unsent deliveries, since all in-flight deliveries will be pushed again. */
   clear(): void {
     this.#lanes.clear()
     this.#ready = []
@@ -114,7 +114,9 @@ export class DeliveryPump {
     }
   }
 
-  /** Sends as many rows as are at hand and fit into one frame. Returns false when the first body has to be fetched. */
+  /**
+   * Sends as many rows as are in memory and fit into one frame. Returns false when the first body has to be fetched.
+   */
   #sendSome(lane: Lane, effect: Deliver): boolean {
     const { bindings, clientFrameBytesMax, group, logger } = this.#options
     const first = lane.sent
@@ -144,8 +146,8 @@ export class DeliveryPump {
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, frame.length)
       this.#socket.send(frame)
     } else if (isTooLarge) {
-      // Such a frame would end the client's connection, again and again. So the number is left out, and the message
-      // goes to another consumer or to the dead letters when its visibility timeout ends.
+      // Such a frame would close the client's connection on every attempt. So the delivery is skipped, and the message
+      // is redelivered to another consumer or dead-lettered when its visibility timeout expires.
       logger.warn('a client of an older release does not take a large message', { consumer: effect.consumer })
       row++
     } else if (isCut) {
@@ -161,13 +163,13 @@ export class DeliveryPump {
 
   #await(lane: Lane, effect: Deliver, row: number): void {
     const body = effect.indexes[row]!
-    // The body comes last. It may be so large that the entries with the errors do not stay in memory beside it.
+    // The body is fetched last. It may be so large that it evicts the entries with the errors from the cache.
     const deaths = effect.deaths?.[row] ?? []
     const index = this.#missingError(lane, deaths) ?? body
     this.#bodies.fetch(index, (isHeld) => {
       if (!isHeld && index !== body) this.#lostErrors.add(index)
       if (this.#lanes.get(effect.consumer) !== lane) return
-      // The delivery was settled or expired long ago, while this client did not read. Its number is left out.
+      // The delivery was settled or expired long ago, while this client did not read. It is skipped.
       if (!isHeld && index === body) this.#passed(lane, lane.sent + 1)
       if (lane.effects.length > 0) this.#ready.push(lane)
       else this.#lanes.delete(effect.consumer)
@@ -175,7 +177,7 @@ export class DeliveryPump {
     })
   }
 
-  /** Reads the errors of these deaths. Returns the first entry with one that has to be fetched. */
+  /** Reads the errors of these dead-letter records. Returns the first entry that has to be fetched for that. */
   #missingError({ errors }: Lane, deaths: readonly Death[]): number | undefined {
     for (const { error } of deaths) {
       if (error === undefined || this.#lostErrors.has(error.index) || errors.has(placeOf(error))) continue

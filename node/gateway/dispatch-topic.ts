@@ -1,6 +1,7 @@
 /**
- * Clients give a message to the subscription whose pattern matches its topic. A message that came from another queue may
- * have a topic that no binding of its new queue matches, and so no subscription. It then needs another topic for this choice.
+ * Clients dispatch a message to the subscription whose pattern matches its topic. A message from another queue may have
+ * a topic that matches no binding of its new queue, and so no subscription. It then needs a substitute topic for
+ * dispatch.
  */
 import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { Machine } from '../machine/index.ts'

@@ -1,10 +1,10 @@
 /**
- * The clients of a node. The gateway greets their sockets, attaches their sessions through the log, performs the
- * effects of the sessions whose sockets it holds (idea 4 of docs/ARCHITECTURE.md), and detaches a session when its
- * socket closes.
+ * Manages the client connections of a node. The gateway runs their handshakes, attaches their sessions through the log,
+ * performs the effects of the sessions whose sockets it holds (idea 4 of docs/ARCHITECTURE.md), and detaches a session
+ * when its socket closes.
  *
- * Bad input from a client gets a coded fault frame and closes that client's socket alone. Sockets come from
- * node/listeners/client-listener.ts, or from within the process (node/listeners/in-process-socket.ts).
+ * Bad input from a client causes a fault frame with an error code, and closes only that client's socket. Sockets come
+ * from node/listeners/client-listener.ts, or from within the process (node/listeners/in-process-socket.ts).
  */
 import type { Clock } from '../../raft/index.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
@@ -38,8 +38,7 @@ export interface GatewayOptions {
 }
 
 /**
- * The parts of a node that stand above its gateway. They are made after the gateway, which finds them here once the
- * node runs.
+ * The higher parts of a node that the gateway calls. They are created after it, and accessed only once the node runs.
  */
 export interface GatewayNode {
   readonly requests: RequestDesk
@@ -47,13 +46,10 @@ export interface GatewayNode {
   readonly backups: BackupDesk
 }
 
-/**
- * Most bytes of the hellos of all clients that wait for their sessions. A hello lists all deliveries that its client
- * holds.
- */
+/** Most bytes of hello frames over all pending handshakes. A hello lists all deliveries that its client holds. */
 export const GREETING_BYTES_MAX = 64 * 1024 * 1024
 
-/** A client that said hello and waits for its session. */
+/** A client that has sent its hello and waits for its session to be attached. */
 interface Greeting {
   readonly socket: FrameSocket
   readonly user: User
@@ -71,22 +67,19 @@ export class Gateway implements ClientEffects {
   readonly #sessions = new Map<number, ClientSession>()
   readonly #greetings = new Map<number, Greeting>()
   #greetingBytes = 0
-  /**
-   * Detaches that the log does not have yet, by key. There is at most one for each attachment that the log believes to
-   * be here.
-   */
+  /** Pending detach commands, by key. There is at most one for each attachment that the log records for this node. */
   readonly #detaching = new Map<string, Attachment>()
   /**
-   * Sessions without a socket that are attached here, according to a machine whose state was replaced. A greeting may
-   * still turn out to be theirs.
+   * Sessions without a socket that are attached here according to a newly installed state. A pending handshake may
+   * still claim one.
    */
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
-  /** Set while the node sends its clients elsewhere. */
+  /** Set while the node drains its clients. */
   #leaving: { readonly untilMs: number; readonly done: () => void } | undefined
   readonly #endHeartbeats: () => void
   #nonces = 0
   #isFull = false
-  /** Why no client is let in now. Undefined while clients are let in. */
+  /** Why new clients are rejected. Undefined while they are accepted. */
   #closed: { code: ErrorCode; message: string } | undefined
 
   constructor(options: GatewayOptions, node: GatewayNode) {
@@ -106,7 +99,7 @@ export class Gateway implements ClientEffects {
     return this.#listings
   }
 
-  /** What has passed through this node. */
+  /** The traffic counters of this node. */
   get traffic(): Traffic {
     return this.#options.traffic
   }
@@ -132,7 +125,7 @@ export class Gateway implements ClientEffects {
     return this.#sessions.get(id)
   }
 
-  /** Takes a client's socket that has just opened, and waits for its hello. */
+  /** Registers a newly opened client socket, and waits for its hello. */
   adopt(socket: FrameSocket): void {
     const { access, clock, config } = this.#options
     this.#sockets.add(socket)
@@ -154,7 +147,7 @@ export class Gateway implements ClientEffects {
         throw new MeshError('Protocol', 'a client may not send anything between its hello and the welcome')
       }
       const letIn = (user: User) => this.#greet({ socket, user, hello: read(), bytes: frame.length })
-      // Most logins take no time. Those that do must not change the order of the others.
+      // Most logins are synchronous, so that slow password checks do not change their order.
       const user = access.recognise(credentials)
       if (user !== undefined) return letIn(user)
       if (credentials.password === undefined) throw access.refusal(credentials, socket.address)
@@ -163,13 +156,13 @@ export class Gateway implements ClientEffects {
         .then((user) => socket.open && letIn(user))
         .catch((error: unknown) => socket.fail(error))
     }
-    // This comes last, since a fault replaces `receive`: a hello that is already on its way must not open a session.
+    // This comes last, since a fault replaces `receive`: a hello that is already in transit must not open a session.
     if (this.#closed !== undefined) fault(socket, this.#closed.code, this.#closed.message)
   }
 
   #greet(greeting: Greeting): void {
     const { socket, bytes } = greeting
-    // The socket may have opened before the node began to send its clients elsewhere.
+    // The socket may have opened before the node began to drain.
     if (this.#closed !== undefined) return fault(socket, this.#closed.code, this.#closed.message)
     if (this.#greetingBytes + bytes > GREETING_BYTES_MAX) {
       return fault(socket, 'Overloaded', 'too many clients are waiting for their sessions')
@@ -177,20 +170,20 @@ export class Gateway implements ClientEffects {
     this.#attach(greeting)
   }
 
-  /** Lets clients in, for the first time or again. */
+  /** Starts or resumes accepting clients. */
   open(): void {
     this.#closed = undefined
   }
 
-  /** Closes the sockets of all clients, and keeps new ones out until `open`. */
+  /** Closes the sockets of all clients, and rejects new ones until `open`. */
   shut(code: ErrorCode, message: string): void {
     this.#closed = { code, message }
     for (const socket of this.#sockets) fault(socket, code, message)
   }
 
   /**
-   * Asks all clients to go elsewhere while their sockets still serve, and lets no new ones in. Resolves when the log
-   * says that no session is attached here, at the latest after `graceMs`. `shut` has to follow.
+   * Notifies all clients to move to another node while their sockets still work, and rejects new clients. Resolves when
+   * no session is attached here according to the log, or after `graceMs`. Call `shut` afterwards.
    */
   drain(graceMs: number): Promise<void> {
     const { clock } = this.#options
@@ -208,14 +201,14 @@ export class Gateway implements ClientEffects {
     })
   }
 
-  /** Ends `drain` early: clients that are still here cannot go elsewhere. */
+  /** Ends `drain` early, when the remaining clients have no node to move to. */
   endDrain(): void {
     this.#leaving?.done()
   }
 
   /**
-   * Called after `shut`. Resolves when every socket is closed. A client that does not answer the close loses its socket
-   * after a moment.
+   * Called after `shut`. Resolves when every socket is closed. The socket of a client that does not complete the close
+   * handshake is terminated after a short timeout.
    */
   async stop(): Promise<void> {
     this.#endHeartbeats()
@@ -224,8 +217,8 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * While the router is full, the gateway does not read from clients. So their buffers fill, and then their callers
-   * wait.
+   * Backpressure: while the router is full, the gateway does not read from clients. Their buffers fill, and then their
+   * callers wait.
    */
   throttle(isFull: boolean): void {
     this.#isFull = isFull
@@ -244,13 +237,13 @@ export class Gateway implements ClientEffects {
       case 'failsOften':
         return
       case 'userChanged':
-        // The client that has made the change may be among those that end. Its answer is the next effect.
+        // Deferred: the client that made the change may be disconnected, and its result is the next effect.
         return nextTick(() => this.#checkLogins())
       case 'audited':
         if (this.#isOwn(effect.to)) this.#audit(effect)
         return
       case 'deadLettered':
-        // Before that, the node repeats what it had counted in its former life.
+        // Before registration the node replays entries that it counted in its previous boot.
         if (this.#options.group.registered) this.#options.traffic.countDead(effect.reason, effect.count)
         return
       case 'attached':
@@ -265,7 +258,7 @@ export class Gateway implements ClientEffects {
       default: {
         const session = this.#sessions.get(effect.to.session)
         if (session?.attachment.epoch !== effect.to.epoch) return
-        // The machine will never be able to read this frame, so the frames behind it can never be applied.
+        // The machine can never decode this frame, so the frames after it can never be applied.
         if (effect.type === 'outcome' && effect.outcome.code === 'Protocol') {
           fault(session.socket, 'Protocol', effect.outcome.message ?? 'the frame cannot be decoded')
         } else session.perform(effect)
@@ -274,8 +267,8 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * A later state has replaced the machine's. The effects say where the sessions that are attached to this boot stand
-   * in it (`Machine.resume`). All other sessions are no longer attached here.
+   * Called when a later state has replaced the machine's. The effects describe the sessions that are attached to this
+   * boot in the new state (`Machine.resume`). All other sessions are no longer attached here.
    */
   resync(effects: Iterable<Effect>): void {
     const all = [...effects]
@@ -300,7 +293,7 @@ export class Gateway implements ClientEffects {
     this.#lookForRest()
   }
 
-  /** Users have changed. Ends the connections of clients that could not log in like that any more. */
+  /** After a change of users, disconnects the clients whose credentials are no longer valid. */
   #checkLogins(): void {
     const { access } = this.#options
     for (const session of this.#sessions.values()) {
@@ -314,7 +307,7 @@ export class Gateway implements ClientEffects {
     }
   }
 
-  /** The level is that of warnings, since nodes log nothing below by default. */
+  /** Writes the audit log line of an applied command. */
   #audit({ to, user, action, subject, detail, code }: Extract<Effect, { type: 'audited' }>): void {
     const session = this.#sessions.get(to.session)
     const by = user || (session?.user.kind ?? 'tokenHolder')
@@ -339,7 +332,7 @@ export class Gateway implements ClientEffects {
     this.#greetings.set(nonce, greeting)
     this.#greetingBytes += greeting.bytes
     greeting.socket.onClose(() => {
-      // The command may still take effect. `#attached` then finds no greeting, and detaches the session.
+      // The command may still take effect. `#attached` then finds no pending handshake, and detaches the session.
       if (this.#takeGreeting(nonce) !== undefined) group.router.done(`nonce ${nonce}`)
       this.#lookForRest()
     })
@@ -378,7 +371,7 @@ export class Gateway implements ClientEffects {
     socket.receive = (frame) => client.receive(frame)
     socket.onClose(() => {
       // If the machine has detached the session already, a second `detach` would have no effect, and the router would
-      // wait for one for ever.
+      // wait for one forever.
       if (this.#sessions.get(session) === client) this.#detach(effect.to)
     })
     if (this.#isFull) socket.pause()
@@ -400,7 +393,7 @@ export class Gateway implements ClientEffects {
     )
     // The user may have changed since the hello.
     if (!this.#options.access.isCurrent(user)) return this.#checkLogins()
-    // The machine's state was replaced behind the first answer. Deliveries since then found no socket.
+    // The first `attached` effect was lost when the machine's state was replaced. Deliveries since then had no socket.
     if (this.#isUnclaimed(effect.to)) for (const owed of machine.owed(session)) client.perform(owed)
     if (this.#leaving !== undefined) client.goodbye(Math.max(0, this.#leaving.untilMs - this.#options.clock.now()))
   }
@@ -436,7 +429,7 @@ export class Gateway implements ClientEffects {
     if (greeting !== undefined) fault(greeting.socket, code, message)
   }
 
-  /** Asks the machine to detach a session that has no socket here. */
+  /** Submits a detach command for a session that has no socket here. */
   #detach(to: Attachment): void {
     const { group } = this.#options
     const { session, epoch } = to
@@ -464,7 +457,9 @@ export class Gateway implements ClientEffects {
     if (session?.attachment.epoch === to.epoch) session.resumed({ lastSequence, outcomes, consumers })
   }
 
-  /** Something has ended. Goes on with what had to wait for that. */
+  /**
+   * After a handshake or a detach has ended: detaches unclaimed sessions, and completes the drain if nothing is left.
+   */
   #lookForRest(): void {
     const [oldestNonce = Number.POSITIVE_INFINITY] = this.#greetings.keys()
     if (this.#unclaimed !== undefined && oldestNonce > this.#unclaimed.upToNonce) {
@@ -482,7 +477,7 @@ export class Gateway implements ClientEffects {
 
   /**
    * While no socket is read, no client can report which outcomes it has seen. Frames that wait for such a report would
-   * keep the router full for ever. Their clients connect again, and send them again together with the report.
+   * keep the router full forever. So their clients are disconnected, and resend the frames together with the report.
    */
   #breakDeadlock(): void {
     const { router } = this.#options.group
@@ -498,13 +493,13 @@ function detachKey({ session, epoch }: Attachment): string {
   return `detach ${session} ${epoch}`
 }
 
-/** The session no longer belongs to this socket. What the node has for the client still leaves. */
+/** Disconnects a client whose session no longer belongs to this socket, after flushing its pending frames. */
 function dismiss(session: ClientSession, message: string): void {
   session.flush()
   fault(session.socket, 'Connection', message)
 }
 
-/** Tells the client why, and closes the socket. Nothing that comes from it afterwards is read. */
+/** Sends the error to the client and closes the socket. Further frames from the client are ignored. */
 export function fault(socket: FrameSocket, code: ErrorCode, message: string): void {
   socket.receive = () => {}
   socket.send(encodeSessionFrame(FrameKind.fault, { code, message }))

@@ -6,7 +6,7 @@ import { decodeSessionFrame, type HeldDeliveries, type Hello } from '../../wire/
 import { limits } from '../../wire/limits.ts'
 import type { Credentials } from '../auth/access.ts'
 
-/** Most runs of held deliveries in one hello, over all consumers. */
+/** Most ranges of held deliveries in one hello, over all consumers. */
 const HELD_RUNS_MAX = 65_536
 
 const hello = z.object({
@@ -28,7 +28,7 @@ export interface Introduction {
 
 /**
  * Throws MeshError: Protocol or UnsupportedVersion. The caller checks the credentials before it reads anything long. So
- * a stranger cannot make the node work harder than the stranger did.
+ * an unauthenticated client cannot cause more work than it spent.
  */
 export function readHello(frame: Uint8Array): Introduction {
   if (frame[0] !== FrameKind.hello) throw new MeshError('Protocol', 'the first frame must be hello')

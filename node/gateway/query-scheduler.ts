@@ -1,15 +1,15 @@
 /**
- * Spreads the queries of one session over the turns of the event loop, so that no client's queries hold up the node's
- * other work. The number of queries that wait is bounded.
+ * Spreads the queries of one session over event-loop turns, so that they do not block the node's other work. The number
+ * of pending queries is bounded.
  */
 import type { Clock } from '../../raft/index.ts'
 import { limits } from '../../wire/limits.ts'
 
-/** Most queries of one session that may wait for answers. Further ones are refused as Overloaded. */
+/** Most queries of one session that may wait for answers. Further ones are rejected as Overloaded. */
 export const QUERIES_OPEN_MAX = 1_024
-/** Most queries of one session that are answered in one turn. */
+/** Most queries of one session that are answered in one event-loop turn. */
 export const QUERIES_PER_TURN_MAX = 16
-/** When the answers of a turn reach this many bytes, the other queries wait for the next turn. */
+/** When the answers of an event-loop turn reach this many bytes, the other queries wait for the next one. */
 const ANSWER_BYTES_PER_TURN = limits.frameBytesTarget
 
 /** Answers a query, and returns the length of the answer in bytes. An error that it throws ends the process. */
@@ -25,14 +25,14 @@ export class QueryTurns {
     this.#clock = clock
   }
 
-  /** Counts a query that has come. Returns false when too many wait already; the query is then refused. */
+  /** Admits a query. Returns false when too many are pending; the caller then rejects it. */
   take(): boolean {
     if (this.#open >= QUERIES_OPEN_MAX) return false
     this.#open++
     return true
   }
 
-  /** A query that was taken can be answered, in this turn or a later one. */
+  /** Schedules the answer to an admitted query. */
   ready(answer: Answering): void {
     this.#ready.push(answer)
     this.#schedule()

@@ -1,6 +1,6 @@
 /**
- * Counts the messages that pass through this node since it started, and measures how long they take. Everything is
- * counted by the frame, so a message that shares its frame with others costs nothing here.
+ * Counts the messages that pass through this node since it started, and measures their latency. Counting is per frame,
+ * so it adds no cost per message.
  */
 
 import type { ErrorCode } from '../../wire/errors.ts'
@@ -22,7 +22,7 @@ export class Traffic {
   received = 0
   /** Those of them that the cluster has accepted. */
   confirmed = 0
-  /** Those of them that the cluster has refused, by the code of the error. */
+  /** Those of them that the cluster has rejected, by the code of the error. */
   readonly refused = new Map<ErrorCode, number>()
   /** Messages that became dead letters while this node ran, in the whole cluster. */
   readonly deadLettered = new Map<DeathReason, number>()
@@ -47,7 +47,7 @@ interface Frame {
   refused: number
 }
 
-/** The publish frames of one connection that the cluster has not judged yet, in the order of their sequences. */
+/** The publish frames of one connection that the cluster has not applied yet, in the order of their sequences. */
 export class UnjudgedFrames {
   readonly #traffic: Traffic
   readonly #now: () => number
@@ -58,13 +58,13 @@ export class UnjudgedFrames {
     this.#now = now
   }
 
-  /** A frame has come from the client. */
+  /** Records a frame from the client. */
   add(first: number, count: number): void {
     this.#traffic.received += count
     this.#frames.push({ first, last: first + count - 1, sinceMs: this.#now(), refused: 0 })
   }
 
-  /** The cluster has refused this message. Control commands have sequences too, and are no messages. */
+  /** Records that the cluster rejected this message. Ignores the sequences of control commands. */
   refuse(sequence: number, code: ErrorCode): void {
     const frame = this.#frames.find(({ last }) => last >= sequence)
     if (frame === undefined || frame.first > sequence) return
@@ -72,7 +72,7 @@ export class UnjudgedFrames {
     this.#traffic.countRefused(code)
   }
 
-  /** The cluster has judged all messages up to this one. */
+  /** Records that the cluster has accepted or rejected all messages up to this sequence. */
   judge(upTo: number): void {
     let judged = 0
     while (judged < this.#frames.length && this.#frames[judged]!.last <= upTo) {

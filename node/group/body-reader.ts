@@ -1,5 +1,5 @@
 /**
- * Finds the messages of deliveries. Most are in the recent entries that Raft keeps in memory. The others are read back
+ * Looks up the message bodies of deliveries. Most are in the recent entries that Raft caches. The others are read back
  * from the log, a few reads at a time. Each read goes beyond the wanted entry, since a backlog is read in order (idea 2
  * of docs/ARCHITECTURE.md). Messages are views of entries, so no body is copied.
  */
@@ -11,7 +11,7 @@ import { toldDestination } from '../../wire/model/destination.ts'
 import { entryWallMs, positionFrame, positionMessage, StoredFrame } from '../machine/index.ts'
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
-/** Most bytes of entries that are kept after they were read back, for the consumers that follow close behind. */
+/** Most bytes of entries that are cached after a read, for consumers that follow close behind. */
 const KEPT_BYTES_MAX = 16 * READ_BYTES_MAX
 /** Most reads at a time. With more, the log's syncs could queue behind them in the thread pool. */
 const READS_MAX = 2
@@ -24,8 +24,8 @@ export interface EntrySource {
   /** Reads entries from `from` on, in order, applied or not. Entries that this node does not hold are left out. */
   readEntries(from: number, bytesMax: number): Promise<Entry[]>
   /**
-   * Gets an entry that this node does not hold. Calls back with true when the entry can be read, or with false when no
-   * message needs it any more.
+   * Fetches from a peer an entry that this node does not hold. Calls back with true when the entry can be read, or with
+   * false when no message needs it any more.
    */
   recover(index: number, done: (isHeld: boolean) => void): void
 }
@@ -36,13 +36,11 @@ export class Bodies {
   readonly #readAhead = new ReadAhead()
   readonly #kept = new Map<number, Entry>()
   #keptBytes = 0
-  /**
-   * The callbacks that wait for each entry, in order of asking. Each consumer that is attached here has one at most.
-   */
+  /** The callbacks that wait for each entry, in request order. Each consumer that is attached here has one at most. */
   readonly #waiting = new Map<number, ((isHeld: boolean) => void)[]>()
   /** Entries that are being read. */
   readonly #reading = new Set<number>()
-  /** Entries that this node does not hold, and that other nodes are to send. */
+  /** Entries that this node does not hold and is fetching from other nodes. */
   readonly #recovering = new Set<number>()
 
   constructor(source: EntrySource, onFailure: (error: unknown) => void) {
@@ -74,7 +72,7 @@ export class Bodies {
     for (;;) {
       const entry = this.get(index)
       if (entry !== undefined) return entry
-      // Entries that others have read meanwhile may take the place of this one, so it is asked for again.
+      // Concurrent reads may evict the entry before it is used, so the lookup is repeated.
       if (!(await new Promise<boolean>((resolve) => this.fetch(index, resolve)))) return undefined
     }
   }
@@ -90,8 +88,8 @@ export class Bodies {
       if (this.#reading.size >= READS_MAX) return
       if (this.#reading.has(index) || this.#recovering.has(index)) continue
       this.#reading.add(index)
-      // Another leader may replace entries that are not committed, even before the read is over, so those are not kept.
-      // The wanted entry itself is committed, though `appliedIndex` may not say so yet: it may just be being applied.
+      // Another leader may replace uncommitted entries, even during the read, so those are not cached. The requested
+      // entry is committed even if it is above `appliedIndex`: it may be being applied right now.
       const last = Math.max(index, this.#source.appliedIndex())
       const bytes = this.#readAhead.bytesFrom(index)
       this.#source
@@ -161,7 +159,8 @@ export class MessageReader {
 
   /**
    * Returns the message at `position` of an entry. The machine has enqueued this message, so it is well formed. Returns
-   * undefined if the message was cut out of the entry, which happens only after it was settled or dropped.
+   * undefined if the message was removed from the entry by compaction, which happens only after it was settled or
+   * dropped.
    */
   read(entry: Entry, position: number, attempt: number): OutgoingDelivery | undefined {
     if (entry !== this.#entry) {

@@ -1,10 +1,9 @@
 /**
- * The wall clock of the cluster: the median of what the clocks of the voters show. So a clock that is wrong, or that
- * jumps, moves nothing while most others are right. Of an even number the earlier of the two in the middle counts,
- * because a message that comes late does less harm than one that comes early.
+ * The wall clock of the cluster: the median of the voters' clocks. So a clock that is wrong or jumps has no effect
+ * while most others are right. With an even number the earlier of the middle two is used, because a late message does
+ * less harm than an early one.
  *
- * The clocks of the others are measured by this node's monotonic clock. So a jump of its own wall clock does not move
- * them.
+ * Other clocks are measured against this node's monotonic clock, so a jump of its own wall clock does not affect them.
  */
 import type { Clock } from '../../raft/index.ts'
 
@@ -14,7 +13,7 @@ export interface ClusterClockOptions {
   readonly wallNow: () => number
   /** The voters besides this node. */
   readonly others: () => readonly string[]
-  /** What the member's wall clock showed when this node's monotonic clock stood at 0. Undefined: nobody knows. */
+  /** The member's wall-clock time at time 0 of this node's monotonic clock. Undefined if unknown. */
   readonly offsetOf: (member: string) => number | undefined
 }
 
@@ -27,7 +26,7 @@ export class ClusterClock {
     this.#options = options
   }
 
-  /** Asks for the differences anew. To be called every second or so. */
+  /** Reloads the clock offsets. Call about once a second. */
   refresh(): void {
     const offsets = new Map<string, number>()
     for (const member of this.#options.others()) {

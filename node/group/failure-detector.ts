@@ -1,10 +1,10 @@
 /**
- * The leader's watch over the other nodes. It detaches the sessions of a node that cannot be reached for longer than
- * the grace, so that their open deliveries go to other consumers. The grace is there because a node that cannot be
- * reached may still be alive (trap 38). A new leader starts to count anew.
+ * The leader's failure detector. It detaches the sessions of a node that is unreachable for longer than the grace
+ * period, so that their in-flight messages go to other consumers. The grace period exists because an unreachable node
+ * may still be alive (trap 38). A new leader restarts it.
  *
- * If the node's address refuses connections, its process is gone, and with it the clients in that process, such as those
- * of AMQP connections. Their sessions are detached at once. Other clients keep the grace to move to another node.
+ * If the node's address refuses connections, its process is down, and so are its in-process clients, such as those of
+ * AMQP connections. Their sessions are detached at once. Other clients have the grace period to move to another node.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
@@ -19,7 +19,7 @@ export interface NodeWatchOptions {
   readonly graceMs: number
   readonly others: readonly string[]
   readonly mesh: Pick<Mesh, 'connected' | 'down'>
-  /** Takes the command that says that a node is lost. */
+  /** Receives the command that declares a node lost. */
   readonly proposer: Pick<Proposer, 'gather'>
 }
 

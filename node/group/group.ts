@@ -1,7 +1,7 @@
 /**
- * One Raft group on this node. The group connects the driver, the machine, the router and the proposer: it applies the
- * entries that the driver commits, hands the effects on, and knows who leads and who the members are. Sockets are in
- * peers/ and gateway/, files in storage/.
+ * One Raft group on this node. The group connects the driver, the machine, the router and the proposer: it applies
+ * committed entries, dispatches their effects, and tracks the leader and the membership. Sockets are in peers/ and
+ * gateway/, files in storage/.
  */
 import {
   type Clock,
@@ -36,13 +36,16 @@ export interface GroupOptions {
   readonly group: GroupId
   readonly config: NodeConfig
   readonly boot: Boot
-  /** Gives this start a boot id above this one. Resolves when `boot` has it. */
+  /** Raises this node's boot id above `bootId`. Resolves when `boot` has the new id. */
   readonly outbid: (bootId: number) => Promise<void>
   readonly identity: Identity
   readonly log: LogStorage
-  /** The state that the start found in a checkpoint. */
+  /** The state that was recovered from a checkpoint at startup. */
   readonly recovered: RecoveredState | undefined
-  /** Number of the storage's doubt: this node may have forgotten promises that it had synced. 0: there is no doubt. */
+  /**
+   * Non-zero if the node is in doubt, that is, it may have lost votes or entries that it had synced. The number
+   * identifies the doubt.
+   */
   readonly doubt: number
   readonly clock: Clock
   readonly wallNow: () => number
@@ -60,13 +63,13 @@ export interface RecoveredState {
   readonly restored: RestoredState
 }
 
-/** The group looks this often for frames that do not move, and for clocks that have jumped. Milliseconds. */
+/** Interval of the checks for stalled frames and clock jumps. Milliseconds. */
 const CHECK_MS = 1_000
 /** A ReadIndex fails when no majority confirms it in this time. Milliseconds. */
 const BARRIER_MS = 5_000
-/** The longest time for which nodes whose clients do not wait for it hear nothing of a commit. Milliseconds. */
+/** Longest delay of a commit notice to nodes whose clients are not waiting for the commit. Milliseconds. */
 const COMMIT_NOTICE_MS = 10
-/** Between two looks at who leads, while this node hands over. Milliseconds. */
+/** Poll interval for the new leader during a leadership transfer. Milliseconds. */
 const HANDOVER_LOOK_MS = 5
 
 export class Group implements StateMachine {
@@ -82,7 +85,7 @@ export class Group implements StateMachine {
   readonly #endChecks: () => void
   #role: RoleChange = { role: 'follower', term: 0, leader: undefined, established: false }
   #registered = false
-  /** This start is about to get a higher boot id. */
+  /** The boot id is being raised. */
   #isOutbidding = false
   #membership: Membership | undefined
   #membershipIndex: LogIndex = 0
@@ -173,8 +176,8 @@ export class Group implements StateMachine {
   }
 
   /**
-   * The log has the entry that begins this life of the node, and the entry is applied here. So everything that the
-   * cluster had committed before this life is applied too.
+   * The entry that registers this boot of the node is applied here, and so is everything that the cluster had committed
+   * before this boot.
    */
   get registered(): boolean {
     return this.#registered
@@ -201,7 +204,7 @@ export class Group implements StateMachine {
     return this.#membershipIndex
   }
 
-  /** This node's place among the members, as far as its log is applied. */
+  /** This node's role in the newest applied membership. */
   get member(): MemberRole {
     return this.#member
   }
@@ -234,8 +237,7 @@ export class Group implements StateMachine {
   }
 
   /**
-   * Hands leadership over to the member that has caught up best, so that the others need not find out that this leader
-   * is gone.
+   * Transfers leadership to the most up-to-date member, so that the others need not detect that this leader is gone.
    */
   async handOver(): Promise<void> {
     const { clock, config } = this.#options
@@ -247,7 +249,7 @@ export class Group implements StateMachine {
     }
   }
 
-  /** The peer's process is gone. */
+  /** The peer's process is down. */
   onPeerDown(peer: string): void {
     this.#watch.onPeerDown(peer)
   }
@@ -270,8 +272,9 @@ export class Group implements StateMachine {
   }
 
   /**
-   * Other nodes learn at once of what their clients wait for. They also learn at once of all changes but those of messages,
-   * since a program may declare a queue through one node and look for it on another.
+   * Sends the commit notice at once to nodes whose clients wait for these effects. All nodes are notified at once of
+   * changes that are not about messages, since an application may declare a queue through one node and use it through
+   * another.
    */
   #tellAwaited(effects: readonly Effect[]): void {
     const { boot } = this.#options
@@ -323,7 +326,7 @@ export class Group implements StateMachine {
     this.#node.doubting.onForgotten(why)
   }
 
-  // ---- what follows from an entry
+  // ---- effects of applied entries
 
   /** Every part sees every effect. The gateway performs those of its own clients. */
   #perform(effect: Effect): void {
@@ -332,7 +335,7 @@ export class Group implements StateMachine {
     gateway.perform(effect)
     requests.perform(effect)
     if (effect.type === 'bootRefused') this.#bootRefused(effect)
-    // One node says so, and not each of them.
+    // Only the leader logs this, to avoid duplicates.
     if (effect.type === 'failsOften' && this.#role.role === 'leader') this.#tellFailures(effect.queue, effect.failures)
   }
 
@@ -347,8 +350,8 @@ export class Group implements StateMachine {
     if (node !== boot.node || bootId !== boot.bootId) return
     const newest = [...this.machine.bootsOf()].find((each) => each.node === node)
     if (!this.#registered && newest !== undefined) {
-      // The directory was emptied, and the clock is behind what it showed at an earlier start. The cluster may say so
-      // twice, since this node sends its command again.
+      // The data directory was emptied, and the clock is earlier than at a previous start. The rejection may arrive
+      // twice, since this node resends its command.
       if (this.#isOutbidding) return
       this.#isOutbidding = true
       outbid(newest.bootId).then(() => {
@@ -388,14 +391,15 @@ export class Group implements StateMachine {
     const isVoter = voters.some(isOwn) || votersOutgoing.some(isOwn)
     this.#member = isVoter ? 'voter' : learners.some(isOwn) ? 'learner' : 'none'
     if (!this.#isArrivalTold) this.#tellArrival(entry.index === 1 && isVoter, membership)
-    // The directory remembers its cluster, and that it was a member.
+    // Persist the cluster id, and that this data directory has been a member.
     identity.setClusterId(clusterId).then(() => mesh.clusterKnown(), onFatal)
     if (this.#member !== 'none') identity.markJoined().catch(onFatal)
     this.#node.admission.onMembership(this.#member)
   }
 
   /**
-   * A directory that knew no cluster belongs to a new node, or its volume is missing. Only an operator can tell which.
+   * Logs the first membership of an empty data directory. Only an operator knows whether the node is new or its volume
+   * is missing.
    */
   #tellArrival(isFounder: boolean, { clusterId, voters }: Membership): void {
     this.#isArrivalTold = true
@@ -404,7 +408,7 @@ export class Group implements StateMachine {
     const what = isFounder
       ? 'founded a new cluster, which is empty'
       : 'joined a cluster with an empty data directory, and gets its data from the other members'
-    // Several nodes on one machine are a trial, and somebody who tries the product needs no warning.
+    // Several nodes on one host are a trial setup, which needs no warning.
     const level = config.loopbackOnly && voters.length > 1 ? 'info' : 'warn'
     config.logger[level](
       `${what}; if this node had data before, check that the volume of its data directory is mounted`,

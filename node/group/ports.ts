@@ -1,6 +1,6 @@
 /**
- * The parts of a node that stand above its group, as the group calls them. The group is made before them, so it gets
- * the whole node (`NodeCore`) and finds them there once it runs.
+ * The interfaces through which the group calls the higher parts of a node. The group is created before them, so it
+ * receives the whole node (`NodeCore`) and accesses them only after it has started.
  */
 import type { InstallOffer, LogIndex, NodeId, RoleChange } from '../../raft/index.ts'
 import type { Effect } from '../machine/index.ts'
@@ -18,9 +18,9 @@ export interface GroupNode {
 export interface ClientEffects {
   /** Called with every effect of every entry. Those for other nodes are ignored. */
   perform(effect: Effect): void
-  /** A later state has replaced the machine's state. The effects say where the sessions of this node stand in it. */
+  /** A later state has replaced the machine's state. The effects describe this node's sessions in the new state. */
   resync(effects: Iterable<Effect>): void
-  /** The router holds as many bytes as it may (true), or has room again (false). */
+  /** Backpressure: the router's buffer is full (true), or has capacity again (false). */
   throttle(isFull: boolean): void
 }
 
@@ -44,21 +44,21 @@ export interface CheckpointKeeper {
 /** `none`: not added yet, or removed. */
 export type MemberRole = 'voter' | 'learner' | 'none'
 
-/** `Admission`: decides whether this node serves clients. */
+/** `Readiness`: decides whether this node serves clients. */
 export interface GroupObserver {
-  /** There is another leader, or the leader can be relied on now. */
+  /** The leader has changed, or is established now. */
   onRole(change: RoleChange): void
-  /** The log has the entry that begins this life of the node. */
+  /** The entry that registers this boot of the node is applied. */
   onRegistered(): void
-  /** A membership was applied. `member` is this node's place in it. */
+  /** A membership was applied. `member` is this node's role in it. */
   onMembership(member: MemberRole): void
 }
 
-/** `Doubting`: whether this node may have forgotten what it promised. */
+/** `DataLossGuard`: tracks whether this node is in doubt, that is, may have lost synced votes or entries. */
 export interface DoubtKeeper {
   /** The doubt of this number is over. */
   onTrusted(doubt: number): void
-  /** This node has forgotten something. `RaftDriver.beginDoubt` has to follow. */
+  /** This node has lost synced data. The callee must call `RaftDriver.beginDoubt`. */
   onForgotten(why: string): void
 }
 

@@ -1,11 +1,9 @@
 /**
- * The leader's way into the log. The proposer gathers the frames of one turn of the event loop, its own clients' and
- * those of other nodes, makes entries of them, stamps the entries with time and proposes them (idea 1 of
- * docs/ARCHITECTURE.md).
+ * Appends to the leader's log. The proposer batches the frames of one event-loop turn, from its own clients and from
+ * other nodes, into entries, timestamps the entries and proposes them (idea 1 of docs/ARCHITECTURE.md).
  *
- * The leader also keeps the machine's time. It starts at the time that the machine had reached when the leader's own
- * no-op was applied, and goes on with the monotonic clock. So neither an outage nor a jump of the wall clock expires a
- * session.
+ * The leader also drives machine time. It starts from the machine's time when the leader's no-op was applied, and
+ * advances with the monotonic clock. So neither an outage nor a jump of the wall clock expires a session.
  *
  * When leadership ends, the proposer drops its frames. The routers that hold them send them again (router.ts).
  */
@@ -24,7 +22,7 @@ export interface ProposerOptions {
   readonly wallNow: () => number
   readonly group: number
   readonly driver: Pick<RaftDriver, 'propose' | 'takes'>
-  /** While space is short, publishes go into the log as refused ones, without their bodies. */
+  /** While space is short, publishes go into the log as rejected, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
   /** Called when timestamps go back by this many milliseconds. */
   readonly onClockSetBack?: (ms: number) => void
@@ -32,7 +30,7 @@ export interface ProposerOptions {
 
 /**
  * The clocks of nodes differ a little, so the cluster's clock may go back a little with each new leader or measurement.
- * Timestamps stand still for up to this many milliseconds then, and so keep the order of the log.
+ * Timestamps are held constant for up to this many milliseconds then, and so keep the order of the log.
  */
 const CLOCK_TOLERANCE_MS = 2_000
 
@@ -40,12 +38,12 @@ const CLOCK_TOLERANCE_MS = 2_000
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
 
 /**
- * Frames that the log refused are proposed again after this pause at the latest, milliseconds. A hand-over of
- * leadership that fails applies no entry that would tell.
+ * Frames that the log rejected are proposed again after this delay at the latest, milliseconds. A failed leadership
+ * transfer applies no entry that would trigger a retry.
  */
 const RETRY_PAUSE_MS = 100
 
-/** The machine's time was `timeMs` when the monotonic clock stood at `sinceMs`. */
+/** The machine's time was `timeMs` when the monotonic clock read `sinceMs`. */
 interface TimeBase {
   readonly timeMs: number
   readonly sinceMs: number
@@ -72,7 +70,7 @@ export class Proposer implements FrameInbox {
     this.#clockTimers = new TimerWatch(clock, wallNow, advance)
   }
 
-  /** This node leads. Frames are taken from now on, and wait for `begin`. */
+  /** Called when this node becomes leader. Frames are accepted from now on, and wait for `begin`. */
   lead(): void {
     this.#isLeading = true
   }
@@ -85,7 +83,7 @@ export class Proposer implements FrameInbox {
     this.#schedule()
   }
 
-  /** This node does not lead, or no longer. */
+  /** Called when this node is not, or no longer, the leader. */
   end(): void {
     this.#isLeading = false
     this.#timeBase = undefined
@@ -108,14 +106,14 @@ export class Proposer implements FrameInbox {
     this.#schedule()
   }
 
-  /** Entries were committed, so the log may have room again. */
+  /** Entries were committed, so the log may have capacity again. */
   retry(): void {
     if (!this.#frames.isEmpty) this.#schedule()
   }
 
   /**
-   * Lets the machine's timers run: `dueMs` is the machine time of the earliest one, and `dueClockMs` the wall-clock time
-   * of the earliest scheduled message. Called after every apply, so it is cheap.
+   * Schedules the machine's timers: `dueMs` is the machine time of the earliest one, and `dueClockMs` the wall-clock
+   * time of the earliest scheduled message. Called after every apply, so it is cheap.
    */
   watchTimers(dueMs: number | undefined, dueClockMs?: number): void {
     if (this.#machine === undefined) return
@@ -123,7 +121,7 @@ export class Proposer implements FrameInbox {
     this.#clockTimers.watch(dueClockMs)
   }
 
-  /** The wall clock may have jumped. To be called every second or so. */
+  /** Re-arms the wall-clock timer in case the clock has jumped. Call about once a second. */
   lookAtClock(): void {
     this.#clockTimers.look()
   }
@@ -143,7 +141,10 @@ export class Proposer implements FrameInbox {
     if (!this.#frames.isEmpty) this.#retryLater()
   }
 
-  /** Returns false if the log takes nothing now: too many bytes are not committed yet, or the leadership is in doubt. */
+  /**
+   * Returns false if the log accepts no entry now: too many bytes are not committed yet, or the leadership is
+   * uncertain.
+   */
   #propose(frames: readonly Uint8Array[], bytes: number): boolean {
     // Frames are not copied into an entry that the log would refuse.
     if (!this.#options.driver.takes(bytes)) return false
@@ -151,7 +152,7 @@ export class Proposer implements FrameInbox {
     this.#followClock(clockMs)
     const timeMs = this.#timeMs(this.#timeBase!)
     const wallMs = this.#wallMs
-    // The first release would not find the frames of an entry that has this stamp, too.
+    // Release 0.1.0 cannot parse an entry that has the additional clock timestamp.
     const isClockKnown = rulesOf(this.#machine!.version).hasClock
     const entry = encodeEntry({ timeMs, wallMs, clockMs: isClockKnown ? clockMs : wallMs }, frames)
     return this.#options.driver.propose(entry) !== undefined
@@ -179,8 +180,8 @@ export class Proposer implements FrameInbox {
 }
 
 /**
- * Refuses only what takes space. Settles, detaches and deletes make room. Other control commands are small, and the
- * machine's limits bound what they create.
+ * Rejects only publishes, which consume space. Settles, detaches and deletes free space. Other control commands are
+ * small, and the machine's limits bound what they create.
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] !== FrameKind.publish || onlyAcknowledges(viewOf(frame), 0)) return frame

@@ -1,16 +1,16 @@
 /**
- * How much to read from the log at once. A consumer of a long queue goes on where an earlier read has ended, and that
- * read was of use. So the next one is twice as long. Other reads are short: where messages of many queues lie between
- * each other, little of a long read would be needed before others take its place.
+ * Chooses the size of log reads. A read that continues an earlier one is sequential, as for a consumer of a long queue,
+ * and is twice as large. Other reads are small: where messages of many queues are interleaved, most of a large read
+ * would be evicted unused.
  */
 
-/** Bytes. A disk needs about as long for less. */
+/** Bytes. A smaller read takes about as long. */
 const READ_BYTES_MIN = 64 * 1024
 /** Bytes. A few entries of usual size fit in. */
 export const READ_BYTES_MAX = 1024 * 1024
-/** The next entry of a queue may lie a few entries behind the end of the read, since others hold no messages. */
+/** A queue's next entry may be a few entries after the end of the read, since some entries hold no messages. */
 const GAP_ENTRIES_MAX = 16
-/** Far above the number of queues that are read at the same time with good use. */
+/** Far more than the number of queues that can benefit from read-ahead at the same time. */
 const ENDS_MAX = 256
 
 export class ReadAhead {
@@ -28,7 +28,7 @@ export class ReadAhead {
     return READ_BYTES_MIN
   }
 
-  /** A read of this length has ended before the entry `end`. */
+  /** Records a read of this length that ended before the entry `end`. */
   ended(end: number, bytes: number): void {
     this.#next.delete(end)
     this.#next.set(end, Math.min(2 * bytes, READ_BYTES_MAX))

@@ -1,22 +1,22 @@
 /**
- * When frames that wait for their effect are sent again: after the first look that finds them unmoved, then after two
- * more looks, four, and so on up to `LOOKS_MAX`. Large frames wait longer from the beginning, since they take longer on
- * their way. So a slow cluster does not become slower by getting everything again.
+ * Exponential backoff for resending frames that have no effect yet: after the first check without progress, then after
+ * two more checks, four, and so on up to `CHECKS_MAX`. Large frames start with a longer wait, since they take longer to
+ * transmit. So retransmissions do not overload a slow cluster.
  */
 
 const LOOKS_MAX = 16
-/** A look more for so many bytes. */
+/** The first wait is one check longer for each multiple of this size. */
 const BYTES_PER_LOOK = 4 * 1024 * 1024
 
 export class ResendPace {
   #head: Uint8Array | undefined
   #pause = 1
-  /** Looks until the head is sent again. */
+  /** Checks until the head is resent. */
   #left = 1
 
   /**
-   * Called at each look with the frame that is first in line, and with the last one if that would be sent too. Returns
-   * true when they are to be sent again now.
+   * Called at each check with the oldest pending frame, and with the newest if that would be sent too. Returns true
+   * when they are due to be resent.
    */
   isDue(head: Uint8Array | undefined, last = head): boolean {
     if (head !== this.#head) {
@@ -31,7 +31,7 @@ export class ResendPace {
     return true
   }
 
-  /** Everything was just sent again, so the wait begins anew. */
+  /** Restarts the backoff after everything was resent. */
   reset(): void {
     this.#head = undefined
     this.#pause = 1

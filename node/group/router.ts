@@ -1,13 +1,13 @@
 /**
- * The way of a log frame from this node to the node that leads. The router holds each frame until this node's own
- * machine shows the frame's effect. It sends the frames again, in order, whenever the former sending may be lost: when
- * the leader or the term changes, when there is a new path to the leader, and after a gap. Sending twice does no harm,
- * since the machine judges sequences, tags, nonces and epochs.
+ * Routes log frames from this node to the leader. The router holds each frame until this node's machine has applied it.
+ * It resends the frames in order whenever they may be lost: when the leader or the term changes, when there is a new
+ * route to the leader, and after a gap. Resending is idempotent, since the machine validates sequences, tags, nonces
+ * and epochs.
  *
- * A frame without an effect need not be lost. The cluster may be slow, and would become slower still if it got
- * everything again. So when nothing moves the router sends only the first and the last frame again, more and more
- * seldom. Frames reach the log in the order in which they were sent. If the frames in between were lost, the last one
- * shows it: the machine reports a gap, or settles it before older settles.
+ * A frame without an effect need not be lost: the cluster may be slow, and resending everything would slow it further.
+ * So without progress the router resends only the first and the last frame, with backoff. Frames reach the log in the
+ * order in which they were sent, so the last one reveals a loss in between: the machine reports a gap, or applies that
+ * settle before older settles.
  *
  * After a gap the frames follow only as fast as the machine can apply them (send-window.ts).
  *
@@ -26,11 +26,11 @@ export interface RouterOptions {
   /** This node's id. */
   readonly own: string
   readonly pendingBytesMax: number
-  /** Takes the frames while this node leads. */
+  /** Receives the frames while this node is the leader. */
   readonly proposer: Pick<Proposer, 'gather'>
-  /** Takes the frames to another leader. */
+  /** Forwards the frames when another node is the leader. */
   readonly mesh: Pick<Mesh, 'forward'>
-  /** The gateway is told when the router is full, and when it has room again. */
+  /** The gateway is notified when the router is full, and when it has capacity again. */
   readonly node: { readonly gateway: Pick<ClientEffects, 'throttle'> }
 }
 
@@ -44,12 +44,12 @@ interface PendingFrame {
 interface SessionFrames {
   readonly epoch: number
   readonly sequenced: PendingFrame[]
-  /** How many of the sequenced frames are on their way. The others wait for the window. */
+  /** How many of the sequenced frames have been sent. The others wait for the window. */
   sent: number
   readonly window: SendWindow
   /** Settle frames by tag, in the order in which they were sent. */
   readonly settles: Map<number, Uint8Array>
-  /** Gaps up to this sequence were answered already. Every frame behind a lost one reports the same gap. */
+  /** Gaps up to this sequence were already handled by a resend. Every frame after a lost one reports the same gap. */
   resentFrom: number
   readonly sequencedPace: ResendPace
   readonly settlesPace: ResendPace
@@ -77,10 +77,7 @@ export class Router implements FrameSender {
     return this.#bytes
   }
 
-  /**
-   * There is another leader, another term, or a new path to the leader. Sends everything that is pending, again or for
-   * the first time.
-   */
+  /** Called when the leader, the term or the route to the leader changes. Sends or resends all pending frames. */
   lead(leader: string | undefined): void {
     this.#leader = leader
     if (leader === undefined) return
@@ -95,19 +92,19 @@ export class Router implements FrameSender {
     }
   }
 
-  /** There is a new path to that node. Frames that went on the former one may be lost. */
+  /** There is a new route to that node. Frames that were sent on the previous route may be lost. */
   onRoute(peer: string): void {
     if (peer === this.#leader) this.lead(peer)
   }
 
-  /** Sends the first and the last frame again where nothing has moved for a while. Called at regular intervals. */
+  /** Resends the first and the last frame of each session that makes no progress. Called periodically. */
   resendStalled(): void {
     if (this.#leader === undefined) return
     for (const { frame, pace } of this.#commands.values()) if (pace.isDue(frame)) this.#send(frame)
     for (const session of this.#sessions.values()) {
       const { sequenced, settles } = session
       if (session.sequencedPace.isDue(sequenced[0]?.frame, sequenced.at(-1)?.frame)) {
-        // The frames that answered a gap may be lost as well.
+        // The frames that were resent after a gap may be lost as well.
         session.resentFrom = 0
         session.sent = Math.max(1, session.sent)
         this.#sendSequenced(session, 0)
@@ -122,7 +119,7 @@ export class Router implements FrameSender {
     }
   }
 
-  /** The session is attached here, and its frames may come. */
+  /** Starts to accept frames of this session. */
   open(session: number, epoch: number): void {
     this.close(session)
     const paces = { sequencedPace: new ResendPace(), settlesPace: new ResendPace() }
@@ -130,7 +127,7 @@ export class Router implements FrameSender {
     this.#sessions.set(session, { epoch, ...sequenced, settles: new Map(), resentFrom: 0, ...paces })
   }
 
-  /** The session is attached elsewhere or nowhere. The machine would refuse its pending frames. */
+  /** Drops the pending frames of a session that is no longer attached here. The machine would reject them. */
   close(session: number): void {
     const frames = this.#sessions.get(session)
     if (frames === undefined) return
@@ -150,7 +147,7 @@ export class Router implements FrameSender {
     this.#fillWindow(frames)
   }
 
-  /** A frame of the client says that the client knows all outcomes up to `seen`. */
+  /** Records that the client has seen all outcomes up to `seen`. */
   onSeen(session: number, seen: number): void {
     const frames = this.#sessions.get(session)
     if (frames?.window.onSeen(seen)) this.#fillWindow(frames)
@@ -182,7 +179,7 @@ export class Router implements FrameSender {
     this.#commands.delete(key)
   }
 
-  /** Lets go of the frames that an applied effect answers. Ignores effects for attachments that are not open here. */
+  /** Releases the frames that an applied effect completes. Ignores effects for attachments that are not open here. */
   settleEffect(effect: Effect): void {
     switch (effect.type) {
       case 'confirm':
@@ -241,8 +238,7 @@ export class Router implements FrameSender {
     }
     settles.delete(tag)
     this.#account(-frame.length)
-    // Older settles were sent before this one, and the log does not have them before it. So they are lost. Sent again,
-    // they are the newest.
+    // Settles that were sent before this one but not applied before it are lost. Resending makes them the newest.
     for (const [lost, bytes] of overtaken) {
       settles.delete(lost)
       settles.set(lost, bytes)
@@ -268,7 +264,7 @@ export class Router implements FrameSender {
     }
   }
 
-  /** A frame that has waited carries the client's latest `seen`, which makes capacity for the frame's own outcomes. */
+  /** A frame that has waited carries the client's latest `seen`, which frees capacity for the frame's own outcomes. */
   #sendSequenced({ epoch, sequenced, window }: SessionFrames, position: number): void {
     const { frame } = sequenced[position]!
     this.#send(window.isLimited && window.seen > 0 ? restampLogFrame(frame, epoch, window.seen) : frame)

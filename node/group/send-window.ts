@@ -1,8 +1,8 @@
 /**
- * How many messages of a session may be on their way to the log after a gap. The machine keeps a limited number of
- * outcomes for a session (node/machine/state/outcomes.ts), and applies no further message until the client has seen them.
- * Frames beyond that limit would be written to the log without effect, again and again. So after a gap the router sends
- * only as many messages as there is capacity for their outcomes.
+ * How many messages of a session may be sent but not yet applied after a gap. The machine keeps a limited number of
+ * outcomes for a session (node/machine/state/outcomes.ts), and applies no further message until the client has seen
+ * them. Frames beyond that limit would be written to the log without effect, again and again. So after a gap the router
+ * sends only as many messages as there is capacity for their outcomes.
  */
 
 import type { OutcomeNotice } from '../../wire/frames/session.ts'
@@ -29,7 +29,7 @@ export class SendWindow {
     return this.#kept.length >= outcomeFlow.reportedFrom
   }
 
-  /** Whether the frame that ends with the sequence `last` may be sent. `isFirst`: no other frame is on its way. */
+  /** Whether the frame that ends with the sequence `last` may be sent. `isFirst`: no other frame is outstanding. */
   admits(last: number, isFirst: boolean): boolean {
     if (!this.isLimited) return true
     if (last - this.#applied + this.#kept.length <= limits.outcomesPerSessionMax) return true

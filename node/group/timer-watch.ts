@@ -1,16 +1,13 @@
 /**
- * Waits until a clock shows the time at which the machine has something to do. The leader has one for the machine's time
- * and one for the wall clock.
+ * Calls back when the machine's earliest timer is due. The leader has one watch for machine time and one for the wall
+ * clock.
  */
 import type { NodeClock } from '../base/clock.ts'
 
-/** The shortest pause, milliseconds. So timers cost at most 100 entries a second, whatever clients ask for. */
+/** The shortest delay, milliseconds. It limits timers to 100 entries a second, regardless of clients' settings. */
 const PAUSE_MS_MIN = 10
 
-/**
- * The longest pause before the timer is armed anew, milliseconds. `setTimeout` cannot wait for more than 24 days: it
- * takes a longer time for 1 ms.
- */
+/** The longest delay before the timer is re-armed, milliseconds. `setTimeout` treats more than 24 days as 1 ms. */
 const PAUSE_MS_MAX = 3_600_000
 
 export class TimerWatch {
@@ -21,7 +18,7 @@ export class TimerWatch {
   /** The time that the armed timer waits for. */
   #dueMs = Number.POSITIVE_INFINITY
 
-  /** `now` is the clock that counts. */
+  /** `now` is the clock that due times refer to. */
   constructor(clock: NodeClock, now: () => number, onDue: () => void) {
     this.#clock = clock
     this.#now = now
@@ -36,7 +33,7 @@ export class TimerWatch {
     this.#arm(dueMs)
   }
 
-  /** The clock may have jumped. */
+  /** Re-arms the timer in case the clock has jumped. */
   look(): void {
     if (this.#cancel !== undefined) this.#arm(this.#dueMs)
   }

@@ -1,21 +1,20 @@
 /**
- * The frames that wait for the leader's log. Each session's frames keep their order. Large frames, which the log takes
- * one or two at a time, wait in a line of their own. So the frames of other sessions pass them, and do not wait for every
- * large message of the cluster.
+ * The frames that wait for the leader's log. Each session's frames keep their order. Large frames, which the log
+ * accepts one or two at a time, wait in a separate list. This avoids head-of-line blocking of other sessions.
  */
 import { logHeader, viewOf } from '../../wire/frame.ts'
 import { limits } from '../../wire/limits.ts'
 
-/** A large frame that has waited for so long goes before all others, milliseconds. */
+/** A large frame that has waited this long has priority over all others, milliseconds. */
 const PATIENCE_MS = 1_000
 
 export class WaitingFrames {
   #small: Uint8Array[] = []
-  /** Begins with a large frame. Other frames are in it only behind a large one of their session. */
+  /** Begins with a large frame. Other frames are in it only after a large one of their session. */
   #large: Uint8Array[] = []
-  /** How many frames of each session are in the line of large ones. */
+  /** How many frames of each session are in the list of large frames. */
   readonly #behind = new Map<number, number>()
-  /** Since when the first large frame waits at its place. */
+  /** When the first large frame reached the head of its list. */
   #largeSinceMs = 0
   #bytes = 0
 
@@ -47,7 +46,9 @@ export class WaitingFrames {
     this.#bytes = 0
   }
 
-  /** Gives the frames to the log, an entry at a time, until the log takes no more. `propose` returns whether it took them. */
+  /**
+   * Proposes the frames, an entry at a time, until the log accepts no more. `propose` returns whether it accepted them.
+   */
   drain(propose: (frames: readonly Uint8Array[], bytes: number) => boolean, nowMs: number): void {
     const isLate = this.#large.length > 0 && nowMs - this.#largeSinceMs >= PATIENCE_MS
     if (isLate && !this.#drainLarge(propose, nowMs)) return

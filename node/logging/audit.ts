@@ -1,13 +1,8 @@
-/**
- * The audit log: lines of the node's log about what operators have changed or copied, and about failed logins. Each has the message `audit`, by which tools
- * find them, and a number, so that equal lines are not taken for a repetition.
- *
- * The level is that of warnings, since nodes log nothing below by default.
- */
+/** The audit log: lines in the node's log for operators' changes and exports, and for failed logins. */
 import type { Logger } from './logger.ts'
 
 export interface AuditEntry {
-  /** The name of the user, or how the caller has logged in without one. */
+  /** The user name, or the kind of login if the caller has no user. */
   readonly by: string
   /** The IP address. Undefined: the caller is in the node's process. */
   readonly from: string | undefined
@@ -16,7 +11,7 @@ export interface AuditEntry {
   readonly subject: string
   /** Which binding of the subject. */
   readonly detail?: string
-  /** How many failed logins before this one have no line. */
+  /** Number of failed logins before this one that were not logged. */
   readonly omitted?: number
   /** `done`, or the code of the error. */
   readonly result: string
@@ -24,11 +19,15 @@ export interface AuditEntry {
 
 let last = 0
 
+/**
+ * Tools find audit lines by the message `audit`. The number keeps equal lines from being merged as repetitions.
+ * The level is `warn`, since nodes log nothing below it by default.
+ */
 export function tellAudit(logger: Logger, entry: AuditEntry): void {
   logger.warn('audit', { ...entry, from: entry.from ?? 'this process', number: ++last })
 }
 
-/** Anybody who reaches a node can fail to log in, so only this many attempts of a minute get a line. */
+/** Failed logins that are logged per minute. Any client that reaches the node can cause one. */
 const FAILED_LOGIN_LINES_MAX = 120
 const MINUTE_MS = 60_000
 
@@ -44,7 +43,7 @@ export class FailedLoginLog {
     this.#now = now
   }
 
-  /** `by` is the name that the caller has given. */
+  /** `by` is the user name that the caller claimed. */
   add(by: string, from: string | undefined, subject: 'password' | 'token'): void {
     const nowMs = this.#now()
     if (nowMs >= this.#minuteEndMs) [this.#minuteEndMs, this.#lines] = [nowMs + MINUTE_MS, 0]

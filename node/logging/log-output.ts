@@ -1,21 +1,20 @@
 /**
- * Writes the log lines of the process. A line is written at once where that is possible, and a node never waits for its
- * log:
+ * Writes the log lines of the process, synchronously where possible. A node never blocks on its log output:
  *
- *     the reader of a pipe or terminal does not read   up to 1 MiB of lines are kept for it, later lines are dropped
+ *     the reader of a pipe or terminal does not read   up to 1 MiB of lines are buffered, later lines are dropped
  *     the volume is full, the reader or terminal is gone   lines are dropped
  *
- * Dropped lines are counted. As soon as the output takes lines again, a line says how many were lost. logger.ts formats
+ * Dropped lines are counted, and the count is logged when the output accepts lines again. standard-logger.ts formats
  * the lines.
  */
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
 
-/** Bytes of lines that are kept for a reader that does not read. */
+/** Most bytes that are buffered for a blocked reader. */
 const KEPT_BYTES_MAX = 1024 * 1024
-/** Milliseconds until the next try: for a reader that does not read, and for an output that fails. */
+/** Retry intervals in milliseconds: for a blocked reader, and for a failing output. */
 const READER_RETRY_MS = 100
 const FAILURE_RETRY_MS = 1_000
-/** How long the end of the process waits for lines that are still kept, milliseconds. */
+/** How long process exit waits for buffered lines, milliseconds. */
 const EXIT_MS = 1_000
 
 /** Returns the line that reports lost lines, in the format of the log. */
@@ -23,13 +22,13 @@ export type DescribeLoss = (lines: number, why: string) => string
 
 export interface LogOutputOptions {
   /**
-   * Writes as much as it can without waiting, and returns the number of bytes. Throws the error of the operating
+   * Writes as much as it can without blocking, and returns the number of bytes. Throws the error of the operating
    * system.
    */
   readonly write: (bytes: Uint8Array) => number
   /** Calls back later, and does not keep the process alive for that. */
   readonly later: (ms: number, callback: () => void) => void
-  /** Called with the error when lines begin to be lost. Not called again until lines could be written in between. */
+  /** Called with the error when lines start being dropped. Not called again until a write has succeeded. */
   readonly onFailure?: (why: string) => void
 }
 
@@ -58,7 +57,7 @@ export class LogOutput {
   /** `line` ends with its line feed. `describeLoss` is used if this line or a later one is lost. */
   write(line: string, describeLoss: DescribeLoss): void {
     this.#describeLoss = describeLoss
-    // The output may take lines again.
+    // The output may have recovered.
     if (this.#lost > 0) this.flush()
     const bytes = Buffer.from(line)
     if (this.#lost > 0) this.#lost += 1
@@ -69,7 +68,7 @@ export class LogOutput {
     }
   }
 
-  /** Writes the kept lines, as far as the output takes them now. Returns whether everything is written. */
+  /** Writes as many buffered lines as the output accepts. Returns whether the buffer is empty. */
   flush(): boolean {
     try {
       while (this.#writeNext()) {}
@@ -151,7 +150,7 @@ function openOutput(descriptor: 1 | 2, onFailure?: (why: string) => void): LogOu
   return output
 }
 
-/** A slow reader gets some time for the last lines, because they say why the process ends. */
+/** Gives a slow reader time for the last lines, because they explain why the process exits. */
 function writeLast(output: LogOutput): void {
   const pause = new Int32Array(new SharedArrayBuffer(4))
   for (const end = performance.now() + EXIT_MS; !output.flush() && performance.now() < end; ) {
@@ -160,10 +159,9 @@ function writeLast(output: LogOutput): void {
 }
 
 /**
- * A descriptor on which a write does not wait for a reader. A pipe or terminal is opened anew for that, because others
- * that share the old descriptor, such as the shell, expect it to wait. Sockets, and pipes of another user, cannot be
- * opened. For standard output and standard error Node itself makes them non-blocking as soon as their streams are used.
- * Files never wait for a reader.
+ * Returns a non-blocking descriptor. A pipe or terminal is reopened, because other processes that share the original
+ * descriptor, such as the shell, expect it to block. Sockets and pipes of another user cannot be reopened, but Node
+ * makes standard output and standard error non-blocking once their streams are used. Files never block on a reader.
  */
 function withoutWaiting(descriptor: 1 | 2): number {
   try {

@@ -2,10 +2,10 @@
  * The port through which a node writes its log. standard-logger.ts writes to standard output. An embedding service
  * passes a logger of its own, or one with the shape of `console`.
  *
- * Nothing depends on a log line: no code waits for one, and what must not be lost is an error or a metric as well.
+ * Logging is best effort: no code waits for a line, and anything essential is also an error or a metric.
  */
 
-/** The data of a line beside its text. An `error` field holds an Error. */
+/** The structured fields of a log line. An `error` field holds an Error. */
 export type LogFields = Readonly<Record<string, unknown>>
 
 export interface Logger {

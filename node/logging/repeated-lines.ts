@@ -1,17 +1,16 @@
 /**
- * A logger that writes equal warnings and errors once, and counts the repetitions. Otherwise a lasting fault, such as a
- * wrong secret, would fill the log with one line and hide all others. The count is logged after a minute, then every
- * five minutes, for as long as the line comes again.
+ * A logger that writes identical warnings and errors once and counts the repetitions. Otherwise a persistent fault,
+ * such as a wrong secret, would flood the log. The count is logged after a minute, then every five minutes while the
+ * line repeats.
  *
- * Lines of the levels `debug` and `info` are always written. They tell one step after the other, so a missing line
- * would mislead.
+ * `debug` and `info` lines are always written: they record a sequence of steps, so a missing line would mislead.
  */
 import type { Clock } from '../../raft/index.ts'
 import type { LogFields, Logger } from './logger.ts'
 
 const MINUTE_MS = 60_000
 const PAUSE_MS_MAX = 5 * MINUTE_MS
-/** Different lines that are watched at a time. Further lines are written as they come. */
+/** Most distinct lines that are tracked at a time. Further lines are not deduplicated. */
 const LINES_MAX = 1_000
 
 interface Line {
@@ -84,7 +83,7 @@ export class RepeatedLines {
 
 const none: LogFields = {}
 
-/** A text that is equal for fields that a reader takes for equal. The stack of an error does not count. */
+/** The deduplication key of the fields. The stack of an error is ignored. */
 function textOf(fields: LogFields | undefined): string {
   return Object.entries(fields ?? none)
     .map(([name, value]) => `${name}=${value instanceof Error ? String(value) : jsonOf(value)}`)

@@ -1,11 +1,11 @@
-/** The loggers that come with a node: JSON lines (pino) and lines for people, on standard output. */
+/** The built-in loggers: JSON lines (pino) and human-readable lines, on standard output. */
 import { type DestinationStream, pino } from 'pino'
 import { type DescribeLoss, standardOutput } from './log-output.ts'
 import { type LogFields, type Logger, type LogLevel, logLevels } from './logger.ts'
 
 type Write = (line: string) => void
 
-/** A logger on standard output that never holds the process up (log-output.ts). `edit` may change each line. */
+/** A logger on standard output that never blocks the process (log-output.ts). `edit` may change each line. */
 export function standardLogger(
   level: LogLevel,
   format: 'json' | 'text',
@@ -44,7 +44,7 @@ function adapt(lines: PinoLike): Logger {
   }
 }
 
-/** Lines for people: `12:00:01.234 warn  text key=value`. `write` gets each line with its line feed. */
+/** Human-readable lines: `12:00:01.234 warn  text key=value`. `write` gets each line with its line feed. */
 export function textLogger(level: LogLevel, write: (line: string) => void, bound: LogFields = {}): Logger {
   const lowest = logLevels.indexOf(level)
   const at = (lineLevel: LogLevel) => (message: string, fields?: LogFields) => {

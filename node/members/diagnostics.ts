@@ -1,5 +1,5 @@
 /**
- * Logs what a cluster waits for while it has no leader, and that this machine's clock is wrong.
+ * Logs why a cluster has no leader, and warns about clock skew.
  *
  * The reason why a member cannot be reached is logged where the member is dialled (peers/dialer.ts).
  */
@@ -47,10 +47,7 @@ export class ClusterWatch {
     this.#end?.()
   }
 
-  /**
-   * Members of a new cluster send their lists of members when they ask for votes. Warns if such a list differs from
-   * this node's.
-   */
+  /** Vote requests of a new cluster carry the sender's member list. Warns if that list differs from this node's. */
   heard(request: VoteRequest): void {
     if (request.bootstrap === undefined) return
     const { cluster, logger } = this.#options.config

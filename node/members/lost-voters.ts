@@ -1,15 +1,15 @@
-/** Finds out that no leader can be elected, because too many voters have come back without their data. */
+/** Detects that no leader can be elected because too many voters have restarted without their data. */
 import type { Member, Membership } from '../../raft/index.ts'
 
-/** The directory that a node runs on. `clusterId` is undefined while it knows no cluster. */
+/** The data directory of a node. `clusterId` is undefined until the directory belongs to a cluster. */
 export interface PeerDirectory {
   readonly incarnation: string
   readonly clusterId: string | undefined
 }
 
 /**
- * Returns the reason, for operators, or undefined if the voters with their data may still be a majority. `directoriesOf`
- * tells what the open links know of another node.
+ * Returns the reason, for operators, or undefined if the voters with their data may still be a majority.
+ * `directoriesOf` returns the directories on the open links to another node.
  */
 export function lostMajority(
   membership: Membership | undefined,

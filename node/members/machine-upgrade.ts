@@ -1,7 +1,7 @@
 /**
- * Decides when the cluster goes over to newer rules of the replicated machine: once every member runs a program that
- * knows them. The leader waits an hour after it last saw an older program, since people take a new release back in its
- * first hour. An operator may go over at once, or hold the cluster back (`machineVersionMax`).
+ * Upgrades the cluster to a newer machine version once every member runs a release that supports it. The leader waits
+ * an hour after it last saw an older release, since most rollbacks happen in the first hour. An operator may upgrade at
+ * once, or pin the version (`machineVersionMax`).
  *
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
@@ -13,33 +13,30 @@ import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
 
 const LOOK_MS = 1_000
-/** How long the leader waits after it last saw an older program, milliseconds. */
+/** How long the leader waits after it last saw an older release, milliseconds. */
 export const RAISE_AFTER_MS = 60 * 60_000
 
 export interface MachineUpgradeStatus {
-  /** Version of the rules in force. */
+  /** The active machine version. */
   readonly version: number
-  /** The newest rules that this node's program knows. */
+  /** The newest version that this node's release supports. */
   readonly known: number
-  /**
-   * Why the cluster does not follow the newest rules that this node knows, one line for each member in the way; empty
-   * when nothing is.
-   */
+  /** One reason for each member that blocks the upgrade to `known`. Empty if no member does. */
   readonly waitsFor: readonly string[]
 }
 
 export interface MachineUpgradeOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** How long all members must have known newer rules before the raise. Default: RAISE_AFTER_MS. */
+  /** How long all members must have supported a newer version before the upgrade. Default: RAISE_AFTER_MS. */
   readonly raiseAfterMs?: number | undefined
   /** This node's id. */
   readonly own: string
-  /** The newest rules that this program knows. */
+  /** The newest version that this release supports. */
   readonly known: number
-  /** The newest rules that the operator of this node lets the cluster go on to. */
+  /** The newest version that this node's operator allows. */
   readonly allowed: number
-  /** Version of the rules in force here. */
+  /** The active machine version on this node. */
   readonly inForce: () => number
   readonly membership: () => Membership | undefined
   readonly driver: {
@@ -52,7 +49,7 @@ export interface MachineUpgradeOptions {
 
 export class MachineUpgrade implements VersionRegister {
   readonly #options: MachineUpgradeOptions
-  /** Since when nothing keeps the cluster back, as this leader sees it. */
+  /** Since when no member has blocked the upgrade, as observed by this leader. */
   #readySinceMs: number | undefined
   #end: (() => void) | undefined
 
@@ -73,22 +70,22 @@ export class MachineUpgrade implements VersionRegister {
     return { version: inForce(), known, waitsFor: known > inForce() ? this.#waitsFor() : [] }
   }
 
-  /** The versions that this node tells other nodes at each handshake. */
+  /** The versions that this node sends at each handshake. */
   get versions(): MachineVersions {
     const { allowed, inForce, known } = this.#options
     return { known, allowed, inForce: inForce() }
   }
 
   /**
-   * The version that the first membership of a new cluster names. Undefined: none, because not all of these founders
-   * know newer rules than the first ones. A program that knows only those stops at any version in the log.
+   * The version for the first membership of a new cluster. Undefined if one of these initial members supports only the
+   * first version, because such a release stops at any version number in the log.
    */
   foundingVersion(ids: Iterable<string>): number | undefined {
     const version = this.#allowedByAll(ids) ?? FIRST_MACHINE_VERSION
     return version > FIRST_MACHINE_VERSION ? version : undefined
   }
 
-  /** The newest rules that all of these members may follow; undefined while one of them cannot be reached. */
+  /** The newest version that all of these members allow; undefined while one of them is unreachable. */
   #allowedByAll(ids: Iterable<string>): number | undefined {
     let least = this.#options.allowed
     for (const id of ids) {
@@ -125,7 +122,7 @@ export class MachineUpgrade implements VersionRegister {
     return reasons
   }
 
-  /** The ids of all members. A member whose directory was emptied is listed twice, but runs only one program. */
+  /** The ids of all members. A member whose directory was emptied is listed twice, but runs only one process. */
   #members(): ReadonlySet<string> {
     const { voters = [], votersOutgoing = [], learners = [] } = this.#options.membership() ?? {}
     return new Set([...voters, ...votersOutgoing, ...learners].map(({ id }) => id))

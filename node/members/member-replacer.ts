@@ -1,19 +1,19 @@
 /**
- * Takes care of members whose directory was emptied. Such a node comes back under its id with another incarnation,
- * whose votes and acknowledgements do not count (trap 19). The leader adds it as a learner. When it has caught up, it
- * takes the place of its former self.
+ * Replaces members whose data directory was emptied. Such a node returns under its id with a new incarnation, whose
+ * votes and acknowledgements do not count (trap 19). The leader adds it as a learner. When it has caught up, it
+ * replaces the old incarnation.
  *
- * The leader does this only if the node answers at the address that the leader has for the member, and also dials the
- * leader itself. A command line that was copied to another machine does only the second. A stranger behind a mistyped
- * address does only the first.
+ * The leader does this only if it reaches the node at the member's configured address, and the node also dials the
+ * leader. A command line that was copied to another host meets only the second condition. An unrelated node at a
+ * mistyped address meets only the first.
  *
- * A directory that was a member once, and that another one has replaced, is not taken in again: it is an old disk
- * beside the node that has its place now. The leader tells it so, and it stops itself. A directory that merely holds
- * some of the log was never a member: that log may come from a leader that did not live to commit its addition.
+ * A data directory that was a member and has been replaced is not readmitted: it is an old disk. The leader notifies
+ * its node, which stops. A directory that merely holds part of the log was never a member: that log may come from a
+ * leader that failed before it committed the addition.
  *
  * A node whose id is not in the membership is never added automatically, however often it connects (trap 18): adding is
- * an operator's decision. The keeper begins one change at a time, and tries again later what the core refuses now. On
- * every node it also logs the members that this node cannot dial.
+ * an operator's decision. The replacer starts one change at a time, and retries changes that Raft rejects. On every
+ * node it also logs the members that have no configured address.
  */
 import type {
   ChangeRefusal,
@@ -35,8 +35,8 @@ import type { Replacement } from '../peers/replaced-codec.ts'
 const LOOK_MS = 500
 
 /**
- * How often in a row an incarnation must be seen before it replaces another. Two processes with one id are no reason
- * for a replacement.
+ * Consecutive polls at which an incarnation must be seen before it replaces another. Two processes with one id must not
+ * cause a replacement.
  */
 const LOOKS_MIN = 3
 
@@ -54,11 +54,11 @@ export interface MembershipKeeperOptions {
   /** The newest membership that is applied here, and the index of its entry. */
   readonly applied: { readonly membership: Membership | undefined; readonly membershipIndex: LogIndex }
   readonly mesh: {
-    /** The identities at the other ends of the open links to that node. The one that counts comes first. */
+    /** The identities at the other ends of the open links to that node. The authoritative one comes first. */
     identities(id: string): readonly PeerIdentity[]
     sendReplaced(to: Member, notice: Replacement): void
   }
-  /** Another directory has the place of this one, so this node cannot go on. */
+  /** Called when another data directory has replaced this one, so this node must stop. */
   readonly onFatal: (error: Error) => void
 }
 
@@ -86,7 +86,7 @@ export class MembershipKeeper implements MemberRegister {
   readonly #options: MembershipKeeperOptions
   /** How often in a row each unlisted incarnation was seen, by id. */
   readonly #seen = new Map<string, { readonly incarnation: string; looks: number }>()
-  /** By id: the boot of the replaced directory that operators were told of last. */
+  /** By node id: the last logged boot of a replaced data directory. */
   readonly #turnedAway = new Map<string, number>()
   #unaddressed: readonly string[] = []
   #end: (() => void) | undefined
@@ -111,7 +111,7 @@ export class MembershipKeeper implements MemberRegister {
 
   onReplaced({ index, by }: Replacement): void {
     const { applied, onFatal, own } = this.#options
-    // A former leader may say so. This node's log may hold a later membership than that leader knew.
+    // The notice may come from a former leader, whose membership is older than this node's.
     if (index < applied.membershipIndex) return
     const what = `this data directory was replaced: node '${own}' is the directory ${by} now`
     onFatal(new MeshError('Precondition', `${what}; remove or empty this one to have it taken in anew`))
@@ -167,7 +167,7 @@ export class MembershipKeeper implements MemberRegister {
     return id === own ? undefined : mesh.identities(id)[0]
   }
 
-  /** Sent at every look, because a notice may be lost. */
+  /** Sent at every poll, because a notice may be lost. */
   #tellReplaced(): void {
     const { applied, mesh, own } = this.#options
     for (const id of new Set(membersOf(applied.membership).map((member) => member.id))) {
@@ -181,15 +181,15 @@ export class MembershipKeeper implements MemberRegister {
 
   /**
    * The notice for a directory that another one has replaced; undefined if it was not replaced, or if this node does
-   * not lead. Operators are told once for each start of such a node.
+   * not lead. Logs once for each boot of such a node.
    */
   turnAway(peer: PeerIdentity): Replacement | undefined {
     const { applied, driver, logger } = this.#options
     const { membership, membershipIndex: index } = applied
     const { role, established, membership: inForce } = driver.status()
     if (role !== 'leader' || !established || membership === undefined || inForce === undefined) return undefined
-    // Both memberships must say so. The one in force may not be committed and still be taken back; the committed one
-    // may be about to change.
+    // Both memberships must agree: the active one may be uncommitted and get rolled back, and the committed one may be
+    // about to change.
     const successor = successorOf(peer, membership)
     if (successor === undefined || successorOf(peer, inForce) === undefined) return undefined
     const { bootId, incarnation, node, place } = peer

@@ -1,11 +1,11 @@
 /**
- * Carries out what operators ask of the cluster: add a learner, promote it, remove a member, hand leadership over. Only
- * the leader does this, and it waits until the change is committed. Any other node answers who leads.
+ * Runs operators' membership commands: add a learner, promote it, remove a member, transfer leadership. Only the leader
+ * runs them, and it waits until the change is committed. Any other node responds with the leader's id.
  *
- * Some refusals pass by themselves: another change is under way, or the learner has not caught up. The leader waits for
- * that until the deadline.
+ * Some rejections are temporary: another change is in progress, or the learner has not caught up. The leader retries
+ * until the deadline.
  *
- * A node to which the leader has no link is not added: a member without an address stalls nothing, but helps nobody.
+ * A node to which the leader has no link is not added: such a member would block nothing, but would be useless.
  */
 import type { ChangeRefusal, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -14,7 +14,7 @@ import type { PeerIdentity } from '../peers/handshake.ts'
 import type { MachineUpgrade } from './machine-upgrade.ts'
 import { successorOf } from './member-replacer.ts'
 
-/** Pause between two looks at how a change goes, milliseconds. */
+/** Poll interval for the progress of a change, milliseconds. */
 const LOOK_MS = 20
 
 export type MembershipOperation =
@@ -22,13 +22,13 @@ export type MembershipOperation =
   | { readonly what: 'add'; readonly id: string; readonly promote: boolean; readonly timeoutMs: number }
   | { readonly what: 'promote'; readonly id: string; readonly timeoutMs: number }
   | { readonly what: 'remove'; readonly id: string; readonly timeoutMs: number }
-  /** Goes over to the newest rules that all members know, without the usual wait of an hour. */
+  /** Upgrades to the newest machine version that all members support, without the usual wait of an hour. */
   | { readonly what: 'upgrade'; readonly timeoutMs: number }
-  /** Hands leadership to the node with that id, or to the one that has caught up best. */
+  /** Transfers leadership to the node with that id, or to the most up-to-date one. */
   | { readonly what: 'transfer'; readonly to: string | undefined; readonly timeoutMs: number }
 
 export type OperationAnswer =
-  /** Ids of the members that are in force now, and of the leader. */
+  /** Ids of the current members and of the leader. */
   | {
       readonly done: true
       readonly voters: readonly string[]
@@ -118,7 +118,7 @@ export class MembershipOperations {
       )
     }
     const { version } = this.#options.upgrade.status()
-    // The link may be older than these rules: a new one would be refused.
+    // The link may predate this machine version: a new handshake would be rejected.
     if ((directory.machine?.known ?? FIRST_MACHINE_VERSION) < version) {
       throw new MeshError('Precondition', `'${id}' needs a newer release, which knows machine version ${version}`)
     }
@@ -130,7 +130,7 @@ export class MembershipOperations {
       )
     }
     const change = { type: 'addLearner', member: { id, incarnation: directory.incarnation } } as const
-    // An earlier call that ran out of time may have done the first half.
+    // An earlier call that timed out may have done the first half.
     if (promote && isDone(change, this.#options.applied())) return
     await this.#change(change, deadlineMs)
   }
@@ -156,7 +156,7 @@ export class MembershipOperations {
 
   /**
    * Waits until the applied membership shows the change. Then the change is committed, and so is the second half of a
-   * joint one. It does not matter who leads meanwhile.
+   * joint one. The leader may change meanwhile.
    */
   async #committed(change: MembershipChange, deadlineMs: number): Promise<void> {
     while (!isDone(change, this.#options.applied())) {
@@ -173,7 +173,7 @@ export class MembershipOperations {
   async #upgrade(deadlineMs: number): Promise<void> {
     const { version, known } = this.#options.upgrade.status()
     if (known <= version) return
-    // While another change is under way, a member may go back to a release that does not know the new rules.
+    // While another change is in progress, a member may be rolled back to a release without the new version.
     const check = () => {
       const { waitsFor } = this.#options.upgrade.status()
       if (waitsFor.length === 0) return

@@ -1,9 +1,9 @@
 /**
- * Counts the file descriptors of the process: how many are allowed, how many are open, and whether there are enough for
- * another client. Every client takes one. The log, the store, the sockets of other nodes and probes need some too, and
- * without them a node can confirm nothing. So clients are sent to other nodes while there is still a reserve.
+ * Tracks the file descriptors of the process against their limit. Each client uses one. The log, the store, peer
+ * sockets and health probes need some too, and without them a node can confirm nothing. So new clients are rejected,
+ * and go to other nodes, while a reserve is still free.
  *
- * The count covers the whole process, so it is right for a node within a service too.
+ * The count covers the whole process, so it is also correct for an embedded node.
  */
 import { readFileSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
@@ -12,11 +12,11 @@ import { atMostEvery } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 
 /**
- * Descriptors that clients do not get. The log, its readers and LevelDB open some twenty files at a time, and each peer
- * takes four sockets.
+ * Descriptors that are reserved for the node. The log, its readers and LevelDB open some twenty files at a time, and
+ * each peer takes four sockets.
  */
 const RESERVE = 64
-/** Where the limit is low the reserve is this part of it. */
+/** With a low limit, the reserve is this fraction of the limit. */
 const RESERVE_SHARE = 1 / 4
 /** Assumed number of other open descriptors, where the system does not report them. */
 const OTHERS_UNKNOWN = 48
@@ -35,7 +35,7 @@ export function descriptorLimit(): number | undefined {
   }
 }
 
-/** Node's diagnostic report knows the limit on every Unix. */
+/** Node's diagnostic report contains the limit on every Unix. */
 function limitOfReport(): number | undefined {
   const { report } = process
   // Only later versions of Node have this field in their types. Without it, the report looks up the names of all
@@ -56,7 +56,7 @@ function toLimit(value: unknown): number | undefined {
   return Number.isSafeInteger(limit) && limit > 0 ? limit : undefined
 }
 
-/** Undefined where the system does not report them, or has no descriptor left for the question. */
+/** Undefined if the system does not report them, or no descriptor is left to list them. */
 export async function openDescriptors(): Promise<number | undefined> {
   const directory = process.platform === 'linux' ? '/proc/self/fd' : '/dev/fd'
   try {
@@ -77,7 +77,7 @@ export interface DescriptorsOptions {
   readonly count: () => Promise<number | undefined>
   /** Sockets that this node's server has accepted and that are open. */
   readonly sockets: () => number
-  /** Called after each count with the number of those sockets that may be open. */
+  /** Called after each count with the maximum number of accepted sockets. */
   readonly onCounted: (socketsMax: number) => void
 }
 
@@ -99,7 +99,7 @@ export class Descriptors {
     this.#reserve = Math.min(RESERVE, Math.floor((options.limit ?? Number.POSITIVE_INFINITY) * RESERVE_SHARE))
   }
 
-  /** How many sockets may be open before clients are turned away. */
+  /** How many sockets may be open before clients are rejected. */
   get #room(): number {
     const { limit } = this.#options
     return limit === undefined ? Number.POSITIVE_INFINITY : Math.max(0, limit - this.#others - this.#reserve)
@@ -118,7 +118,7 @@ export class Descriptors {
     })
   }
 
-  /** Whether one more client may stay. Its socket is open already. */
+  /** Whether there is capacity for one more client, whose socket is already open. */
   hasRoom(): boolean {
     const { clock, limit, sockets } = this.#options
     if (limit === undefined) return true

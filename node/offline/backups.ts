@@ -1,4 +1,4 @@
-/** Verifies backups, and makes one from the data directory of a node that does not run, on the real disk. */
+/** Verifies backups, and makes one from the data directory of a stopped node, on the real disk. */
 import { InvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { readContents } from '../backup/contents.ts'
@@ -20,15 +20,18 @@ export interface BackupVerification {
   readonly missingEntries: number
 }
 
-/** Reads a backup as a restore would, and writes nothing. Rejects if a restore would refuse it. Errors call it `name`. */
+/**
+ * Reads a backup as a restore would, and writes nothing. Rejects if a restore would reject it. `name` is used in error
+ * messages.
+ */
 export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {
   const { state } = await readContents({ name, parts }, GROUP.id)
   return { isStateVerified: state !== undefined, missingEntries: state?.missingEntries ?? 0 }
 }
 
 /**
- * Gives the bytes of a backup of all that a stopped node has. The other nodes may have confirmed newer messages. The
- * directory is not changed. A directory with a damaged log is refused, unless `acceptLoss` is set.
+ * Yields the bytes of a backup of all data of a stopped node. The other nodes may have confirmed newer messages. The
+ * directory is not changed. A directory with a damaged log is rejected, unless `acceptLoss` is set.
  */
 export async function* backupNode(dataDir: string, { acceptLoss = false } = {}): AsyncGenerator<Uint8Array, void> {
   await checkDataDirectory(nodeFiles, dataDir)

@@ -1,4 +1,4 @@
-/** Inspects or repairs the data directory of a node that does not run, on the real disk. */
+/** Inspects or repairs the data directory of a stopped node, on the real disk. */
 
 import { systemClock } from '../base/clock.ts'
 import { whyUnreadable } from '../checkpointing/read-checkpoint.ts'

@@ -1,7 +1,8 @@
 /**
- * The dialing side of one peer link. It keeps trying: at once after the close of a link that had lived for a while, else with growing,
- * jittered pauses. A link that closes right after its handshake counts as a failure too: this node is no member there, or another
- * process has its name. A refused dial is reported, because it is evidence that the peer's process is gone.
+ * The dialing side of one peer link. It redials at once when a long-lived link closes, and otherwise with exponential
+ * backoff and jitter. A link that closes right after its handshake counts as a failure: the peer does not list this
+ * node, or another process has this node's id. A refused connection is reported as evidence that the peer's process is
+ * down.
  */
 import { Dialing } from './handshake.ts'
 import { Link } from './link.ts'
@@ -9,7 +10,7 @@ import type { MeshOptions, PeerSocket } from './mesh-options.ts'
 
 const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 1000
-/** After a link that lived this long, the dialer dials again without a pause. Milliseconds. */
+/** A link that lived this long is redialed without backoff. Milliseconds. */
 const LINK_MS_MIN = 1000
 /** Only a failure that lasts this long is logged, because members start one after the other. Milliseconds. */
 const PATIENCE_MS = 3_000
@@ -27,7 +28,7 @@ export class Dialer {
   #pauseMs = PAUSE_MS_MIN
   /** When the latest link was made, monotonic milliseconds. */
   #linkedAtMs = 0
-  /** Set while a pause is under way. */
+  /** Set during a backoff. */
   #cancelTimer: (() => void) | undefined
   /** Since when there has been no link, monotonic milliseconds. */
   #failingSinceMs: number | undefined
@@ -56,7 +57,7 @@ export class Dialer {
     this.#dial()
   }
 
-  /** Ends a pause: there is reason to think that the peer answers now. */
+  /** Ends the backoff early, because the peer is probably reachable now. */
   hasten(): void {
     if (this.#cancelTimer === undefined) return
     this.#cancelTimer()
@@ -105,7 +106,7 @@ export class Dialer {
         const peer = handshake.complete(reply)
         cancelTimer()
         if (this.#stopped) {
-          // Whatever came right after the reply is not a reply.
+          // Frames that follow the reply must not be parsed as a reply.
           socket.receive = () => {}
           return socket.terminate()
         }

@@ -1,35 +1,37 @@
 /**
- * Decides between two processes that have the same name. The cause may be a copied command line, a typing error in the list of another
- * cluster, or a copied directory. Only one of the two can have the member's place in the mesh, and a newcomer does not push a running
- * process aside.
+ * Decides between two processes with the same node id. The cause may be a copied command line, a typo in the member
+ * list of another cluster, or a copied data directory. Only one of them is linked as that member, and a new process
+ * does not simply displace a running one.
  *
- * A directory that the membership lists goes before any other one. Between equals, the process that answers at the address that this
- * node has for the member goes first, since an operator wrote that address down. In all other cases the process that was there first
- * stays, as long as it answers. So a member that restarts gets in, because its old link is silent.
+ * A data directory that the membership lists has precedence. Next comes the process that is reachable at the member's
+ * configured address, since an operator chose that address. Otherwise the process that connected first stays as long as
+ * it responds. So a restarted member is accepted, because its old link no longer responds.
  *
  * mesh.ts opens and closes the links.
  */
 import type { PeerIdentity } from './handshake.ts'
 
 /**
- * How this node's log lists a directory. `listed`: the membership has this directory. `unlisted`: it has another one under this name.
- * `unknown`: this node does not know the members yet, or none of them has this name.
+ * How this node's log lists a data directory. `listed`: the membership has this directory. `unlisted`: it has another
+ * one under this id. `unknown`: this node does not know the members yet, or no member has this id.
  */
 export type Standing = 'listed' | 'unlisted' | 'unknown'
 
 export interface Claim {
   readonly identity: PeerIdentity
   readonly standing: Standing
-  /** The process answers at the address that this node has for the member. Otherwise it has only called from somewhere. */
+  /** The process is reachable at the member's configured address. Otherwise it has only dialed this node. */
   readonly isAtAddress: boolean
 }
 
-/** Whether both are the same start of the same directory. */
+/** Whether both identities are the same boot of the same data directory. */
 export function isSameProcess(one: PeerIdentity, other: PeerIdentity): boolean {
   return one.incarnation === other.incarnation && one.bootId === other.bootId
 }
 
-/** Whether the newcomer takes the place at once. If not, it gets the place only when the running process does not answer. */
+/**
+ * Whether the new process replaces the running one at once. If not, it does so only if the running one is unresponsive.
+ */
 export function goesBefore(newcomer: Claim, running: Claim): boolean {
   const ranks = [newcomer, running].map(({ standing }) => (standing === 'listed' ? 1 : 0))
   if (ranks[0] !== ranks[1]) return ranks[0]! > ranks[1]!
@@ -37,9 +39,9 @@ export function goesBefore(newcomer: Claim, running: Claim): boolean {
 }
 
 /**
- * Whether a process that called must first answer at the member's address. A member whose directory was emptied does so. A process on
- * another machine, with a copied command line and so the same `--id`, does not. A directory that was a member once is let in, so that
- * it can be told that it was replaced.
+ * Whether a process that dialed in must first be reached at the member's address. A member with an emptied data
+ * directory passes this check; a process on another host with a copied `--id` does not. A directory that was once a
+ * member is exempt, so that it can be notified of its replacement.
  */
 export function hasToAnswerFirst({ identity, standing, isAtAddress }: Claim): boolean {
   return standing === 'unlisted' && !identity.joined && !isAtAddress

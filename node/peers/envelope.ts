@@ -1,7 +1,7 @@
 /**
- * One WebSocket message between peers carries everything that one turn of the event loop had for that peer, as parcels:
+ * One WebSocket message between peers carries all output of one event-loop turn for that peer, as envelopes:
  *
- *     u8 version | parcel*      parcel = u8 kind, u8 flags, u16 group, u32 group incarnation, u32 length, payload
+ *     u8 version | envelope*    envelope = u8 kind, u8 flags, u16 group, u32 group incarnation, u32 length, payload
  *
  * The payloads are decoded in raft-codec.ts, request-codec.ts, fetch-codec.ts and replaced-codec.ts.
  */
@@ -21,16 +21,16 @@ export const ParcelKind = {
   readResponse: 8,
   installRequest: 9,
   timeoutNow: 11,
-  /** A question for a checkpoint's chunk or for the bodies of entries, and its answer. These are not Raft's own messages. */
+  /** A request for a checkpoint chunk or for entry bodies, and its response. These are not Raft messages. */
   fetchRequest: 12,
   fetchResponse: 13,
   /** A log frame of a client or a node, on its way to the leader. */
   forward: 16,
   volatileRequests: 17,
   volatileReplies: 18,
-  /** Notes beside requests and replies: which node waits now, which one is about to stop, whose disk is nearly full. */
+  /** Notes: the handover of a pending request, the shutdown of a node, the state of a disk. */
   volatileNotes: 19,
-  /** The leader tells a directory that another one has its place. */
+  /** The leader notifies a node that another data directory has replaced its own. */
   replaced: 20,
 } as const
 
@@ -44,7 +44,7 @@ export interface Parcel {
 
 type ParcelHead = Omit<Parcel, 'payload'>
 
-/** Gathers parcels. The parts of a payload are copied once, when the message is taken. */
+/** Collects envelopes. The parts of a payload are copied once, by `take`. */
 export class ParcelWriter {
   #parcels: { readonly head: ParcelHead; readonly payload: readonly Uint8Array[] }[] = []
   #bytes = 1
@@ -86,7 +86,10 @@ export class ParcelWriter {
   }
 }
 
-/** Reads the parcels of a message in order. Their payloads are views of the message. Throws RangeError when the message is not whole. */
+/**
+ * Reads the envelopes of a message in order. Their payloads are views of the message. Throws RangeError when the
+ * message is truncated.
+ */
 export function readParcels(message: Uint8Array, visit: (parcel: Parcel) => void): void {
   const { length } = message
   if (message[0] !== PEER_VERSION) throw new RangeError('not a peer message')
@@ -107,7 +110,9 @@ export function readParcels(message: Uint8Array, visit: (parcel: Parcel) => void
   }
 }
 
-/** Writes a u32, the lowest byte first. Most messages have one parcel, and a DataView would cost more than its header. */
+/**
+ * Writes a u32 in little-endian order. Most messages have one envelope, and a DataView would cost more than its header.
+ */
 function writeWord(bytes: Uint8Array, at: number, word: number): void {
   bytes[at] = word
   bytes[at + 1] = word >>> 8

@@ -1,18 +1,19 @@
 /**
- * Encodes what nodes fetch from each other beside the log: the chunks of a checkpoint, and single entries by index (bodies). A question
- * is one MessagePack array. An answer is such an array as a header, then raw bytes, which are never packed or copied:
+ * Encodes fetches between nodes outside Raft replication: checkpoint chunks, and single entries by index (bodies). A
+ * query is one MessagePack array. An answer is such an array as a header, followed by raw bytes, which are never packed
+ * or copied:
  *
- *     question   [id, 'chunk', index of the mark, n]   |   [id, 'entries', indexes]
+ *     query      [id, 'chunk', index of the mark, n]   |   [id, 'entries', indexes]
  *     answer     u32 header length | header | bytes    header = [id, 'chunk', chunks] | [id, 'gone'] |
- *                                                              [id, 'entries', dealt, index, term, type, length, index, …]
+ *                                                              [id, 'entries', covered, index, term, type, length, index, …]
  *
- * Who may ask for what, and what is pinned for whom, is decided in checkpointing/install-source.ts.
+ * checkpointing/install-source.ts decides which fetches are served, and what is pinned for each peer.
  */
 import { type Entry, EntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
-/** The most indexes in one question. */
+/** The most indexes in one query. */
 export const FETCH_INDEXES_MAX = 1024
 
 /** The most bytes of bodies in one answer. A larger entry goes alone (trap 45). */
@@ -21,19 +22,21 @@ export const FETCH_BYTES_MAX = 256 * 1024
 export type FetchQuestion =
   /** Chunk `n` of the checkpoint whose mark has this index. */
   | { readonly what: 'chunk'; readonly mark: LogIndex; readonly n: number }
-  /** These committed entries, in rising order. */
+  /** These committed entries, in ascending order. */
   | { readonly what: 'entries'; readonly indexes: readonly LogIndex[] }
 
 export type FetchAnswer =
   /** `chunks`: the number of chunks in the whole checkpoint. */
   | { readonly what: 'chunk'; readonly chunks: number; readonly bytes: Uint8Array }
-  /** The asked node has no such checkpoint (any more). */
+  /** The peer does not have this checkpoint, or no longer. */
   | { readonly what: 'gone' }
-  /** Answers the first `dealt` of the asked indexes. Those without an entry in `entries` are not held by the asked node. */
+  /**
+   * Covers the first `covered` of the requested indexes. The peer does not hold those that are missing from `entries`.
+   */
   | { readonly what: 'entries'; readonly dealt: number; readonly entries: readonly Entry[] }
 
 export interface FetchRequest {
-  /** Chosen by the asker. The answer has the same id. */
+  /** Chosen by the requester. The answer has the same id. */
   readonly id: number
   readonly question: FetchQuestion
 }

@@ -1,7 +1,7 @@
 /**
- * How two nodes identify each other before a link carries anything. Both prove that they know the cluster's secret, with an HMAC over
- * the fresh nonces and the names of both sides. So neither a replay nor a reflection passes, and the secret itself never travels. Two
- * nodes that know different clusters get no link, even if they have the same secret: their logs would mix.
+ * Mutual authentication of two nodes, before a link carries any message. Both prove that they know the cluster secret,
+ * with an HMAC over fresh nonces and both node ids. This defeats replay and reflection, and the secret is never sent.
+ * Nodes with different cluster ids get no link, even with the same secret: their logs would mix.
  *
  *     acceptor → dialer   { version, nonce, trims }
  *     dialer → acceptor   { version, cluster, nonce, node, to, incarnation, bootId, clusterId | nil, joined, proof }
@@ -15,11 +15,11 @@ import { PEER_VERSION } from './envelope.ts'
 /** The largest handshake frame. A longer one does not come from a peer. */
 export const HANDSHAKE_BYTES_MAX = 4096
 
-/** Versions of the replicated machine, as a node knows them. */
+/** A node's versions of the state machine. */
 export interface MachineVersions {
-  /** The newest that its program knows. */
+  /** The newest version that the node's release supports. */
   readonly known: number
-  /** The newest that its operator lets the cluster go on to. */
+  /** The newest version that the node's operator allows. */
   readonly allowed: number
   readonly inForce: number
 }
@@ -32,27 +32,27 @@ export interface PeerIdentity {
   readonly clusterId: string | undefined
   /** The directory was a member of its cluster once, and may still be one. */
   readonly joined: boolean
-  /** Absent when the program knows only the first version of the replicated machine. Not part of the proof. */
+  /** Absent when the release supports only the first version of the state machine. Not part of the proof. */
   readonly machine?: MachineVersions | undefined
-  /** Where the process runs, for people who read the log of another node. Not part of the proof. */
+  /** Where the process runs, for the log lines of other nodes. Not part of the proof. */
   readonly place?: string | undefined
-  /** The newest start of the listener that the speaker's log knows of. Not part of the proof. */
+  /** The receiver's newest boot id in the sender's log. Not part of the proof. */
   readonly knownBoot?: number | undefined
 }
 
 export interface HandshakeOptions {
   readonly cluster: string
   readonly secret: string
-  /** Read anew at each handshake, because a directory may learn its cluster while its node runs. */
+  /** Read at each handshake, because the cluster id may become known while the node runs. */
   readonly self: PeerIdentity
-  /** The newest start of that node that this node's log knows of. */
+  /** The newest boot id of that node in this node's log. */
   readonly knownBootOf?: (node: string) => number | undefined
 }
 
-/** A place is cut at this length, because a path may be longer than a handshake frame. */
+/** `place` is truncated to this length, because a path may be longer than a handshake frame. */
 const PLACE_LENGTH_MAX = 300
 
-/** This node's identity. Its getters read the directory at each use, since that may learn more while the node runs. */
+/** This node's identity. The getters read the directory's current values, which may change while the node runs. */
 export function selfOf(
   directory: Pick<PeerIdentity, 'incarnation' | 'bootId' | 'clusterId' | 'joined'> & { readonly nodeId: string },
   place?: string,
@@ -93,7 +93,10 @@ export class Acceptance {
     return encode({ version: PEER_VERSION, nonce: this.#nonce, trims: true })
   }
 
-  /** Checks the dialer's answer. Returns who the dialer is, and the reply to send. Throws an Error that says what is wrong. */
+  /**
+   * Checks the dialer's answer. Returns the dialer's identity, and the reply to send. Throws an Error that says what is
+   * wrong.
+   */
   accept(answer: Uint8Array): { peer: PeerIdentity; reply: Uint8Array } {
     const { cluster, secret } = this.#options
     const self = { ...this.#options.self }
@@ -147,7 +150,7 @@ export class Dialing {
     return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...said, proof: own })
   }
 
-  /** Returns who has answered. Throws an Error that says what is wrong. */
+  /** Returns the acceptor's identity. Throws an Error that says what is wrong. */
   complete(reply: Uint8Array): PeerIdentity {
     const { cluster, self } = this.#options
     const said = fields(reply)
@@ -176,8 +179,8 @@ function proof(
 }
 
 /**
- * The identity as it travels: MessagePack has a nil, but no undefined. Earlier versions ignore the fields that are not part of the
- * proof.
+ * The identity in its wire form: MessagePack has a nil, but no undefined. Earlier versions ignore the fields that are
+ * not part of the proof.
  */
 function spoken({ knownBootOf }: HandshakeOptions, self: PeerIdentity, listener: string): object {
   const knownBoot = knownBootOf?.(listener)
@@ -190,7 +193,10 @@ function checkCluster(own: PeerIdentity, peer: PeerIdentity): void {
   throw new Error(`peer '${node}' belongs to another cluster of this name: ${clusterId}, and not ${own.clusterId}`)
 }
 
-/** A program that lacks the rules in force cannot apply the log. So it is refused before it gets any of the log. */
+/**
+ * A release that does not support the active machine version cannot apply the log, so it is rejected before replication
+ * starts.
+ */
 function checkMachine(own: PeerIdentity, peer: PeerIdentity): void {
   for (const [one, other] of [
     [own, peer],
@@ -209,14 +215,14 @@ function isProof(said: unknown, expected: string): boolean {
 }
 
 /**
- * Removes white space around a secret. It comes from a file or an environment variable, and means nothing. Earlier nodes took it for a
- * part of the secret. An acceptor that removes it says so (`trims`), and still accepts the secret with its white space.
+ * Removes white space around a secret, which comes from a file or an environment variable. Earlier releases treat it as
+ * part of the secret. An acceptor that trims announces it (`trims`), and still accepts the untrimmed secret.
  */
 function trimmed(secret: string): string {
   return secret.trim() || secret
 }
 
-/** The name that a node claims, for the log. Nothing is proven yet. */
+/** The unverified id that a node claims, for log lines. */
 function nameOf(node: unknown): string {
   return typeof node === 'string' && /^[\w-]{1,63}$/.test(node) ? `node '${node}'` : 'a node without a name'
 }

@@ -1,15 +1,17 @@
-/** One authenticated socket to a peer. All that is written in one turn of the event loop leaves in as few messages as possible. */
+/**
+ * One authenticated socket to a peer. The writes of one event-loop turn are batched into as few messages as possible.
+ */
 import { atTurnEnd } from '../../client/ws/flush-queue.ts'
 import { limits } from '../../wire/limits.ts'
 import { ParcelWriter } from './envelope.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { PeerSocket } from './mesh-options.ts'
 
-/** A turn's parcels are split at this size, so that no message comes near the receiver's limit. */
+/** A batch of envelopes is split at this size, so that no message comes near the receiver's limit. */
 const MESSAGE_BYTES_TARGET = 1024 * 1024
 /**
  * Largest peer message: as many bytes as the target, and one append request with the largest entry. Nodes of release
- * dd7a707 take 4 MiB, and get no more, since large entries need machine version 4.
+ * dd7a707 accept 4 MiB, and are never sent more, since large entries need machine version 4.
  */
 export const PEER_MESSAGE_BYTES_MAX = 4 * MESSAGE_BYTES_TARGET + limits.frameBytesMax
 
@@ -44,7 +46,8 @@ export class Link {
     if (this.#writer.bytes >= MESSAGE_BYTES_TARGET) this.#flush()
     else if (!this.#scheduled) {
       this.#scheduled = true
-      // This runs after the turn's synchronous work (a driver's flush, an apply), and before the next event.
+      // This runs after the synchronous work of this event-loop turn (a driver's flush, an apply), and before the next
+      // event.
       atTurnEnd(() => {
         this.#scheduled = false
         this.#flush()
@@ -67,12 +70,12 @@ export class Link {
     this.#socket.onClose((why = '') => handler(why))
   }
 
-  /** Whether the process at the other end answers within `timeoutMs`. */
+  /** Whether the process at the other end responds within `timeoutMs`. */
   answers(timeoutMs: number, done: (isAlive: boolean) => void): void {
     this.#socket.answers(timeoutMs, done)
   }
 
-  /** Reads nothing until `resume` is called. The other end may speak as soon as the handshake is over. */
+  /** Reads nothing until `resume` is called. The other end may send as soon as the handshake is over. */
   pause(): void {
     this.#socket.pause()
   }
@@ -81,7 +84,7 @@ export class Link {
     this.#socket.resume()
   }
 
-  /** Ends a link that must not be used, after all that was written has left. */
+  /** Closes a rejected link, after flushing pending writes. */
   refuse(why: string): void {
     this.#flush()
     this.#socket.receive = () => {}

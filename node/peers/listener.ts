@@ -1,6 +1,7 @@
 /**
- * The accepting side of peer links. It challenges each node that dials this one, and hands over a link once the answer
- * proves the secret. Where members have certificates, the node must also have shown the one of the member that it says it is.
+ * The accepting side of peer links. It challenges each node that dials in, and passes the link on once the response
+ * proves the secret. If members use certificates, the node must also present the certificate of the member that it
+ * claims to be.
  */
 import { Acceptance } from './handshake.ts'
 import { Link } from './link.ts'

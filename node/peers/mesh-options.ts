@@ -8,14 +8,16 @@ import type { HandshakeOptions } from './handshake.ts'
 export interface PeerSocket extends FrameSocket {
   /** `why`: the reason that the other end gave, if any. */
   onClose(handler: (why?: string) => void): void
-  /** What the other end's wall clock showed when this node's monotonic clock stood at 0. Undefined: nobody knows. */
+  /** The other end's wall-clock time at time 0 of this node's monotonic clock. Undefined if unknown. */
   readonly clockOffsetMs?: number | undefined
   /**
-   * Asks the other end for a sign of life. `done` is called once: with false if there is none after `timeoutMs`, or if the socket
+   * Pings the other end. `done` is called once: with false if there is no response within `timeoutMs`, or if the socket
    * closes.
    */
   answers(timeoutMs: number, done: (isAlive: boolean) => void): void
-  /** Throws an Error unless the other end has shown a certificate for the host of this URL. Absent: none is needed. */
+  /**
+   * Throws an Error unless the other end has presented a certificate for the host of this URL. Absent: none is needed.
+   */
   readonly checkCertificate?: ((url: string) => void) | undefined
 }
 
@@ -25,8 +27,8 @@ export interface DialHandlers {
   /** No process listens there. `onClose` follows. */
   onRefused(): void
   /**
-   * Called once, after all other handlers, even if the socket never opened. `why`: what went wrong, or the reason that the other end
-   * gave, for people.
+   * Called once, after all other handlers, even if the socket never opened. `why`: what went wrong, or the reason that
+   * the other end gave, for log lines.
    */
   onClose(why?: string): void
 }
@@ -41,11 +43,11 @@ export interface MeshOptions extends HandshakeOptions {
   /** id → ws URL of every other member. */
   readonly peers: ReadonlyMap<string, string>
   readonly logger: Logger
-  /** Bulk is dropped while more than this many unsent bytes wait for a peer. */
+  /** Bulk messages are dropped while more than this many unsent bytes are buffered for a peer. */
   readonly bufferBytesMax: number
   readonly handshakeTimeoutMs: number
   /** A link that is silent for twice this time is dead. */
   readonly pingIntervalMs: number
-  /** Overhears the vote requests of other nodes. */
+  /** Observes the vote requests of other nodes. */
   readonly onVoteRequest?: (request: VoteRequest) => void
 }

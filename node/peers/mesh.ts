@@ -1,13 +1,14 @@
 /**
- * The full mesh: two sockets per pair of nodes, one per direction of dialing. Bulk (appends, forwarded frames, volatile messages) goes
- * out on the socket that this node accepted, because a server's frames are not masked. Control (votes, heartbeats, answers) goes out on
- * the socket that this node dialed, so that bulk never delays a heartbeat (trap 45). While one of the two is missing, the other carries
- * both.
+ * The full mesh: two sockets per pair of nodes, one dialed by each. Bulk traffic (appends, forwarded frames,
+ * request-reply) uses the socket that this node accepted, because a server's WebSocket frames are not masked. Control
+ * traffic (votes, heartbeats, responses) uses the socket that this node dialed, so that bulk traffic never delays a
+ * heartbeat (trap 45). While one socket is missing, the other carries both.
  *
- * The mesh also notices dead processes: a link closes and its redial is refused. It tells Raft so, which then need not wait for a lease to
- * end. When two processes have one name, the mesh keeps links to one of them, and tells the other one why (duplicate-id.ts).
+ * The mesh also detects dead processes: a link closes and the redial is refused. It notifies Raft, which then need not
+ * wait for a lease to expire. Of two processes with the same node id, the mesh keeps one and sends the other the reason
+ * for its rejection (duplicate-id.ts).
  *
- * The mesh does not repeat messages. Raft and the router repeat what matters.
+ * The mesh does not retransmit. Raft and the router do.
  */
 import type { Member, Message, Transport } from '../../raft/index.ts'
 import { Dialer } from './dialer.ts'
@@ -48,14 +49,14 @@ interface Peer {
   readonly dialer: Dialer
   dialed: Link | undefined
   accepted: Link | undefined
-  /** The peer's process is gone, as far as a refused redial can show. */
+  /** The peer's process is down, as indicated by a refused redial. */
   down: boolean
-  /** The process that must first answer at the member's address, and how often it has called. */
+  /** The process that must first be reached at the member's address, and how often it has dialed in. */
   caller: PeerIdentity | undefined
   calls: number
-  /** The refused process that operators were last told of. */
+  /** The rejected process that was logged last. */
   refused: PeerIdentity | undefined
-  /** Why the peer refuses this node, as operators were last told. */
+  /** The last logged reason for which the peer rejects this node. */
   why: string
 }
 
@@ -72,15 +73,17 @@ const CONTROL = new Set<Message['type']>([
 ])
 
 /**
- * Chunks and bodies for a peer are dropped while more than this many unsent bytes wait for it. Nodes that install ask again, and
- * appends go first.
+ * Chunks and bodies for a peer are dropped while more than this many unsent bytes are buffered for it. Appends have
+ * priority, and an installing node retries.
  */
 const FETCH_BUFFER_BYTES_MAX = 2 * 1024 * 1024
 
-/** How often a process may call before it is refused. With the pauses of its dialer this takes a third of a second. */
+/**
+ * How often an unverified process may dial in before it is rejected. With its backoff this takes a third of a second.
+ */
 const CALLS_MAX = 6
 
-/** A process that does not answer for this long loses its place to another one that wants it. Milliseconds. */
+/** A process that does not respond for this long is displaced by a new one with the same id. Milliseconds. */
 const ANSWER_MS = 500
 
 export class Mesh implements Transport {
@@ -115,7 +118,7 @@ export class Mesh implements Transport {
     }
   }
 
-  /** Dials the peers. The parts of `node` get what the peers send. */
+  /** Dials the peers. Incoming messages are dispatched to the parts of `node`. */
   start(node: MeshNode): void {
     this.#node = node
     for (const { dialer } of this.#peers.values()) dialer.start()
@@ -142,20 +145,20 @@ export class Mesh implements Transport {
     return (dialed ?? accepted) !== undefined
   }
 
-  /** What the peer's wall clock showed when this node's monotonic clock stood at 0. Undefined: nobody knows. */
+  /** The peer's wall-clock time at time 0 of this node's monotonic clock. Undefined if unknown. */
   clockOffset(peer: string): number | undefined {
     return this.#links(peer).find(({ clockOffsetMs }) => clockOffsetMs !== undefined)?.clockOffsetMs
   }
 
   /**
-   * The identities that the other ends of the open links to the peer gave when the links were made. The link for control comes first. The
-   * identities differ where two processes have one name.
+   * The handshake identities of the open links to the peer, the control link first. They differ if two processes have
+   * the same id.
    */
   identities(peer: string): readonly PeerIdentity[] {
     return this.#links(peer).map((link) => link.peer)
   }
 
-  /** This node has come to know its cluster. Links to nodes of other clusters end. */
+  /** Called when this node's cluster id becomes known. Closes links to nodes of other clusters. */
   clusterKnown(): void {
     const { self } = this.#options
     for (const id of this.#peers.keys()) {
@@ -169,28 +172,28 @@ export class Mesh implements Transport {
     return [dialed, accepted].filter((link) => link !== undefined)
   }
 
-  /** Whether the peer's process is known to be gone. */
+  /** Whether the peer's process is known to be down. */
   down(peer: string): boolean {
     return this.#peers.get(peer)?.down === true
   }
 
-  /** Sends a message of Raft's. The message is dropped when there is no way now. */
+  /** Sends a Raft message, or drops it if no link is available. */
   send(message: Message): void {
     const peer = this.#peers.get(message.to)
     if (peer === undefined) return
     const link = CONTROL.has(message.type) ? (peer.dialed ?? peer.accepted) : this.#bulk(peer)
     if (link === undefined) return
-    // The message is meant for another directory than the one behind this link, which would drop it.
+    // The message is addressed to another incarnation than the one on this link, which would drop it.
     if (message.toIncarnation !== '' && message.toIncarnation !== link.peer.incarnation) return
     link.write((writer) => writeRaftMessage(writer, this.#options.group, message))
   }
 
-  /** Sends a log frame to the leader. The frame is dropped when there is no way now; the router hears of the next one (`onRoute`). */
+  /** Sends a log frame to the leader, or drops it if no link is available. The router resends on the next `onRoute`. */
   forward(to: string, frame: Uint8Array): void {
     this.#sendBulk(to, ParcelKind.forward, frame)
   }
 
-  /** Returns false when there is no way to the node. The same holds for replies and notes. */
+  /** Returns false when no link to the node is available. The same holds for replies and notes. */
   sendRequests(to: string, requests: readonly VolatileRequest[]): boolean {
     return this.#sendBulk(to, ParcelKind.volatileRequests, encodeRequests(requests))
   }
@@ -203,7 +206,7 @@ export class Mesh implements Transport {
     return this.#sendBulk(to, ParcelKind.volatileNotes, encodeNotes(notes))
   }
 
-  /** Returns false when there is no way to the node, or too much is on the way. The same holds for responses. */
+  /** Returns false when there is no link to the node, or its send buffer is full. The same holds for responses. */
   sendFetchRequest(to: string, request: FetchRequest): boolean {
     return this.#sendBulk(to, ParcelKind.fetchRequest, encodeFetchRequest(request))
   }
@@ -213,7 +216,7 @@ export class Mesh implements Transport {
     return this.#sendBulk(to, ParcelKind.fetchResponse, encodeFetchResponse(response), bytesMax)
   }
 
-  /** Sends the notice only to the directory `to`. The notice is dropped when there is no way now. */
+  /** Sends the notice only to the incarnation `to`, or drops it if no link is available. */
   sendReplaced(to: Member, notice: Replacement): void {
     const link = this.#links(to.id).find(({ peer }) => peer.incarnation === to.incarnation)
     if (link !== undefined) this.#writeReplaced(link, notice)
@@ -240,7 +243,7 @@ export class Mesh implements Transport {
     return link !== undefined && link.bufferedBytes <= bytesMax ? link : undefined
   }
 
-  /** Called when a link was made. It is used once it is clear that no other process has the place of that member. */
+  /** Handles a new link. It is used once no other process with the same id has precedence. */
   #meet(link: Link, way: Way): void {
     if (this.#isStopped) return link.close()
     const peer = this.#peers.get(link.peer.node)
@@ -261,7 +264,8 @@ export class Mesh implements Transport {
       peer.dialer.hasten()
       if (peer.caller === undefined || !isSameProcess(peer.caller, link.peer)) peer.calls = 0
       peer.caller = link.peer
-      // An emptied member calls before it could be dialed. Only a process that goes on calling runs elsewhere.
+      // An emptied member dials in before it can be dialed. Only a process that keeps dialing in runs at another
+      // address.
       if (++peer.calls < CALLS_MAX) return link.close()
       this.#refuse(peer, link, way, `'${peer.id}' is another directory, and yours does not answer at ${peer.url}`)
     } else this.#adopt(peer, link, way)
@@ -272,7 +276,10 @@ export class Mesh implements Transport {
     return { identity, standing: this.#node.keeper.standing(identity), isAtAddress }
   }
 
-  /** The newcomer waits. If the running process answers, it keeps its place. If it does not, its link is a leftover. */
+  /**
+   * Pauses the new link and pings the existing one. A responsive process stays; otherwise its link is stale and is
+   * replaced.
+   */
   #ask(peer: Peer, link: Link, way: Way, rival: Link): void {
     link.pause()
     rival.answers(ANSWER_MS, (isAlive) => {
@@ -289,7 +296,7 @@ export class Mesh implements Transport {
     })
   }
 
-  /** Takes the member's place from a link, and gives the process behind the other link as the reason. */
+  /** Rejects the link of a displaced process, and names its successor in the reason. */
   #dismiss(peer: Peer, link: Link, successor: Link): void {
     for (const way of ['dialed', 'accepted'] as const) {
       if (peer[way] !== link) continue
@@ -299,7 +306,7 @@ export class Mesh implements Transport {
     }
   }
 
-  /** Refuses a link. Both sides log the reason, since an operator may look at either. */
+  /** Rejects a link. Both sides log the reason, since an operator may read either log. */
   #refuse(peer: Peer, link: Link, way: Way, why: string): void {
     const { node, incarnation, place } = link.peer
     if (peer.refused === undefined || !isSameProcess(peer.refused, link.peer)) {
@@ -314,7 +321,7 @@ export class Mesh implements Transport {
   }
 
   #adopt(peer: Peer, link: Link, way: Way): void {
-    // An older link of the same process may not have noticed its end yet.
+    // An older link of the same process may be half-open.
     peer[way]?.close()
     peer[way] = link
     link.onClose((why) => {
@@ -333,7 +340,7 @@ export class Mesh implements Transport {
     this.#tellRoute(peer.id)
   }
 
-  /** Tells the parts of the node that bulk takes a new path to this peer. */
+  /** Notifies the parts of the node that bulk traffic has a new route to this peer. */
   #tellRoute(peer: string): void {
     const { checkpointing, group, space } = this.#node
     space.onRoute(peer)
@@ -356,7 +363,7 @@ export class Mesh implements Transport {
     this.#node.group.onPeerDown(id)
   }
 
-  /** Throws when the bytes are no peer message. The link then closes. */
+  /** Throws when the bytes are not a peer message. The link then closes. */
   #receive(message: Uint8Array, peer: PeerIdentity): void {
     const { group, onVoteRequest, self } = this.#options
     const node = this.#node

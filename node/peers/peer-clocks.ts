@@ -1,19 +1,19 @@
 /**
- * Measures how far this machine's clock is from those of the other members. Each node sends its time in WebSocket pings, every few
- * seconds while a link is open. A node that does not know this use answers such a ping like any other.
+ * Measures the clock skew between this host and the other members. Each node sends its time in WebSocket pings, every
+ * few seconds while a link is open. Older releases answer such a ping like any other.
  */
 import type { WebSocket } from 'ws'
 
 const INTERVAL_MS = 5_000
-/** A smaller difference is not reported. Clocks that are kept by a time service differ by much less. */
+/** A smaller skew is not reported. Clocks that a time service synchronizes differ by much less. */
 const TOLERANCE_MS = 2_000
-/** The newest samples of one socket that are kept. A ping that was late counts only while no better one is among them. */
+/** Samples that are kept per socket. A delayed ping counts only while they include no better one. */
 const SAMPLES_MAX = 3
 
 export class PeerClocks {
   readonly #wallNow: () => number
   readonly #now: () => number
-  /** For each socket: what the other clock showed when this node's monotonic clock stood at 0. */
+  /** Per socket: the peer's wall-clock time at time 0 of this node's monotonic clock. */
   readonly #samples = new Map<object, readonly number[]>()
 
   /** `now` is a monotonic clock. */
@@ -22,7 +22,7 @@ export class PeerClocks {
     this.#now = now
   }
 
-  /** Sends this node's time to a peer and takes the peer's, until the socket closes. */
+  /** Sends this node's time to a peer and records the peer's, until the socket closes. */
   exchange(socket: WebSocket): void {
     const tell = () => {
       if (socket.readyState === socket.OPEN) socket.ping(`clock ${this.#wallNow()}`)
@@ -43,10 +43,12 @@ export class PeerClocks {
     this.#samples.set(socket, [...samples.slice(1 - SAMPLES_MAX), Number(said) - this.#now()])
   }
 
-  /** What the clock behind the socket showed when this node's monotonic clock stood at 0. Undefined: it has not told. */
+  /**
+   * The peer's wall-clock time at time 0 of this node's monotonic clock. Undefined until the peer has sent its time.
+   */
   offsetOf(socket: object): number | undefined {
     const samples = this.#samples.get(socket)
-    // A ping takes time, which makes the other clock look late. So the highest sample is the truest.
+    // Network delay makes the peer's clock appear late, so the highest sample is the most accurate.
     return samples && Math.max(...samples)
   }
 

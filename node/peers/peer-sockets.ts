@@ -1,7 +1,7 @@
 /**
  * Sockets between nodes over WebSockets. The simulator has sockets of its own.
  *
- * handshake.ts finds out who is at the other end.
+ * handshake.ts authenticates the other end.
  */
 import type { Socket as NetSocket } from 'node:net'
 import { checkServerIdentity, TLSSocket } from 'node:tls'
@@ -12,7 +12,7 @@ import { PEER_MESSAGE_BYTES_MAX } from './link.ts'
 import type { DialHandlers, PeerSocket } from './mesh-options.ts'
 import type { PeerClocks } from './peer-clocks.ts'
 
-/** Error codes that say that this machine has no addresses of that family. No process was asked then. */
+/** Error codes for an address family that this host lacks. No connection was attempted then. */
 const UNASKED = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
 
 /**
@@ -32,7 +32,7 @@ export interface PeerTls {
   readonly plain: 'refuse' | 'allow'
 }
 
-/** What a socket between nodes may use. */
+/** Optional dependencies of a peer socket. */
 export interface PeerSurroundings {
   /** Compares the clock of this machine with those of the peers. */
   readonly clocks?: PeerClocks | undefined
@@ -40,7 +40,7 @@ export interface PeerSurroundings {
   readonly tls?: PeerTls | undefined
 }
 
-/** Dials the node at `url`. Gives up after `timeoutMs` without an answer. */
+/** Dials the node at `url`. Gives up after `timeoutMs` without a response. */
 export function dialPeer(
   url: string,
   timeoutMs: number,
@@ -48,13 +48,13 @@ export function dialPeer(
   surroundings: PeerSurroundings = {},
 ): void {
   if (surroundings.tls?.plain !== 'allow') return dial(url, timeoutMs, handlers, surroundings)
-  // While the cluster goes over to TLS, its members may have it or not, whatever their URLs say.
+  // While the cluster migrates to TLS, a member may or may not use it, regardless of its URL.
   dial(withScheme('wss', url), timeoutMs, handlers, surroundings, () =>
     dial(withScheme('ws', url), timeoutMs, handlers, surroundings),
   )
 }
 
-/** `onPlain` is called in place of `onClose` if the other end does not speak TLS. */
+/** `onPlain` is called in place of `onClose` if the other end does not use TLS. */
 function dial(
   url: string,
   timeoutMs: number,
@@ -66,7 +66,7 @@ function dial(
     perMessageDeflate: false,
     maxPayload: PEER_MESSAGE_BYTES_MAX,
     handshakeTimeout: timeoutMs,
-    // No `ALPNProtocols`: a node asks only callers without ALPN for their certificate (node/net/tls/tls-gate.ts).
+    // No `ALPNProtocols`: a node requests a certificate only from callers without ALPN (node/net/tls/tls-gate.ts).
     ...tls?.current,
   })
   let failure: Error | undefined
@@ -83,7 +83,7 @@ function dial(
   })
 }
 
-/** Whether the other end has answered the beginning of TLS with something else. */
+/** Whether the other end responded to the ClientHello with something other than TLS. */
 function speaksNoTls({ message }: Error): boolean {
   return /wrong version number|packet length too long/i.test(message)
 }
@@ -96,7 +96,7 @@ function describe(error: Error): string {
   return error instanceof AggregateError ? error.errors.map((each: Error) => each.message).join(', ') : error.message
 }
 
-/** A socket that exchanges clock times from the end of the handshake on, when it begins to be watched. */
+/** A socket that exchanges clock times once the handshake is complete and `watch` is called. */
 export class PeerFrameSocket extends WebFrameSocket implements PeerSocket {
   readonly #socket: WebSocket
   readonly #clocks: PeerClocks | undefined
@@ -120,7 +120,7 @@ export class PeerFrameSocket extends WebFrameSocket implements PeerSocket {
   }
 }
 
-/** Throws an Error unless the caller has shown a certificate of the members' authority for the host of this URL. */
+/** Throws an Error unless the caller has presented a certificate from the members' CA for the host of this URL. */
 function checkCertificate(socket: TLSSocket, url: string): void {
   const { authorizationError, authorized } = socket
   if (!authorized)

@@ -1,6 +1,6 @@
 /**
- * Types of the parts of a node that get messages and news from its peers, with the methods that the mesh calls. The mesh is made before
- * these parts, and gets the whole node (`NodeCore`) when it starts.
+ * The interfaces through which the mesh passes messages and link events to the other parts of a node. The mesh is
+ * created before these parts, and receives the whole node (`NodeCore`) when it starts.
  */
 import type { RaftDriver } from '../../raft/index.ts'
 import type { Standing } from './duplicate-id.ts'
@@ -11,7 +11,7 @@ import type { VolatileNote, VolatileReply, VolatileRequest } from './request-cod
 
 export interface MeshNode {
   readonly group: {
-    /** Gets Raft's messages, and hears when a peer's process is gone or back. */
+    /** Receives Raft messages, and is notified when a peer's process is down or up again. */
     readonly driver: Pick<RaftDriver, 'receive' | 'peerDown' | 'peerUp'>
     readonly proposer: FrameInbox
     readonly router: FrameSender
@@ -32,7 +32,7 @@ export interface FrameInbox {
 
 /** `Router`. */
 export interface FrameSender {
-  /** There is a new path to this peer. Frames that were sent on the former path may be lost. */
+  /** There is a new route to this peer. Frames that were sent on the previous route may be lost. */
   onRoute(peer: string): void
 }
 
@@ -49,31 +49,31 @@ export interface RequestInbox {
 export interface FetchInbox {
   onFetchRequest(from: string, request: FetchRequest): void
   onFetchResponse(from: string, response: FetchResponse): void
-  /** There is a new path to a peer. */
+  /** There is a new route to a peer. */
   onRoute(): void
 }
 
 /** `FreeSpace`. */
 export interface SpaceInbox {
   onNotes(from: string, notes: readonly VolatileNote[]): void
-  /** There is a new path to this peer. The last note that it got on the former path may be out of date. */
+  /** There is a new route to this peer. The last note that it received on the previous route may be stale. */
   onRoute(peer: string): void
 }
 
-/** `MembershipKeeper`. */
+/** `MemberReplacer`. */
 export interface MemberRegister {
-  /** How this node's log lists a directory that wants a link. */
+  /** How this node's log lists the data directory of a connecting peer. */
   standing(peer: PeerIdentity): Standing
-  /** The link to this directory is refused. Returns a notice for the directory if another one has replaced it. */
+  /** Called when a link is rejected. Returns a notice for the peer if another data directory has replaced its own. */
   turnAway(peer: PeerIdentity): Replacement | undefined
-  /** The leader says that another directory has replaced the one of this node. */
+  /** Handles the leader's notice that another data directory has replaced this node's. */
   onReplaced(notice: Replacement): void
 }
 
-/** `Doubting`. */
+/** `DataLossGuard`. */
 export interface BootWitness {
-  /** The boot id of the newest start of `node` that this node's log knows. */
+  /** The newest boot id of `node` in this node's log. */
   knownBootOf(node: string): number | undefined
-  /** The log of the peer `from` knows this start of this node. Called before anything else from that link. */
+  /** Reports this node's newest boot id in the log of the peer `from`. Called before any message of that link. */
   onKnownBoot(from: string, bootId: number): void
 }

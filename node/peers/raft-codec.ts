@@ -1,7 +1,7 @@
 /**
- * Raft's messages as the payloads of parcels. Facts that the link knows already are not repeated: sender, receiver and their
- * incarnations come from its handshake. A flag says whether the sender knew the receiver's incarnation. It does not know it before
- * entry 1 exists.
+ * Encodes Raft messages as envelope payloads. Sender, receiver and their incarnations are not sent: they come from the
+ * link's handshake. A flag shows whether the sender knew the receiver's incarnation, which it does not before entry 1
+ * exists.
  *
  *     append request: f64 term, f64 prevIndex, f64 prevTerm, f64 commit, u32 entries | (f64 term, u8 type, u32 length)* | data*
  *     append response: f64 term, f64 index, f64 hintIndex, f64 hintTerm, f64 doubt, u8 success
@@ -104,7 +104,10 @@ function appendHeader({ term, prevIndex, prevTerm, commit, entries }: AppendRequ
   return header
 }
 
-/** Throws RangeError or a MessagePack error when the payload does not fit its kind. Returns undefined for kinds that are not Raft's. */
+/**
+ * Throws RangeError or a MessagePack error when the payload does not match its kind. Returns undefined for kinds that
+ * are not Raft's.
+ */
 export function readRaftMessage(parcel: Parcel, ends: LinkEnds): Message | undefined {
   const { payload } = parcel
   const view = viewOf(payload)
@@ -112,7 +115,7 @@ export function readRaftMessage(parcel: Parcel, ends: LinkEnds): Message | undef
   const index = (i: number) => integer(view.getFloat64(8 * i, true))
   const { from, fromIncarnation, to } = ends
   const envelope = { from, fromIncarnation, to, toIncarnation }
-  // Each publish takes the first two kinds. They are made field by field, since a spread takes several times as long.
+  // Every publish causes the first two kinds. They are built field by field, since a spread is several times slower.
   switch (parcel.kind) {
     case ParcelKind.appendRequest:
       return {
@@ -232,8 +235,8 @@ function readEntries(payload: Uint8Array, view: DataView, prevIndex: number): En
 }
 
 /**
- * The log keeps entries in memory for long, and counts only their own bytes. But a view would keep the whole message in memory. So
- * entries are copied when they are only a small part of their message, for example beside requests and replies of the same turn.
+ * The log caches entries for a long time and counts only their own bytes, but a view would retain the whole message. So
+ * entries are copied when they are a small part of their message, for example when batched with requests and replies.
  * Several full appends in one message are not copied.
  */
 function withoutCompany(bodies: Uint8Array): Uint8Array {
@@ -255,8 +258,7 @@ function putFloats(view: DataView, ...values: number[]): void {
 }
 
 /**
- * Reads an index or term. If a peer that has authenticated sends nonsense, it has a defect or the bytes were corrupted. Its link is
- * closed then.
+ * Reads an index or term. An invalid value from an authenticated peer means a bug or corruption, and closes the link.
  */
 function integer(value: unknown): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)

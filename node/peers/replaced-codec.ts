@@ -1,15 +1,15 @@
 /**
- * Encodes the notice that the leader sends to a directory that was a member once, and comes back though another one has its place. As
+ * Encodes the leader's notice to a node that returns with a data directory that another one has replaced. As
  * MessagePack: [index, by].
  *
- * node/members/member-replacer.ts decides when to send it, and node/core/core.ts what follows from it.
+ * node/members/member-replacer.ts decides when to send it, and node/core/core.ts handles the result.
  */
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
 export interface Replacement {
   /** Index of a committed membership that lists the id, but not that directory. */
   readonly index: number
-  /** The incarnation that has the place now. */
+  /** The incarnation that is the member now. */
   readonly by: string
 }
 

@@ -1,4 +1,7 @@
-/** Encodes volatile requests, replies and notes between nodes. Those of one turn go into one parcel, as a MessagePack array. */
+/**
+ * Encodes request-reply traffic and notes between nodes. The items of one event-loop turn share one envelope, as a
+ * MessagePack array.
+ */
 import { type ErrorCode, isErrorCode } from '../../wire/errors.ts'
 import { encodeRows, isRows } from '../../wire/frames/rows.ts'
 import { readThrownFacts, type ThrownFacts } from '../../wire/frames/session.ts'
@@ -8,12 +11,12 @@ import { readValue } from '../../wire/values/value-reader.ts'
 export interface VolatileRequest {
   readonly asker: number
   readonly request: number
-  /** The reply must bring the same nonce, or it is ignored. */
+  /** The reply must carry the same nonce, or it is ignored. */
   readonly nonce: number
   readonly responder: number
   /** Epoch of the responder's attachment, as far as the sender knew it. It shows which of the two nodes is behind. */
   readonly epoch: number
-  /** The node that waits for the reply, if another one has sent the request on; '' otherwise. */
+  /** The node that waits for the reply, if another one has forwarded the request; '' otherwise. */
   readonly origin: string
   readonly topic: string
   readonly message: Uint8Array
@@ -30,17 +33,20 @@ export interface VolatileReply {
   readonly error?: string
   /** Only with the code `Remote`. */
   readonly thrown?: ThrownFacts
-  /** No responder has seen the request, so another one may be tried. */
+  /** No responder has received the request, so another one may be tried. */
   readonly unseen?: boolean
-  /** The node that waited for the reply has checked it, and sends it on because the asker has moved. */
+  /** The node that waited for the reply has checked it, and forwards it because the requester has moved. */
   readonly checked?: boolean
-  /** Epoch of the asker's attachment to which the reply was sent on. Absent when the reply goes where the request came from. */
+  /**
+   * Epoch of the requester's attachment to which the reply was forwarded. Absent when the reply goes to the request's
+   * origin.
+   */
   readonly epoch?: number
 }
 
-/** What nodes tell each other. Notes stay in order with requests and replies. */
+/** A notification between nodes. Notes stay in order with requests and replies. */
 export type VolatileNote =
-  /** The asker has moved to the receiver of this note. That node waits for the reply from now on. */
+  /** The requester has moved to the receiver of this note. That node waits for the reply from now on. */
   | {
       readonly type: 'waits'
       readonly asker: number
@@ -57,9 +63,9 @@ export type VolatileNote =
     }
   /** The sender is about to stop: no more requests (1), no more replies (2). */
   | { readonly type: 'parting'; readonly stage: PartingStage }
-  /** Confirms `parting`, after all that was sent before. */
+  /** Acknowledges `parting`, after all messages that were sent before. */
   | { readonly type: 'partingSeen'; readonly stage: PartingStage }
-  /** The sender's disk is nearly full, or has room again. The note is repeated while the disk is nearly full. */
+  /** The sender's disk is nearly full, or has free space again. The note is repeated while the disk is nearly full. */
   | { readonly type: 'disk'; readonly isFull: boolean }
 
 export type PartingStage = 1 | 2

@@ -1,12 +1,12 @@
 /**
- * Sessions that were detached lately. A client whose socket was cut looks the same as a client that was killed, so each
- * may stay away for as long as its deliveries stay its own. In that time it may come back and answer its requests.
- * After that, or when its session has ended, it is gone.
+ * Tracks recently detached sessions. A client that lost its socket cannot be distinguished from one that was killed, so
+ * each gets the same grace period as for its deliveries. In that time it may reconnect and answer its requests. After
+ * that, or when its session has ended, it counts as gone.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 
-/** Between two looks at the absent sessions, while there are any. Milliseconds. */
+/** Poll interval while there are absent sessions. Milliseconds. */
 const LOOK_MS = 50
 
 export interface AbsentSessionsOptions {
@@ -34,7 +34,7 @@ export class AbsentSessions {
   }
 
   /**
-   * `isOver`: the session has ended. Its last replies may still be on their way, so it counts as gone at the next look.
+   * `isOver`: the session has ended. Its last replies may still be in transit, so it counts as gone at the next poll.
    */
   detached(session: number, isOver: boolean): void {
     const { clock, graceMs } = this.#options
@@ -48,7 +48,7 @@ export class AbsentSessions {
     this.#rest()
   }
 
-  /** Whether the session was attached until just now. */
+  /** Whether the session was detached so recently that it is expected back. */
   isExpected(session: number): boolean {
     const { clock, expectedMs } = this.#options
     const absence = this.#absences.get(session)

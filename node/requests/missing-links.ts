@@ -1,14 +1,14 @@
 /**
- * Nodes that this node holds replies or waiting requests for, because there is no link to them yet. A node that has just
- * started takes clients as soon as it reaches the leader, which may be before its other links are up.
+ * Nodes that this node holds replies or waiting requests for, because there is no link to them yet. A node that has
+ * just started accepts clients as soon as it reaches the leader, which may be before its other links are up.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Mesh } from '../peers/mesh.ts'
 
-/** Between two looks at the links, while any is missing. Milliseconds. */
+/** Poll interval while a link is missing. Milliseconds. */
 const POLL_MS = 20
-/** A node that stops waits this long for missing links, which is more than a dialer's longest pause. Milliseconds. */
+/** A node that stops waits this long for missing links, which is more than a dialer's longest backoff. Milliseconds. */
 const LEAVE_MS = 1_500
 
 export interface MissingLinksOptions {
@@ -30,7 +30,7 @@ export class MissingLinks {
     this.#options = options
   }
 
-  /** Something could not be sent to the node. If that is for want of a link, `onLinked` is called when there is one. */
+  /** Records a failed send to the node. If the cause is a missing link, `onLinked` is called once the link is up. */
   add(node: string): void {
     const { clock, mesh, waitMs } = this.#options
     if (mesh.connected(node)) return

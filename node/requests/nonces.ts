@@ -1,6 +1,6 @@
 /**
- * Numbers of 53 bits that nobody can guess. They are drawn from the system many at a time, since one draw for each
- * request would cost more than the request.
+ * Unguessable 53-bit numbers. They are generated in batches, since one call to the system's generator would cost more
+ * than a request.
  */
 import { randomFillSync } from 'node:crypto'
 

@@ -1,8 +1,7 @@
 /**
- * Requests and replies on their way to other nodes. Those of one turn travel together, in parcels of bounded size.
+ * Batches the requests and replies of one event-loop turn for other nodes, in envelopes of bounded size.
  *
- * This class holds only what one turn gathers. Requests and replies that a link does not take go back to `UnsentDesk`
- * at once, without a retry.
+ * Requests and replies that a link does not accept go to `UnsentHandler` at once, without a retry.
  */
 
 import { atTurnEnd } from '../../client/ws/flush-queue.ts'
@@ -13,7 +12,7 @@ import type { Farewell } from './shutdown-handover.ts'
 
 /** `Requests`. */
 export interface UnsentDesk {
-  /** There is no way to the node that was to get this request. */
+  /** No link is available to the destination of this request. */
   unsentRequest(request: VolatileRequest): void
   unsentReply(node: string, reply: VolatileReply): void
 }
@@ -42,7 +41,7 @@ export class Outgoing {
     this.#gather(this.#replies, node, reply)
   }
 
-  /** Sends what this turn has gathered so far. */
+  /** Sends the current batch. */
   flush(): void {
     this.#scheduled = false
     if (this.#requests.size > 0) this.#sendRequests()
@@ -82,7 +81,7 @@ export class Outgoing {
   }
 }
 
-/** Bytes that a request takes between nodes. */
+/** The size of a request on a peer link, bytes. */
 export function requestBytes(request: { readonly topic: string; readonly message: Uint8Array | null }): number {
   return rowBytes(request.message, request.topic)
 }

@@ -1,20 +1,19 @@
 /**
- * Replies and requests that cannot be passed on yet: the asker is between two nodes or out of reach, or this node has not
- * applied the responder's attachment yet. Each waits until the session is attached again, at whichever node, or until
- * its time is over.
+ * Parks replies and requests that cannot be forwarded yet: the requester is moving between nodes or unreachable, or
+ * this node has not applied the responder's attachment yet. Each item waits until the session is attached again, at any
+ * node, or until it expires.
  *
- * Memory is bounded. When there is no room, an item expires at once. This class does not know which items are replies
- * and which are requests.
+ * Memory is bounded. When the limit is reached, an item expires at once. This class treats replies and requests alike.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Attachment } from '../machine/index.ts'
 
-/** Most memory that all strays of a node may take, bytes. */
+/** Most memory that all parked items of a node may take, bytes. */
 export const STRAYS_BYTES_MAX = 32 * 1024 * 1024
-/** Memory that a stray takes beside its message, bytes. */
+/** Memory overhead of a parked item, bytes. */
 const STRAY_BYTES = 256
-/** Between two looks for expired strays, while there are any. Milliseconds. */
+/** Poll interval for expired items, while any are parked. Milliseconds. */
 const LOOK_MS = 50
 
 export interface Stray {
@@ -49,12 +48,12 @@ export class Strays {
     this.#endLooks ??= every(this.#clock, LOOK_MS, () => this.#look())
   }
 
-  /** Sessions that have strays. */
+  /** Sessions that have parked items. */
   sessions(): Iterable<number> {
     return this.#bySession.keys()
   }
 
-  /** The session is attached, for the first time or again. */
+  /** Releases the items of a session that has been attached or reattached. */
   attached(to: Attachment): void {
     const strays = this.#bySession.get(to.session)
     if (strays === undefined) return

@@ -1,6 +1,6 @@
 /**
- * The token that a responder gets with a request and sends back with its reply. It says where the reply goes, and its
- * nonce ties the reply to this attempt. A client that did not get the request cannot know the token.
+ * The token that a responder gets with a request and sends back with its reply. It contains the reply's destination,
+ * and its nonce ties the reply to this attempt. A client that did not get the request cannot know the token.
  */
 export interface RequestAddress {
   /** The node that waits for the reply. */
@@ -16,7 +16,7 @@ export function writeToken({ node, asker, request, nonce }: RequestAddress): str
 
 const DIGITS_MAX = 16
 
-/** Returns undefined for a text that no node has written. */
+/** Returns undefined for a malformed token. */
 export function readToken(token: string): RequestAddress | undefined {
   const first = token.indexOf(':')
   const second = token.indexOf(':', first + 1)
@@ -30,8 +30,8 @@ export function readToken(token: string): RequestAddress | undefined {
 }
 
 /**
- * Returns -1 unless this part of the text is a safe integer. A peer closes the link on which a larger number comes, so
- * one client could cut nodes from each other.
+ * Returns -1 unless this part of the string is a safe integer. A peer closes the link on which it receives a larger
+ * number, so one client could otherwise disconnect the nodes.
  */
 function readNumber(text: string, from: number, to: number): number {
   if (to === from || to - from > DIGITS_MAX) return -1

@@ -1,19 +1,19 @@
 /**
- * Request-reply, which never touches the log. The asker's node picks a responder from its own replica and sends the
- * request to the responder's node; the reply comes back the same way. A request reaches one client at most. A node
- * keeps only who waits for a reply, and until when.
+ * Request-reply, which bypasses the log. The requester's node picks a responder from its own replica and sends the
+ * request to the responder's node; the reply returns by the same route. Delivery is at-most-once. A node stores only
+ * the pending requests and their deadlines.
  *
- * A request goes to a second responder only if the first one has not seen it. The first responder's node says so
- * (`unseen`) before it hands the request to a client, never after.
+ * A request goes to a second responder only if the first one has not received it. The first responder's node reports
+ * that (`unseen`) before it delivers the request to a client, never after.
  *
- * Sessions move while requests are under way. Epochs tell which of two nodes knows the later attachment: the node that
- * is behind holds the request until it has caught up, and the node that is ahead sends the request on. When an asker
- * moves, its waiting requests move with it (`waits`). A reply may take another way and get there first; it is then held
- * until they arrive. What cannot be sent for want of a link is held until there is one (missing-links.ts).
+ * Sessions may move while requests are pending. Epochs show which of two nodes knows the later attachment: the node
+ * that is behind holds the request until it has caught up, and the node that is ahead forwards it. When a requester
+ * moves, its pending requests move with it (`waits`). A reply that arrives first by another route is parked until they
+ * arrive. Items for a node without a link are held until the link is up (missing-links.ts).
  *
- * The asker hears "nobody responds" only after a ReadIndex barrier and a second look, since the replica may be behind.
- * Where there was a responder until just now, or a responder refuses for the moment, the request is held for a short
- * while (retry-queue.ts). The asker also hears when its responder does not come back (absent-sessions.ts).
+ * The requester gets NoResponders only after a ReadIndex barrier and a second lookup, since the replica may be behind.
+ * If a responder has just disconnected or temporarily rejects the request, the request is retried for a short while
+ * (retry-queue.ts). The requester also gets an error when its responder does not come back (absent-sessions.ts).
  */
 import type { Clock } from '../../raft/index.ts'
 import type { ErrorCode } from '../../wire/errors.ts'
@@ -43,16 +43,16 @@ import { Waiting, WaitingRequests } from './waiting-requests.ts'
 
 /** A node forgets an unanswered request after this time, since clients wait no longer. Milliseconds. */
 const REQUEST_MS_MAX = limits.delayMsMax
-/** Between two looks for expired requests, milliseconds. */
+/** Interval of the sweep for expired requests, milliseconds. */
 const SWEEP_MS = 1_000
 /**
- * The longest time that a request waits for a responder that was there until just now, milliseconds. A client that
- * moves, or whose socket was cut, is back by then. The wait takes no more than `PATIENCE_SHARE` of the asker's own
- * timeout, so that the asker still hears that nobody has seen the request.
+ * The longest time that a request waits for a responder that has just disconnected, milliseconds. A client that moves
+ * or reconnects is back by then. The wait is at most `RESPONDER_WAIT_SHARE` of the requester's timeout, so that the
+ * requester still learns that the request was not delivered.
  */
 const PATIENCE_MS = 3_000
 const PATIENCE_SHARE = 0.8
-/** The longest time that a node holds a reply whose asker is between two nodes or out of reach, milliseconds. */
+/** The longest time that a node parks a reply whose requester is moving or unreachable, milliseconds. */
 const BETWEEN_NODES_MS = 10_000
 
 /** A reply that this node has held before keeps its deadline. Other nodes do not get this field. */
@@ -64,7 +64,7 @@ export interface RequestsOptions {
   readonly clock: Clock
   /** The time in which a session without a socket may come back and go on, milliseconds. */
   readonly graceMs: number
-  /** Draws a safe integer that nobody can guess. */
+  /** Generates an unguessable safe integer. */
   readonly mintNonce: () => number
   readonly group: Pick<Group, 'barrier' | 'machine' | 'ready'>
   readonly gateway: Pick<Gateway, 'session'>
@@ -132,8 +132,8 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /**
-   * Takes leave of the other nodes once the sessions that were here are elsewhere. Never rejects, and takes three seconds
-   * at most.
+   * Runs the shutdown handover with the other nodes, after this node's sessions have moved. Never rejects, and takes at
+   * most three seconds.
    */
   async leave(nodes: readonly string[]): Promise<void> {
     this.#out.flush()
@@ -141,18 +141,18 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     if (missing.length > 0) await this.#missingLinks.linked()
     const all = [...new Set([...nodes, ...missing])]
     await this.#farewell.leave(all)
-    // Replies came until just now and were sent on. They must have arrived before the links are cut.
+    // Replies were forwarded until just now. They must arrive before the links close.
     this.#out.flush()
     await this.#farewell.repeat(all)
   }
 
-  /** Takes the requests of a client of this node. */
+  /** Handles the requests of a client of this node. */
   ask(session: ClientSession, items: readonly RequestItem[]): void {
     const asker = session.attachment.session
     const nowMs = this.#options.clock.now()
     for (const item of items) {
       const [request, topic, timeoutMs, message] = item
-      // A request without a topic and a timeout takes the earlier request of this number back.
+      // A request without a topic and a timeout cancels the earlier request with this number.
       if (timeoutMs === 0 && topic === '') {
         this.#waiting.delete(asker, request)
         continue
@@ -170,22 +170,22 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     }
   }
 
-  /** Takes the answers of a client of this node. */
+  /** Handles the replies of a client of this node. */
   answer(items: readonly ReplyItem[]): void {
     this.#responders.answer(items)
   }
 
-  /** A client of this node never got these requests, since its socket closed before. */
+  /** Reports requests that a client of this node never received, because its socket closed first. */
   unseen(items: readonly RequestedItem[]): void {
     this.#responders.unseen(items)
   }
 
-  /** Takes requests from another node for responders that are attached here. */
+  /** Handles requests from another node for responders that are attached here. */
   onRequests(from: string, requests: readonly VolatileRequest[]): void {
     for (const request of requests) this.#responders.ask(request.origin || from, request)
   }
 
-  /** Takes replies from another node for askers that are attached here, or were until lately. */
+  /** Handles replies from another node for requesters that are, or recently were, attached here. */
   onReplies(replies: readonly VolatileReply[]): void {
     for (const reply of replies) this.#receive(reply)
   }
@@ -201,12 +201,15 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     for (const asker of askers) this.#tookOver(asker)
   }
 
-  /** Waiting requests of the asker have arrived. Their replies may be here already, and the asker may have moved on. */
+  /**
+   * Called after a requester's pending requests were handed over to this node. Their replies may already be here, and
+   * the requester may have moved again.
+   */
   #tookOver(asker: number): void {
     const { group, node } = this.#options
     const at = group.machine.session(asker)?.attachment
     if (at?.node === node) return this.#strays.attached(at)
-    // Only a replica that has caught up can tell an asker that has left from one that is still to come.
+    // Only an up-to-date replica can distinguish a requester that has left from one that is still to arrive.
     group.barrier().then(
       () => {
         const to = group.machine.session(asker)?.attachment
@@ -242,7 +245,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     return [...sessions].flatMap((session) => machine.session(session)?.attachment ?? [])
   }
 
-  /** Passes what this node holds for a session on to the place where it is attached. */
+  /** Forwards everything that this node holds for a session to the node where it is attached. */
   #sendOn(to: Attachment): void {
     if (to.node !== this.#options.node) this.#handWaiting(to)
     this.#strays.attached(to)
@@ -255,8 +258,8 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /**
-   * The node cannot be reached. Responders that have moved to another node will still answer. Of the other requests
-   * nobody can tell whether they were seen.
+   * Called when the node is unreachable. Responders that have moved to another node will still answer. For the other
+   * requests it is unknown whether they were delivered.
    */
   onLost(node: string): void {
     const hasLeft = this.#farewell.stageOf(node) > 0
@@ -269,7 +272,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     }
   }
 
-  /** These responders do not come back. Nobody can tell whether they have done what the requests asked for. */
+  /** Fails the requests of responders that did not come back. Whether they were processed is unknown. */
   #respondersGone(sessions: ReadonlySet<number>): void {
     for (const [asker, request] of this.#waiting.filter(({ responder }) => sessions.has(responder))) {
       this.#lost(asker, request, 'the responder was lost before it answered')
@@ -280,14 +283,14 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     this.#finish({ asker, request, nonce: 0, message: null, code: 'Connection', error: problem })
   }
 
-  /** Watches a responder that is away already, since no effect will tell of that again. */
+  /** Tracks a responder that is already detached, since no further effect will report that. */
   #watch(responder: number): void {
     const { machine } = this.#options.group
     if (responder === 0 || machine.session(responder)?.attachment !== undefined) return
     this.#absent.detached(responder, this.#isOver(responder))
   }
 
-  /** The session has ended. A session that this replica has not heard of yet has not ended. */
+  /** Whether the session has ended. False for a session that this replica has not applied yet. */
   #isOver(session: number): boolean {
     const { machine } = this.#options.group
     return machine.session(session) === undefined && mintedAt(session) <= machine.appliedIndex
@@ -306,7 +309,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     return undefined
   }
 
-  /** Picks a responder and sends the request. Returns false when no responder takes it now. */
+  /** Picks a responder and sends the request. Returns false when no responder is available. */
   #tryResponder(asker: number, request: number, waiting: Waiting, nowMs = this.#options.clock.now()): boolean {
     const { mintNonce, node } = this.#options
     const { message, topic } = waiting
@@ -329,19 +332,19 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
         const error = `nobody responds to '${waiting.topic}'`
         this.#finish({ asker, request, nonce: 0, message: null, code: 'NoResponders', error })
       },
-      // Without a quorum nobody can tell whether there is a responder. The asker's own timeout decides.
+      // Without a quorum it is unknown whether there is a responder. The requester's own timeout applies.
       () => {},
     )
   }
 
-  /** A responder that was there until just now may still take the request. */
+  /** Whether the request should wait for a responder that is temporarily unavailable. */
   #mayWait(waiting: Waiting): boolean {
     const { clock, group } = this.#options
     const { machine } = group
     const nowMs = clock.now()
     waiting.patientUntilMs ??= nowMs + Math.min(PATIENCE_MS, PATIENCE_SHARE * (waiting.expiresMs - nowMs))
     if (waiting.message === undefined || nowMs >= waiting.patientUntilMs) return false
-    // The responders that are attached have refused the request for the moment, or their node is about to stop.
+    // The responders that are attached have temporarily rejected the request, or their node is about to stop.
     if (machine.listeners(waiting.topic).length > 0) return true
     return machine.detachedListeners(waiting.topic).some((session) => this.#absent.isExpected(session))
   }
@@ -358,7 +361,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     else this.#out.reply(node, reply)
   }
 
-  /** Takes a reply for an asker of this node. */
+  /** Handles a reply for a requester of this node. */
   #receive(reply: HeldReply): void {
     const { asker, request } = reply
     if (reply.checked) return this.#tell(reply)
@@ -367,7 +370,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
       if (!this.#follow(reply) && this.#mayBeEarly(reply)) this.#hold(reply)
       return
     }
-    // The reply comes too late, or from a client that was not asked.
+    // The reply comes too late, or from a client that was not sent the request.
     if (reply.nonce !== waiting.nonce) return
     if (!reply.unseen) return this.#finish(reply)
     waiting.refused(this.#options.clock.now())
@@ -375,12 +378,12 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /**
-   * Whether the request of a reply may still wait at another node, which will hand it over. Otherwise the reply is late,
-   * and must not take the room of those that are needed.
+   * Whether the request of a reply may still wait at another node, which will hand it over. Otherwise the reply is
+   * late, and must not use up the capacity for parked replies.
    */
   #mayBeEarly({ asker, epoch }: VolatileReply): boolean {
     const { machine, ready } = this.#options.group
-    // A node that has only just started does not know yet where the asker is.
+    // A node that has only just started does not know yet where the requester is.
     if (!ready) return true
     if (this.#isOver(asker)) return false
     return epoch !== undefined || this.#arrivedMs.has(asker) || machine.session(asker)?.attachment === undefined
@@ -391,7 +394,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     this.#tell(reply)
   }
 
-  /** Gives a reply that was checked to its asker, wherever the asker is. */
+  /** Delivers a verified reply to its requester, on whichever node that is. */
   #tell(reply: VolatileReply): void {
     const { asker, request, message, code, error, thrown } = reply
     const session = this.#options.gateway.session(asker)
@@ -405,8 +408,8 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /**
-   * Sends a reply after its asker if this node knows where the asker has moved. No reply goes in circles, since epochs
-   * only rise.
+   * Forwards a reply if this node knows where its requester has moved. Forwarding cannot loop, since epochs only
+   * increase.
    */
   #follow(reply: VolatileReply): boolean {
     const { group, node } = this.#options
@@ -416,10 +419,10 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     return true
   }
 
-  /** Keeps a reply until its asker is attached again, its request is handed over, or a missing link is up. */
+  /** Parks a reply until its requester is attached again, its request is handed over, or a missing link is up. */
   #hold(given: HeldReply): void {
     const { message, untilMs = this.#options.clock.now() + BETWEEN_NODES_MS } = given
-    // The message is copied out of its frame, which may be far larger than what the strays count.
+    // The message is copied out of its frame, which may be far larger than the size that is charged for it.
     const isCopied = message === null || given.untilMs !== undefined
     const reply = isCopied ? { ...given, untilMs } : { ...given, untilMs, message: new Uint8Array(message) }
     this.#strays.hold(reply.asker, {
@@ -470,12 +473,12 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     else this.#watch(responder)
   }
 
-  /** The request was not seen, so its asker's node may ask another responder. */
+  /** The request was not delivered, so the requester's node may pick another responder. */
   unsentRequest({ asker, request, nonce, origin }: VolatileRequest): void {
     this.reply(origin || this.#options.node, { asker, request, nonce, message: null, unseen: true })
   }
 
-  /** Sends a reply to its asker's new node if that is known. Otherwise holds it. */
+  /** Sends a reply to its requester's new node if that is known. Otherwise parks it. */
   unsentReply(unreached: string, reply: VolatileReply): void {
     const at = this.#options.group.machine.session(reply.asker)?.attachment
     if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {

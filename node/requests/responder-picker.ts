@@ -1,9 +1,9 @@
 /**
- * Picks the responder of a request. The responders of a topic take turns, each topic for itself.
+ * Picks the responder of a request, round robin per topic.
  *
- * The turns belong to the replica's list of the topic's listeners. The replica makes a new list when any listener
- * changes, or when it has lists of too many topics. The turns then begin anew with a responder at random, which is fair
- * as well.
+ * The round-robin position belongs to the replica's list of the topic's responders. The replica builds a new list when
+ * any responder changes, or when it has cached too many topics. The rotation then restarts at a random responder, which
+ * is also fair.
  */
 import { Rounds } from '../../wire/collections/shuffled-round-robin.ts'
 import type { Attachment, Listener, Machine } from '../machine/index.ts'
@@ -26,9 +26,9 @@ export class Choice {
   }
 
   /**
-   * Returns the responder's attachment, or undefined when no responder takes the request now. Passes over responders
-   * that have just refused the request, and nodes that are about to stop, since their responders are elsewhere already.
-   * `drawn`: a random whole number from 0 on.
+   * Returns the responder's attachment, or undefined when no responder is available. Skips responders that have just
+   * rejected the request, and nodes that are about to stop, since their responders are elsewhere already. `drawn`: a
+   * random non-negative integer.
    */
   pick(waiting: Waiting, drawn: number, nowMs: number): Attachment | undefined {
     const listeners = this.#machine.listeners(waiting.topic)

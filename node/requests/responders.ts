@@ -1,7 +1,7 @@
 /**
- * Requests for the responders that are attached to this node, and their answers.
+ * Delivers requests to the responders that are attached to this node, and returns their replies.
  *
- * A request that the responder would not answer is refused (`unseen`), so that the asker's node can pick another
+ * A request that the responder would not answer is rejected (`unseen`), so that the requester's node can pick another
  * responder (requests.ts).
  */
 import type { Clock } from '../../raft/index.ts'
@@ -16,7 +16,7 @@ import type { Choice } from './responder-picker.ts'
 
 /**
  * The longest time that a request waits here for its responder to be attached, milliseconds. This happens when this
- * node's log is behind the log of the asker's node.
+ * node's log is behind the log of the requester's node.
  */
 const BEHIND_MS = 500
 
@@ -46,14 +46,14 @@ export class Responders {
   }
 
   /**
-   * Gives a request to its responder if that is attached here. No responder has seen it before. `origin` is the node
-   * that waits for the reply.
+   * Delivers a request to its responder if that is attached here. No responder has received it before. `origin` is the
+   * node that waits for the reply.
    */
   ask(origin: string, request: VolatileRequest): void {
     const { asker, nonce, responder, epoch, topic, message } = request
     const { choice, clock, gateway, machine, node, out, requests, strays } = this.#options
     const session = gateway.session(responder)
-    // A client that was told that it no longer responds to a topic gets no more requests on that topic.
+    // A client whose responder for a topic was cancelled gets no more requests on that topic.
     if (session?.takesRequests && choice.responds(responder, topic)) {
       session.requested([writeToken({ node: origin, asker, request: request.request, nonce }), topic, message])
       return
@@ -69,7 +69,7 @@ export class Responders {
     } else refuse()
   }
 
-  /** Takes the answers of a client of this node. */
+  /** Handles the replies of a client of this node. */
   answer(items: readonly ReplyItem[]): void {
     for (const [token, message, error, about] of items) {
       const to = readToken(token)
@@ -85,7 +85,7 @@ export class Responders {
     }
   }
 
-  /** A client of this node has not seen these requests, since its socket closed before. */
+  /** Reports requests that a client of this node never received, because its socket closed first. */
   unseen(items: readonly RequestedItem[]): void {
     for (const [token] of items) {
       const { node, asker, request, nonce } = readToken(token)!

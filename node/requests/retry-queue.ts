@@ -1,13 +1,13 @@
 /**
- * Requests that no responder takes at the moment, although there was one until just now. Each is tried again at short
- * intervals. They are some of the requests that wait for a reply, and bounded with them. How long a request is held,
- * and what the asker hears, is decided in requests.ts.
+ * Retries requests whose responders are temporarily unavailable, at short intervals. They are a subset of the pending
+ * requests, and share their limits. requests.ts decides how long a request is retried, and which error the requester
+ * gets.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Waiting } from './waiting-requests.ts'
 
-/** Between two attempts, milliseconds. */
+/** Retry interval, milliseconds. */
 const LOOK_MS = 20
 
 export class HeldRequests {

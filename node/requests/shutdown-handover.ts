@@ -1,9 +1,9 @@
 /**
- * A node that stops takes leave of the others, so that no request or reply is on its way to it when its links close.
- * There are two stages. Every peer confirms each stage behind everything that it has sent before.
+ * The handover of a stopping node, which ensures that no request or reply is in transit to it when its links close.
+ * There are two stages. Every peer acknowledges each stage after everything that it has sent before.
  *
- * 1. The node gets no more requests, since its sessions are elsewhere. Once all peers have confirmed, they have also
- *    taken in the requests that were handed over.
+ * 1. The node gets no more requests, since its sessions are elsewhere. Once all peers have acknowledged, they have also
+ *    received the requests that were handed over.
  * 2. The node gets no more replies. A peer that has a reply for one of its former clients sends the reply to that
  *    client's new node.
  *
@@ -15,7 +15,7 @@ import type { PartingStage, VolatileNote } from '../peers/request-codec.ts'
 
 export type FarewellNote = Extract<VolatileNote, { type: 'parting' | 'partingSeen' }>
 
-/** The time that the peers have to confirm one stage, milliseconds. */
+/** The time that the peers have to acknowledge one stage, milliseconds. */
 const CONFIRM_MS = 500
 
 export interface FarewellOptions {
@@ -27,7 +27,7 @@ export class Farewell {
   readonly #options: FarewellOptions
   /** The stage that each leaving node has reached. */
   readonly #others = new Map<string, PartingStage>()
-  /** Peers that have not confirmed this node's own stage yet. */
+  /** Peers that have not acknowledged this node's own stage yet. */
   readonly #unconfirmed = new Set<string>()
   #own: PartingStage | 0 = 0
   #onConfirmed = () => {}
@@ -36,31 +36,30 @@ export class Farewell {
     this.#options = options
   }
 
-  /** The stage that the node has reached; 0 while it stays. */
+  /** The stage that the node has reached; 0 if it is not stopping. */
   stageOf(node: string): PartingStage | 0 {
     return this.#others.get(node) ?? 0
   }
 
-  /** Some node is leaving. */
+  /** Whether any other node is stopping. */
   get isAnyone(): boolean {
     return this.#others.size > 0
   }
 
-  /** Takes leave of these nodes. Never rejects. */
+  /** Runs both stages with these nodes. Never rejects. */
   async leave(nodes: readonly string[]): Promise<void> {
     await this.#tell(nodes, 1)
     await this.#tell(nodes, 2)
   }
 
-  /** Tells the last stage again. Resolves when the nodes have confirmed it, and so taken in all that was sent before. */
+  /**
+   * Repeats the last stage. Resolves when the nodes have acknowledged it, and so have received all earlier messages.
+   */
   repeat(nodes: readonly string[]): Promise<void> {
     return this.#tell(nodes, 2)
   }
 
-  /**
-   * Takes another node's note. `settle` is called before the note is confirmed: everything for that node has to leave
-   * before.
-   */
+  /** Handles another node's note. `settle` is called before the acknowledgement, to flush everything for that node. */
   receive(from: string, { type, stage }: FarewellNote, settle: () => void): void {
     if (type === 'partingSeen') {
       if (stage === this.#own) this.#confirmed(from)

@@ -10,9 +10,9 @@ export const REQUESTS_PER_SESSION_MAX = 65_536
 /** Most memory that the waiting requests of one session may take, and those of all sessions of the node, bytes. */
 export const SESSION_BYTES_MAX = 32 * 1024 * 1024
 export const NODE_BYTES_MAX = 256 * 1024 * 1024
-/** For this time, a responder that refused a request is not asked again. Milliseconds. */
+/** A responder that rejected a request is skipped for this long. Milliseconds. */
 const REFUSAL_MS = 100
-/** Memory that a waiting request takes beside its message, bytes. */
+/** Memory overhead of a waiting request, bytes. */
 const WAITING_BYTES = 256
 
 export class Waiting {
@@ -28,7 +28,7 @@ export class Waiting {
   patientUntilMs: number | undefined
   /** Only the responder of the current attempt knows it. A reply with another nonce is ignored. */
   nonce = 0
-  /** When each refusal ends, by the epoch of the responder's attachment. */
+  /** When each rejection expires, by the epoch of the responder's attachment. */
   #refusals: Map<number, number> | undefined
   #message: Uint8Array | undefined
 
@@ -38,7 +38,7 @@ export class Waiting {
     this.#message = message
   }
 
-  /** Undefined when the asker has moved here and its former node handed the request over without the message. */
+  /** Undefined when the requester has moved here and its former node handed the request over without the message. */
   get message(): Uint8Array | undefined {
     return this.#message
   }
@@ -54,7 +54,7 @@ export class Waiting {
     this.nonce = nonce
   }
 
-  /** The responder has not seen the request, and another one may be picked. */
+  /** Records that the responder did not receive the request, so another one may be picked. */
   refused(nowMs: number): void {
     this.#refusals ??= new Map()
     this.#refusals.set(this.epoch, nowMs + REFUSAL_MS)
@@ -87,7 +87,7 @@ interface Asker {
 }
 
 export class WaitingRequests {
-  /** By session, then by the asker's request number. */
+  /** By session, then by the requester's request number. */
   readonly #askers = new Map<number, Asker>()
   #bytes = 0
 
@@ -101,7 +101,7 @@ export class WaitingRequests {
   }
 
   /**
-   * Adds a request, and replaces an older one of the same number. Returns false when there is no room; nothing has
+   * Adds a request, and replaces an older one of the same number. Returns false when a limit is reached; nothing has
    * changed then.
    */
   add(asker: number, request: number, waiting: Waiting): boolean {
@@ -122,7 +122,7 @@ export class WaitingRequests {
     if (waiting !== undefined) this.#charge(asker, -waiting.bytes)
   }
 
-  /** Forgets requests that have expired or whose asker is gone for good, and frees the frames of the others. */
+  /** Forgets requests that have expired or whose requester's session has ended, and frees the frames of the others. */
   sweep(nowMs: number, isGone: (asker: number) => boolean): void {
     for (const [asker, { requests }] of this.#askers) {
       const isOver = isGone(asker)
@@ -143,7 +143,7 @@ export class WaitingRequests {
     return found
   }
 
-  /** Sessions that wait for replies, or did until lately. */
+  /** Sessions that wait for replies, or did until recently. */
   askers(): Iterable<number> {
     return this.#askers.keys()
   }

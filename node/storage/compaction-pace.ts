@@ -1,28 +1,28 @@
 /**
- * How fast a compaction copies. When the log is quiet, the compaction leaves the disk to the appends most of the time.
- * Under traffic a slow copy does not work: the copied records lie thinly spread among new ones, so they soon have to be
- * copied again while the log grows. So for each byte that comes in, COPY_SHARE bytes are copied, if the disk keeps up.
+ * Throttles the copying of a compaction. When the log is idle, the compaction leaves the disk to appends most of the
+ * time. Under traffic a slow copy does not work: the copied records are spread thinly among new ones, so they soon have
+ * to be copied again while the log grows. So for each appended byte, COPY_SHARE bytes are copied, if the disk keeps up.
  * A newer plan ends the compaction only after that is done.
  *
  * Why this bounds the log: less than SPARSE_SHARE of a rewritten segment was needed (compaction.ts), so each copied
  * byte frees more than 1 / SPARSE_SHARE = 2.5 bytes. That is more than the copy and the new data take together. At
  * least half of what is written then is needed for a while. So after one full pass the log takes at most 2.5 times the
- * needed bytes, plus what came in since. Where messages are cut out of entries, only the bytes that are left count as
- * copied. Each new byte may have to be read once for the cut, so a pace that counted the read bytes would fall behind.
+ * needed bytes, plus what was appended since. Where messages are cut out of entries, only the bytes that are left count
+ * as copied. Each new byte may have to be read once for the cut, so a throttle that counted the read bytes would fall
+ * behind.
  *
  * This file has no clock of its own.
  */
 
 /**
- * Bytes that are copied at a time. A piece is larger, up to PIECE_BYTES_MAX, when large writes have made more bytes
- * due.
+ * Bytes that are copied at a time. A step is larger, up to PIECE_BYTES_MAX, when large writes have made more bytes due.
  */
 const PIECE_BYTES = 256 * 1024
 const PIECE_BYTES_MAX = 4 * 1024 * 1024
-/** A pause takes this many times as long as the piece before it. It ends early when enough bytes come in. */
+/** A pause takes this many times as long as the step before it. It ends early when enough bytes are appended. */
 const PAUSE_SHARE = 4
 const PAUSE_MS_MAX = 500
-/** Bytes that are copied for each byte that comes in. */
+/** Bytes that are copied for each byte that is appended. */
 const COPY_SHARE = 1
 
 /** The log in which the compaction copies. */
@@ -46,12 +46,12 @@ export class CompactionPace {
     this.#seen = log.written
   }
 
-  /** Bytes to copy in the next piece. */
+  /** Bytes to copy in the next step. */
   get pieceBytes(): number {
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES, this.#owed))
   }
 
-  /** Counts a piece of `bytes` that was written in `tookMs`. Resolves when it is time for the next piece. */
+  /** Counts a step of `bytes` that was written in `tookMs`. Resolves when it is time for the next step. */
   async copied(bytes: number, tookMs: number): Promise<void> {
     this.#count(bytes)
     this.#owed = Math.max(0, this.#owed - bytes)

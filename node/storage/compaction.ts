@@ -2,15 +2,15 @@
  * Frees disk space: removes segments in which nothing is needed any more, and rewrites segments in which little is
  * needed.
  *
- * Needed are the log from its first entry on, and the kept entries. To rewrite a segment, its needed entries are
- * written as kept entries at the end of the log, through the ordinary path of appends. So a crash at any point leaves
- * one copy or two, never none. The work is done in small pieces, so that no append waits long for one, and at a pace of
- * its own (compaction-pace.ts). Entries that become unneeded meanwhile are not freed by this run. So the sparsest
- * segments come first, and the run ends soon when another plan waits; that plan goes on with the rest.
+ * Needed are the log from its first entry on, and the retained entries. To rewrite a segment, its needed entries are
+ * written as retained entries at the end of the log, through the ordinary path of appends. So a crash at any point
+ * leaves one copy or two, never none. The work is done in small steps, so that no append waits long, and is throttled
+ * (compaction-pace.ts). Entries that become unneeded meanwhile are not freed by this run. So the sparsest segments come
+ * first, and the run ends soon when another plan waits; that plan continues with the rest.
  *
  * A segment is removed in this order: nothing points to it; the reads that might still use it have ended; the manifest
- * says that it is removed; then its file is deleted or becomes a spare (segment-spares.ts). If a crash leaves files
- * that the manifest lists as removed, the next start deletes them.
+ * lists it as removed; then its file is deleted or becomes a spare (segment-spares.ts). If a crash leaves files that
+ * the manifest lists as removed, the next start deletes them.
  *
  * This file does not decide which entries are live.
  */
@@ -27,11 +27,11 @@ import { CutSurvey } from './reclaim-estimate.ts'
 /** A segment is rewritten when less than this share of its bytes is needed. */
 const SPARSE_SHARE = 0.4
 /**
- * Segments that are searched for kept entries in one pass over all kept entries. The indexes found are in memory during
- * the rewrite.
+ * Segments that are searched for retained entries in one pass over all retained entries. The indexes found are in
+ * memory during the rewrite.
  */
 const VICTIMS_MAX = 64
-/** Rows of that pass that are looked at in one step. */
+/** Rows of that pass that are scanned in one step. */
 const ROWS_PER_STEP = 4 * 1024
 
 export interface CompactionPlan {
@@ -48,7 +48,7 @@ export interface CompactionPlan {
    * ended.
    */
   readonly live: LiveEntries
-  /** Entries that are needed by installs, on this node or on a peer. Called when this plan's turn has come. */
+  /** Entries that are needed by installs, on this node or on a peer. Called when this plan starts to run. */
   readonly pinned?: () => readonly LiveEntries[]
   /** Returns undefined if nothing may be cut out of the entries. `live`: all that are needed, pinned ones included. */
   readonly cutter?: (live: readonly LiveEntries[]) => EntryCutter | undefined
@@ -79,11 +79,11 @@ export interface CompactedLog extends PacedLog {
   readonly isEnding: boolean
   now(): number
   readonly repeat: SharedLog['repeat']
-  /** Notes durably that these segments are removed, then removes their files. */
+  /** Records durably that these segments are removed, then removes their files. */
   removeFiles(sequences: readonly number[]): Promise<void>
 }
 
-/** The kept entries of one group, by the segment in which they lie. */
+/** The retained entries of one group, by the segment in which they are stored. */
 interface Found {
   readonly log: GroupLog
   readonly segments: ReadonlyMap<number, LogIndex[]>
@@ -96,7 +96,7 @@ export class Compaction {
   #rewritten = 0
   #bytesFreed = 0
   #bytesCopied = 0
-  /** Knows what the group's entries need. Undefined if nothing may be cut. */
+  /** The cutter and the reclaim estimate of the group. Undefined if nothing may be cut. */
   #cutting: { readonly log: GroupLog; readonly cutter: EntryCutter; readonly survey: CutSurvey } | undefined
 
   constructor(log: CompactedLog) {
@@ -106,7 +106,7 @@ export class Compaction {
 
   async run(target: GroupLog, plan: CompactionPlan): Promise<CompactionResult> {
     const { firstIndex, checkpointIndex = firstIndex - 1 } = plan
-    // Younger segments are left alone: whatever is written meanwhile goes there.
+    // Newer segments are skipped: they receive the concurrent writes.
     const end = this.#log.syncedSegment
     const live = [plan.live, ...(plan.pinned?.() ?? [])]
     await target.compact(firstIndex, checkpointIndex, { live, keepFrom: end })
@@ -235,7 +235,7 @@ export class Compaction {
   }
 }
 
-/** A kept entry that lay in this segment when the search ran. */
+/** A retained entry that was in this segment when the search ran. */
 interface Row {
   readonly log: GroupLog
   readonly sequence: number
@@ -261,8 +261,8 @@ interface Piece {
 }
 
 /**
- * Uses the places of now: an entry that was repaired or fetched again since the search lies in another segment, and is
- * skipped.
+ * Uses the current locations: an entry that was repaired or fetched again since the search is in another segment, and
+ * is skipped.
  */
 function nextPiece(rows: Iterator<Row | undefined>, bytesMin: number): Piece {
   const places = new Map<GroupLog, PlacementBuilder>()

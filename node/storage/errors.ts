@@ -1,14 +1,14 @@
 /**
  * Errors of the disk, with stable codes. A running process never retries after one of them or works around it: the node
- * stops and says why (traps 21 and 22). `code` is for programs, the message for the operator. A sector of the log that
- * cannot be read is not such an error: the records on it count as damaged (unreadable.ts).
+ * stops and reports the cause (traps 21 and 22). `code` is for programs, the message for the operator. A sector of the
+ * log that cannot be read is not such an error: the records on it count as damaged (unreadable.ts).
  */
 import { isShortage } from './files/shortage-retry.ts'
 
 /**
- * The log is in a state that no crash can have left: synced data is gone or altered. This node must not go on without
- * that data, because nobody else holds it or because it is needed now. When a start throws this error, nothing on disk
- * was changed.
+ * The log is in a state that no crash can have left: synced data is gone or altered. This node must not continue
+ * without that data, because no other node holds it or because it is needed now. When a start throws this error,
+ * nothing on disk was changed.
  */
 export class DamagedLogError extends Error {
   readonly code = 'DamagedLog'
@@ -29,8 +29,8 @@ export class DamagedLogError extends Error {
 }
 
 /**
- * The operating system refused a write, a sync or a read, or the log was closed. This stays so until a restart. Code
- * `NoSpace`: the disk is full, and nothing else is wrong with it.
+ * The operating system failed a write, a sync or a read, or the log was closed. The failure persists until a restart.
+ * Code `NoSpace`: the disk is full, and nothing else is wrong with it.
  */
 export class StorageFailedError extends Error {
   readonly code: 'StorageFailed' | 'NoSpace'
@@ -53,7 +53,7 @@ export function isSystemError(error: unknown): boolean {
   return error instanceof Error && /^E[A-Z0-9]+$/.test(String((error as NodeJS.ErrnoException).code))
 }
 
-/** Whether the disk is full, or the part of it that this user may take. LevelDB passes on only the system's message. */
+/** Whether the disk is full, or the user's quota is used up. LevelDB passes on only the system's message. */
 function isOutOfSpace(cause: unknown): boolean {
   const { code, message = '' } = (cause ?? {}) as { readonly code?: string; readonly message?: string }
   if (code === 'ENOSPC' || code === 'EDQUOT') return true
@@ -65,7 +65,7 @@ export type IdentityErrorCode =
   | 'DirectoryInUse'
   /** The directory was initialised by a node with another id. */
   | 'ForeignDirectory'
-  /** There is a log, but nothing says any more which node it belongs to. */
+  /** There is a log, but no readable record of the node that it belongs to. */
   | 'IdentityMissing'
   /** The identity cannot be read, and there is no log from which it could be rebuilt. */
   | 'IdentityDamaged'
@@ -73,7 +73,7 @@ export type IdentityErrorCode =
   | 'RestoreUnfinished'
   /** The store cannot be opened. */
   | 'StoreDamaged'
-  /** A later version of this program wrote the store. */
+  /** A later release wrote the store. */
   | 'UnknownFormat'
 
 /** The data directory belongs to another node, or is not as this node left it. */
@@ -87,7 +87,7 @@ export class IdentityError extends Error {
   }
 }
 
-/** A checkpoint is not as it was written, so it is of no use. The log, or another member, may still have its state. */
+/** A checkpoint is corrupt and unusable. The log, or another member, may still have its state. */
 export class DamagedCheckpointError extends Error {
   readonly code = 'DamagedCheckpoint'
   override readonly name = 'DamagedCheckpointError'

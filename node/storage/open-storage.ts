@@ -1,14 +1,14 @@
 /**
- * Opens all that a node keeps on disk, and decides what to do about damage. The order is the safe one. First comes the
- * store, because it holds the lock and says whose log this is. Then comes the log, which asks before it cuts anything.
- * Last comes the check whether log and checkpoint belong together.
+ * Opens a node's data directory, and decides what to do about damage. The store is opened first, because it holds the
+ * lock and the identity. The log is next, and reports damage before it truncates anything. Last, log and checkpoint are
+ * reconciled.
  *
- * If the node may have forgotten something, this is marked durably before anything is cut or reset. The mark is a
- * doubt: the cluster does not rely on the memory of a node in doubt. If the node is the only voter, nobody else holds
- * its data. So a start with real damage is refused, and the operator decides (repair.ts).
+ * If the node may have lost synced data, this is marked durably before anything is truncated or reset. The node is then
+ * in doubt: the cluster does not rely on its past votes and acknowledgements. If it is the only voter, no other node
+ * holds its data. So a start with real damage is refused, and the operator decides (repair.ts).
  *
- * A store that is damaged as a whole is set aside and counts as lost. If the configuration names no other member, this
- * too is left to the operator.
+ * A store that is damaged as a whole is quarantined and counts as lost. If the configuration names no other member,
+ * this too is left to the operator.
  *
  * NB: if the store is an older copy of itself, this is noticed only where its checkpoint is too old for the log.
  */
@@ -55,25 +55,25 @@ export interface NodeStorage {
   readonly identity: Identity
   readonly wal: Wal
   readonly checkpoints: Checkpoints
-  /** Number of this start; higher than the numbers of all starts before it. */
+  /** The boot id of this start; higher than those of all earlier starts. */
   readonly bootId: number
-  /** Number of the start before this one, as far as the directory remembers; 0: this is the first one. */
+  /** The boot id of the previous start, as recorded in the directory; 0 on the first start. */
   readonly formerBootId: number
   /**
-   * The cluster knows of a start with this higher number. Resolves with a number above it, which this start has in the
-   * cluster from now on, when that is durable. Rejects with StorageFailedError.
+   * Called when the cluster has recorded this higher boot id for the node. Resolves with a new boot id above it, once
+   * that is durable. Rejects with StorageFailedError.
    */
   outbid(bootId: number): Promise<number>
   /** Damage that this start found in the log. */
   readonly report: RecoveryReport
-  /** The doubt that is in force, until it is cleared. */
+  /** The current doubt, until it is cleared. */
   readonly doubt: DoubtMark | undefined
   /**
-   * Called when others have proved that this node has forgotten something. Resolves with the number of the doubt when
+   * Called when other nodes have proved that this node has lost synced data. Resolves with the number of the doubt when
    * its mark is durable. Rejects with StorageFailedError.
    */
   raiseDoubt(reason: string): Promise<number>
-  /** Ends the doubt of this number. Has no effect when another doubt, or none, is in force. */
+  /** Ends the doubt of this number. Has no effect when another doubt, or none, is current. */
   clearDoubt(number: number): Promise<void>
   /** Bytes that may still be written to the disk. */
   freeBytes(): Promise<number>
@@ -99,7 +99,7 @@ export async function checkDataDirectory(files: Files, dataDir: string): Promise
   }
 }
 
-/** A node that started on half a directory would found an empty cluster. */
+/** A node that started on a partly restored directory would bootstrap an empty cluster. */
 function checkRestored(dataDir: string, names: readonly string[]): void {
   if (!names.includes(RESTORING)) return
   const advice = "wait for it, or run 'meshmq restore' again if it was interrupted"
@@ -131,7 +131,7 @@ async function openOrSetAside(options: StorageOptions): Promise<NodeStorage> {
   }
 }
 
-/** Whether the error says that the store is damaged as a whole. The store is closed again then. */
+/** Whether the error means that the store is damaged as a whole. The store is closed again then. */
 export function isStoreDamaged(error: unknown): boolean {
   return error instanceof IdentityError && error.code === 'StoreDamaged'
 }
@@ -245,7 +245,8 @@ class Opening {
       writtenBytes: () => wal.writtenBytes + this.#checkpoints.writtenBytes,
       close: async () => {
         await wal.close()
-        // The store is closed last because it holds the lock: nobody else may open the log before the log is closed.
+        // The store is closed last because it holds the lock: no other process may open the log before the log is
+        // closed.
         await store.close()
       },
     }
@@ -272,7 +273,7 @@ class Opening {
       await identity.begin()
       return identity
     }
-    // If there was the mark of a doubt, it is lost with the record. So a doubt is raised.
+    // A doubt mark may have been lost with the record, so a doubt is raised.
     const what = origin === 'missing' ? this.#loss : 'a record of the store was damaged'
     await identity.begin((put) => this.#doubts.raise(this.#mark(bootId, what), [put]))
     return identity
@@ -306,7 +307,10 @@ class Opening {
     await log.reset(base)
   }
 
-  /** An identity that was rebuilt may learn its cluster here, because the log may not hold its first entry any more. */
+  /**
+   * An identity that was rebuilt may recover its cluster id here, because the log may not hold its first entry any
+   * more.
+   */
   async #checkCluster(): Promise<void> {
     const { current } = this.#checkpoints
     if (current !== undefined)
@@ -341,7 +345,7 @@ class Opening {
     return number
   }
 
-  /** Resolves when the number is durable. Writes take turns, since all of them replace the same file. */
+  /** Resolves when the number is durable. Writes are serialized, since all of them replace the same file. */
   #use(number: number): Promise<void> {
     const { files, dataDir } = this.#options
     this.#highest = number

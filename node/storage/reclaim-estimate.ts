@@ -1,8 +1,8 @@
 /**
- * Estimates how much room a compaction would win in a segment if it cut the messages that nobody needs out of the kept
- * entries. One pass over the entries counts the needed messages in each segment. How many bytes such a message takes is
- * learned from a few entries of the segment, which are read once in the life of the segment. The fewest messages promise
- * the most room, so segments with few of them are read first, and a pass ends when reading more does not pay.
+ * Estimates how much space a compaction would reclaim in a segment by cutting unneeded messages out of its retained
+ * entries. One pass over the entries counts the needed messages in each segment. Their mean size is sampled from a few
+ * entries, once in the life of the segment. Segments with the fewest needed messages are sampled first, since they are
+ * likely to free the most, and sampling ends when it no longer pays.
  */
 import type { LogIndex } from '../../raft/index.ts'
 import type { PacedLog } from './compaction-pace.ts'
@@ -11,18 +11,18 @@ import type { EntryCutter } from './group/held-entries.ts'
 import { RECORD_HEADER_BYTES } from './log/record.ts'
 import type { SegmentInfo } from './log/segment-catalog.ts'
 
-/** Entries that are read in one segment, and segments that are read between two looks at what they promise. */
+/** Entries that are sampled per segment, and segments that are sampled between two evaluations. */
 const SAMPLES = 4
 const SEGMENTS_AT_ONCE = 64
-/** Rows that are looked at in one step. */
+/** Rows that are scanned in one step. */
 const ROWS_PER_STEP = 1024
 
-/** The part of the shared log that lets other work run during a survey. */
+/** The part of the shared log that lets other work run during an estimate. */
 type Turns = Pick<SharedLog, 'repeat' | 'isEnding'> & Pick<PacedLog, 'pause'>
 
 interface Surveyed {
   readonly segment: SegmentInfo
-  /** Bytes of the records of the group's kept entries. */
+  /** Bytes of the records of the group's retained entries. */
   bytes: number
   /** Needed messages in these entries. Infinite if an entry is needed as a whole. */
   messages: number
@@ -67,7 +67,7 @@ export class CutSurvey {
       .sort((a, b) => b.messages - a.messages)
   }
 
-  /** Bytes of the segment's kept records that cutting would free. 0 if that is not known yet. */
+  /** Bytes of the segment's retained records that cutting would free. 0 if that is not known yet. */
   savedIn(sequence: number): number {
     const found = this.#surveyed.get(sequence)
     const messageBytes = found?.segment.messageBytes
@@ -88,7 +88,7 @@ export class CutSurvey {
     return read
   }
 
-  /** Resolves in a later turn of the event loop. Returns whether to go on. */
+  /** Resolves in a later turn of the event loop. Returns whether to continue. */
   async #turn(): Promise<boolean> {
     await this.#turns.pause(0, 0)
     return !this.#turns.isEnding

@@ -1,12 +1,13 @@
 /**
- * What an operator can do with a data directory while its node does not run: find out what is wrong with it, and accept
- * the loss of what cannot be restored.
+ * Offline repair of a data directory: diagnoses damage, and lets an operator accept the loss of data that cannot be
+ * restored.
  *
- * A node of a cluster needs none of this as long as the other voters live: it starts in doubt, and the cluster heals
- * it. Accepting a loss is for the only voter of a cluster, and for a cluster that has lost other voters for good.
+ * A node of a cluster needs none of this as long as the other voters are available: it starts in doubt, and the cluster
+ * heals it. Accepting a loss is for the only voter of a cluster, and for a cluster that has lost other voters
+ * permanently.
  *
- * A repair deletes nothing. Parts that are of no use any more are set aside in the directory, under a name that
- * contains the time.
+ * A repair deletes nothing. Parts that are unusable are quarantined in the directory, under a name that contains the
+ * time.
  */
 import { decodeMembership, type Entry, InvariantError } from '../../raft/index.ts'
 import { ensureDirectory } from './files/directories.ts'
@@ -38,9 +39,9 @@ export interface RepairOptions
 }
 
 export interface RepairReport {
-  /** undefined when nothing says whose directory this is. */
+  /** Undefined if the directory's node id cannot be determined. */
   readonly nodeId: string | undefined
-  /** What is not as the node left it, one sentence each. */
+  /** The damage that was found, one sentence each. */
   readonly findings: readonly string[]
   /** What it means to accept the loss; undefined when there is nothing to accept. */
   readonly meaning: string | undefined
@@ -105,7 +106,7 @@ async function diagnoseParts(options: RepairOptions): Promise<Diagnosis> {
   }
 }
 
-/** The checkpoint is lost with the store. What this means for an only voter is accepted in the same step. */
+/** The checkpoint is lost with the store. For a sole voter, that loss is accepted in the same step. */
 async function acceptWithoutStore(options: RepairOptions): Promise<void> {
   await putAside(options, ['store'])
   const { meaning, accept } = await diagnoseParts(options)
@@ -168,7 +169,7 @@ function mintIncarnation(): never {
 
 interface LogFindings {
   readonly findings: readonly string[]
-  /** A start would cut or reset something that the node had promised. */
+  /** A start would truncate or reset synced data. */
   readonly forgets: boolean
   /** The newest membership in log and checkpoint. */
   readonly membership: Entry | undefined
@@ -219,11 +220,11 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
   const storage = await openStorage({ ...options, nodeId, alone: false, acceptLoss: true, mintIncarnation })
   const { lastIndex } = storage.wal.group(options.group).recovered()
   const isEmpty = lastIndex === 0 && storage.checkpoints.current === undefined
-  // An only voter that has nothing left begins anew. One of several voters keeps its identity, because the others may
-  // need it for a majority: a new member would not be one of those voters.
+  // A sole voter without any data starts as a new node. One of several voters keeps its identity, because the others
+  // may need it for a majority: a new member would not be one of those voters.
   const isUseless = isEmpty && soleVoter !== false
   if (!isUseless && storage.doubt !== undefined) {
-    // This comes before the node counts again: a directory that knows no cluster might help to found a second one.
+    // Done before the doubt is cleared: a directory without a cluster id might help to bootstrap a second cluster.
     if (isEmpty && membership !== undefined && storage.identity.clusterId === undefined) {
       await storage.identity.setClusterId(decodeMembership(membership.data).clusterId)
     }

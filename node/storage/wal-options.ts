@@ -42,13 +42,13 @@ export interface WalOptions {
   readonly segmentBytes?: number
   readonly batchBytesMax?: number
   /**
-   * After its last batch a quiet log waits this long, then writes a marker. The marker tells a later recovery that the
+   * After its last batch an idle log waits this long, then writes a marker. The marker proves to recovery that the
    * batch was synced.
    */
   readonly idleMarkerMs?: number
   /** Called after every sync, with the time that write and sync took and the bytes that they wrote. */
   readonly onSync?: (durationMs: number, bytes: number) => void
-  /** Called once when the disk has failed, even if nobody waits for a write. The node must stop. */
+  /** Called once when the disk has failed, even if no write is pending. The node must stop. */
   readonly onFailure?: (error: StorageFailedError) => void
 }
 

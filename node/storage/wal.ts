@@ -2,11 +2,11 @@
  * The write-ahead log: one per node, shared by all its Raft groups. Its segments are also the message store.
  *
  * Group commit: while one batch is being written, everything that arrives becomes the next. So one write and one sync
- * serve all groups. Only one batch is under way at a time. So batch n + 1 exists only if batch n is synced, and
+ * serve all groups. Only one batch is in progress at a time. So batch n + 1 exists only if batch n is synced, and
  * recovery relies on that.
  *
  * Fail-stop: after a failed write every pending and later call rejects and nothing is written again, because the kernel
- * may count pages as clean that never reached the disk (trap 21). Only a restart leads back.
+ * may count pages as clean that never reached the disk (trap 21). Only a restart recovers.
  *
  * This class does not limit the appends that wait: Raft limits the bytes that are not yet committed.
  */
@@ -49,7 +49,7 @@ export interface WalStats {
 /** Far above the largest entry. Offsets in a segment have 32 bits, and a start reads a whole segment into memory. */
 const ENTRY_BYTES_MAX = 512 * 1024 * 1024
 
-/** `repeat` does at most this many steps in one turn, even if the clock says that they took no time. */
+/** `repeat` does at most this many steps in one event-loop turn, even if the clock says that they took no time. */
 const STEPS_PER_TURN = 8
 
 /** One of the groups whose logs are kept here. */
@@ -58,13 +58,13 @@ interface Member {
   readonly log: GroupLog
 }
 
-/** Stands in records that belong to no group. */
+/** The group id of records that belong to no group. */
 const noGroup: GroupId = { id: 0, incarnation: 0 }
 
 export class Wal implements SharedLog {
   readonly reader: LogReader
   readonly entryBytesMax: number
-  /** What the start found that was not as it should be. */
+  /** The damage that recovery found. */
   readonly report: RecoveryReport
   readonly #options: WalOptions
   readonly #catalog: SegmentCatalog
@@ -137,7 +137,7 @@ export class Wal implements SharedLog {
     }
   }
 
-  /** Writes what has to be in the log before anybody uses it. */
+  /** Writes the records that must be in the log before its first use. */
   async #begin({ end, accepted }: Recovery): Promise<void> {
     if (accepted !== undefined) {
       const heads = [...this.#members.values()].map(({ state }) => ({ state, head: state.toRecord() }))
@@ -145,8 +145,8 @@ export class Wal implements SharedLog {
         state: new GroupState(noGroup),
         head: { type: RecordType.acceptedDamage, term: sequence, index: offset, body: Buffer.alloc(0) },
       }))
-      // From these records later starts know that the missing entries stay missing, and that entries which do not fit
-      // the log no longer count.
+      // These records show later recoveries that the missing entries stay missing, and that entries which do not
+      // connect to the log are void.
       await Promise.allSettled([...heads, ...noted].map((record) => this.#submitPlain(record)))
     }
     // So every log that was ever opened has a segment with a header. From now on the absence of such a segment is
@@ -163,7 +163,7 @@ export class Wal implements SharedLog {
     return (known ?? this.#addMember(new GroupHistory(group, { index: 0, term: 0 }, undefined), undefined)).log
   }
 
-  /** The same as `stats.bytes`. Each publish asks for it. */
+  /** The same as `stats.bytes`. Read on each publish. */
   get writtenBytes(): number {
     return this.#stats.bytes
   }
@@ -213,7 +213,7 @@ export class Wal implements SharedLog {
   }
 
   /**
-   * Forgets the group's log below the plan's first index, and removes the segments that nobody needs then. Compactions
+   * Forgets the group's log below the plan's first index, and removes the segments that become unneeded. Compactions
    * run one after the other. Rejects when the log fails or is closed meanwhile.
    */
   compact(plan: CompactionPlan): Promise<CompactionResult> {
@@ -298,7 +298,7 @@ export class Wal implements SharedLog {
 
   async #run(): Promise<void> {
     try {
-      // Other groups may append in the microtasks of this turn. Their records join this batch.
+      // Other groups may append in the microtasks of this event-loop turn. Their records join this batch.
       await undefined
       while (!this.#builder.isEmpty || this.#markerWanted) {
         const batch = this.#builder.take()
@@ -311,7 +311,7 @@ export class Wal implements SharedLog {
     } catch (error) {
       this.#fail(error)
     }
-    // In the same turn as the loop's last check, so that no append is missed between the two.
+    // Synchronous with the loop's last check, so that no append is missed between the two.
     this.#running = undefined
   }
 
@@ -330,7 +330,7 @@ export class Wal implements SharedLog {
     const startedAt = clock.now()
     await this.#writer.write(buffers, batchBytes)
     this.#pendingWrite = undefined
-    // The preparation of the next segment may have failed meanwhile. From then on nothing is promised.
+    // The preparation of the next segment may have failed meanwhile. From then on no append is acknowledged.
     this.#throwIfFailed()
     onSync?.(clock.now() - startedAt, batchBytes)
     this.#stats.syncs++

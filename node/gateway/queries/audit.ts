@@ -1,4 +1,4 @@
-/** Writes the audit log for queries: those that copy all messages or hashes, and those that lack a right. */
+/** Writes the audit log for queries: those that export all messages or password hashes, and forbidden ones. */
 import type { Query } from '../../../wire/frames/session.ts'
 import type { Access } from '../../auth/access.ts'
 import type { ClientSession } from '../client-session.ts'
@@ -15,14 +15,14 @@ const actions: Partial<Record<Query['what'], string>> = {
 
 export class QueryAudit {
   readonly #access: Access
-  /** What each connection has a line for. */
+  /** The kinds of query that are already logged for each connection. */
   readonly #logged = new WeakMap<ClientSession, Set<string>>()
 
   constructor(access: Access) {
     this.#access = access
   }
 
-  /** The query is allowed. A copy takes many queries and gets one line, also if it began on another connection. */
+  /** Logs an allowed export. It takes many queries and gets one line, even if it began on another connection. */
   allowed(session: ClientSession, { what, name, place }: Query): void {
     if (what !== 'backup' && what !== 'definitions') return
     const isFirstPart = what === 'backup' ? place === undefined : !name
@@ -37,7 +37,7 @@ export class QueryAudit {
     if (isCopy || this.#isNew(session, what)) this.#write(session, what, subject, 'Forbidden')
   }
 
-  /** The dry run of an import has found a command that the cluster refuses. */
+  /** Logs that the dry run of an import found a command that the cluster rejects. */
   importRefused(session: ClientSession, code: string): void {
     this.#write(session, 'dryRun', 'cluster', code)
   }

@@ -1,6 +1,6 @@
 /**
- * Answers the query `dryRun`, by which a client tries an import of definitions before it changes anything. The commands
- * may be too many for one frame, so the copy that they change lasts from one query to the next.
+ * Answers the query `dryRun`, with which a client validates an import of definitions before it changes anything. The
+ * commands may not fit into one frame, so the state copy that they change is kept between queries.
  */
 import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -10,11 +10,11 @@ import type { DryRun, Machine } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
 
 /**
- * The rows that all copies of a node may have together: queues, bindings, users and commands. Above that the oldest copies
- * go, those of admins last. One copy alone is bounded by the limits of the cluster.
+ * The rows that all copies of a node may have together: queues, bindings, users and commands. Above that the oldest
+ * copies are evicted, those of admins last. One copy alone is bounded by the limits of the cluster.
  */
 const ROWS_MAX = 200_000
-/** What an empty copy counts. */
+/** The rows that are charged for an empty copy. */
 const BASE_ROWS = 100
 
 interface OpenRun {
@@ -38,7 +38,7 @@ export class DryRuns {
     this.#rowsMax = rowsMax
   }
 
-  /** Rejects with Overloaded if other dry runs have displaced this one. A refused command ends it. */
+  /** Rejects with Overloaded if other dry runs have displaced this one. A rejected command ends it. */
   async answer(session: ClientSession, machine: Machine, { commands, offset }: Query): Promise<DryRunResult> {
     const user = session.user.name
     if (commands === undefined) {
@@ -77,7 +77,7 @@ export class DryRuns {
     }
   }
 
-  /** Counts further rows of the run. Throws if it is among those that must go for them. */
+  /** Charges further rows to the run, and evicts runs above the limit. Throws if this run is evicted. */
   #grow(session: ClientSession, run: OpenRun, rows: number): void {
     run.rows += rows
     this.#rows += rows

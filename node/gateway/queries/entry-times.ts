@@ -1,17 +1,17 @@
-/** Knows when log entries were made. An entry is read once, since its time never changes. */
+/** Caches the timestamps of log entries. An entry is read once, since its timestamp never changes. */
 import type { Clock } from '../../../raft/index.ts'
 import { viewOf } from '../../../wire/frame.ts'
 import type { Bodies } from '../../group/body-reader.ts'
 import { entryWallMs } from '../../machine/index.ts'
 
 const KNOWN_MAX = 10_000
-/** Nobody waits longer than this for entries that come from the disk, milliseconds. */
+/** The longest wait for entries that are read from disk, milliseconds. */
 const WAIT_MS = 250
 
 export class EntryTimes {
   readonly #bodies: Bodies
   readonly #clock: Clock
-  /** By log index. The one that was asked for last comes last. */
+  /** By log index, least recently used first. */
   readonly #known = new Map<number, number>()
   readonly #asked = new Set<number>()
 
@@ -35,7 +35,7 @@ export class EntryTimes {
   }
 
   async #read(index: number): Promise<void> {
-    // An entry that another node has to send may take long. One wait for it is enough.
+    // Fetching an entry from another node may be slow, so only one read per entry is pending.
     if (this.#asked.has(index)) return
     this.#asked.add(index)
     const entry = await this.#bodies.entryAt(index)

@@ -1,6 +1,6 @@
 /**
- * Finds a message by its id: first its place in the log, then the queues that have it there. A question looks at a part
- * of the log only. The client asks for the rest, so it can stop at any time.
+ * Finds a message by its id: first its position in the log, then the queues that refer to that position. One query
+ * scans only part of the log. The client requests the rest, so it can stop at any time.
  */
 import { type Clock, type Entry, EntryType } from '../../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
@@ -10,7 +10,7 @@ import { type Bodies, MessageReader } from '../../group/body-reader.ts'
 import { type Machine, type MessageCopy, messagePosition, mintedAt, StoredFrame } from '../../machine/index.ts'
 import { readDeaths } from './peek.ts'
 
-/** The time for one question, milliseconds. The client asks for the rest. */
+/** The time budget of one query, milliseconds. */
 const SEARCH_MS = 1_000
 
 /** A copy of the publisher's frame in the log. */
@@ -24,10 +24,10 @@ interface SentFrame {
 }
 
 /**
- * The publisher's frame may stand in the log more than once, since it is sent again after a lost link. Only one of them
- * counts, and the queues refer to that one. So the search ends where a queue has the message.
+ * The publisher's frame may be in the log more than once, since it is sent again after a lost link. Only one copy takes
+ * effect, and the queues refer to that one. So the search ends where a queue has the message.
  *
- * `isVisible` chooses the copies of a user who may not see all. Such a user learns the topic only together with a copy.
+ * `isVisible` filters the copies for a user with limited rights. Such a user gets the topic only together with a copy.
  */
 export async function findMessage(
   machine: Machine,
@@ -71,7 +71,7 @@ export async function findMessage(
   return answer({ copies: [], ...(isKnown !== undefined && { isKnown }) })
 }
 
-/** Whether the cluster has got a message with this number. Undefined: it does not know. */
+/** Whether the cluster has applied a message with this sequence. Undefined if unknown. */
 function wasJudged(machine: Machine, session: number, sequence: number): boolean | undefined {
   const summary = machine.session(session)
   if (summary !== undefined) return sequence <= summary.lastSequence
@@ -79,8 +79,8 @@ function wasJudged(machine: Machine, session: number, sequence: number): boolean
 }
 
 /**
- * Finds a frame with the message in a few reads, since the sequences of a session rise along the log. Returns undefined if a
- * part of the log has no frame of the session, or if frames were sent again. Then only the whole log can tell.
+ * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns
+ * undefined if a probed range has no frame of the session, or if frames were resent. A full scan is needed then.
  */
 async function bisect(
   bodies: Bodies,
@@ -115,7 +115,7 @@ function framesOf(entry: Entry, session: number): SentFrame[] {
   return frames
 }
 
-/** Resolves with the result of work that pauses after each slice. */
+/** Runs a generator to its result, yielding to the event loop after each step. */
 async function ended<T>(work: Generator<undefined, T>, clock: Clock): Promise<T> {
   for (;;) {
     const step = work.next()

@@ -1,4 +1,4 @@
-/** Finds the ids and topics of messages that consumers hold. The machine knows only their places in the log. */
+/** Looks up the ids and topics of in-flight messages. The machine stores only their positions in the log. */
 import type { HeldMessage } from '../../../wire/frames/session.ts'
 import { type Bodies, MessageReader } from '../../group/body-reader.ts'
 import type { Holding } from '../../machine/index.ts'

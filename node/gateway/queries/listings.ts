@@ -1,6 +1,6 @@
 /**
  * Lists of queues and of connections, one page at a time. There may be a hundred thousand of either. So the node
- * searches, sorts and cuts, and works in slices.
+ * filters, sorts and paginates them in time slices.
  */
 import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -66,7 +66,7 @@ export class Listings {
     this.#times = new EntryTimes(options.bodies, options.clock)
   }
 
-  /** The machine has applied something. */
+  /** Called when the machine has applied an entry. */
   stir(): void {
     this.#activity.stir()
   }
@@ -75,7 +75,7 @@ export class Listings {
     this.#activity.stop()
   }
 
-  /** Figures of the last minutes, oldest first. */
+  /** Stats of the last minutes, oldest first. */
   history(): unknown {
     return this.#activity.rows
   }
@@ -96,8 +96,8 @@ export class Listings {
   }
 
   /**
-   * Returns for each queue how long its oldest message has waited, milliseconds. Undefined if none waits, or if the
-   * message's log entry cannot be read soon.
+   * Returns for each queue how long its oldest message has waited, milliseconds. Undefined if the queue has none, or if
+   * the message's log entry cannot be read soon.
    */
   async agesOf(queues: readonly Pick<QueueGlance, 'oldest'>[]): Promise<(number | undefined)[]> {
     const oldest = queues.map((queue) => queue.oldest)
@@ -156,14 +156,14 @@ function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {
   throw new MeshError('Validation', `sort must be one of ${Object.keys(keys).join(', ')}`)
 }
 
-/** Upper and lower case are the same in a search. */
+/** The search is case-insensitive. */
 function searching(search = ''): (name: string) => boolean {
   if (search === '') return () => true
   const wanted = search.toLowerCase()
   return (name) => name.toLowerCase().includes(wanted)
 }
 
-/** `descending` turns the keys round. Rows that are equal in them keep the order of their names, unless names are the key. */
+/** `descending` reverses the order of the keys. Rows with equal keys stay in name order, unless the name is the key. */
 function selectionOf<T>(
   { sort, descending = false, offset = 0, max = ROWS_BY_DEFAULT }: Query,
   isBefore: (a: T, b: T) => boolean,

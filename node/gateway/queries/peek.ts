@@ -1,6 +1,6 @@
 /**
- * Reads the bodies of messages that a client looks at while they wait in their queue, and the errors with which they
- * failed. All of them are copied, so that no entry stays in memory while the answer waits for its turn.
+ * Reads the bodies of queued messages for `peek`, and the errors with which they failed. Both are copied, so that no
+ * entry is retained while the answer waits to be sent.
  */
 import type { OutgoingDelivery, Death as ToldDeath } from '../../../wire/frames/deliver.ts'
 import { type Bodies, MessageReader } from '../../group/body-reader.ts'

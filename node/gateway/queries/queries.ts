@@ -1,6 +1,6 @@
 /**
- * Questions of clients that the node answers from its own replica. Where the client wants an answer that a majority
- * confirms, the replica first catches up with everything that is committed (ReadIndex).
+ * Answers clients' queries from the node's own replica. For a consistent query, the replica first catches up with
+ * everything that is committed (ReadIndex).
  */
 import { type Clock, isInvariantError } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -31,7 +31,7 @@ import { userQuery } from './users.ts'
 
 /** The most bytes of an answer without messages. */
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
-/** Answers with messages. One message may fill such an answer, as large as it is. */
+/** Queries whose answers contain messages. Such an answer may be as large as one message of any size. */
 const WITH_MESSAGES: readonly Query['what'][] = ['peek', 'backup']
 /** The most consumers of one answer. */
 const CONSUMERS_MAX = 1_000
@@ -40,16 +40,16 @@ const STATS_BYTES_MIN = 100
 /** The same for each row of `route`. */
 const ROUTE_BYTES_MIN = 20
 
-/** `NodeReport`: what /status tells. */
+/** The source of /status. */
 export interface StatusReport {
   status(): unknown
 }
 
-/** `NodeCore`: gives backups. */
+/** `NodeCore`: serves backups. */
 export interface BackupDesk {
   /** Rejects with Forbidden if the user may not have a backup. */
   part(user: User, place: BackupPlace | undefined): Promise<BackupPart>
-  /** Throws Forbidden likewise. `after`: the last queue of the former answer. */
+  /** Throws Forbidden likewise. `after`: the last queue of the previous answer. */
   definitions(user: User, after: string): Definitions
 }
 
@@ -67,7 +67,10 @@ export class Queries implements QueryDesk {
   readonly #access: Access
   readonly #audit: QueryAudit
   readonly #dryRuns: DryRuns
-  /** The end of the last reading of each session. The next one waits for it, since it may hold a message of full size. */
+  /**
+   * The last asynchronous read of each session. The next one waits for it, since each may hold a message of maximum
+   * size.
+   */
   readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
 
   constructor(
@@ -115,7 +118,7 @@ export class Queries implements QueryDesk {
     this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
   }
 
-  /** Throws if the user may not ask. A query is checked again when its turn comes, since queues and rights change. */
+  /** Throws if the user lacks the right. A query is checked again when it runs, since queues and rights may change. */
   #rightsFor(session: ClientSession, query: Query): QueryRights {
     const rights = new QueryRights(session, this.#group.machine)
     rights.check(query)
@@ -123,8 +126,8 @@ export class Queries implements QueryDesk {
   }
 
   /**
-   * Returns the function that answers a question about messages in the log, or about long lists. Undefined: the state has
-   * the answer.
+   * Returns the function that answers a query about messages in the log, or about long lists. Undefined if the query
+   * can be answered synchronously from the state.
    */
   #reading(query: Query, session: ClientSession): (() => Promise<unknown>) | undefined {
     const { user } = session
@@ -173,7 +176,7 @@ export class Queries implements QueryDesk {
     }
   }
 
-  /** Reads when the session's last reading is over. */
+  /** Runs `read` after the session's previous read has finished. */
   #inTurn(session: ClientSession, read: () => Promise<unknown>): Promise<unknown> {
     const last = this.#readings.get(session) ?? Promise.resolve()
     const reading = last.then(read, read)
@@ -181,9 +184,7 @@ export class Queries implements QueryDesk {
     return reading
   }
 
-  /**
-   * Returns the bytes of the answer. A question that cannot be answered ends its client's socket, and not the process.
-   */
+  /** Returns the bytes of the answer. An unexpected error closes the client's socket and does not end the process. */
   #answerNow(session: ClientSession, query: Query, read: () => unknown): number {
     if (!session.socket.open) return 0
     try {
@@ -284,7 +285,7 @@ function allExchanges(machine: Machine, rights: QueryRights): ExchangeRow[] {
   return all
 }
 
-/** The characters of all texts in a row. */
+/** The total length of the strings in a row. */
 function lengthOf(row: ExchangeSource | ExchangeTarget): number {
   return Object.values(row).reduce<number>((sum, text) => sum + text.length, 0)
 }

@@ -1,6 +1,6 @@
 /**
- * What has gone through the queues in the last minutes. The node looks at the counters of the machine every few seconds,
- * and keeps the differences. While nothing happens, it does not look.
+ * The message rates of the last minutes. The node samples the machine's counters every few seconds and keeps the
+ * differences. Sampling stops while the node is idle.
  */
 import type { Clock } from '../../../raft/index.ts'
 import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
@@ -8,7 +8,7 @@ import { inSlices } from '../../base/time-slice.ts'
 import type { Group } from '../../group/group.ts'
 import type { Machine } from '../../machine/index.ts'
 
-/** Time between two looks, milliseconds. */
+/** Sampling interval, milliseconds. */
 const LOOK_MS = 5_000
 /** A quarter of an hour. */
 const ROWS_MAX = 180
@@ -23,7 +23,7 @@ export interface ActivityOptions {
 
 type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 'deadLettered'>
 
-/** What the last look has found. */
+/** One sample of the counters. */
 interface Look {
   readonly atMs: number
   readonly appliedIndex: number
@@ -40,7 +40,7 @@ export class Activity {
   readonly #rows: HistoryRow[] = []
   #cancel = () => {}
   #last: Look | undefined
-  /** Queues that had no traffic are not in it. Undefined until there were two looks. */
+  /** Omits queues without traffic. Undefined until there are two samples. */
   #rates: ReadonlyMap<number, QueueRates> | undefined
   #isLooking = false
   #isResting = false
@@ -55,7 +55,7 @@ export class Activity {
   get rows(): readonly HistoryRow[] {
     const last = this.#last
     if (last === undefined || !this.#isResting) return this.#rows
-    // Some entries have no effect that would say so, for example when a delay ends.
+    // Some entries have no effect that would wake the sampler, for example when a delay ends.
     if (last.appliedIndex !== this.#options.group.machine.appliedIndex) {
       this.stir()
       return this.#rows
@@ -68,13 +68,13 @@ export class Activity {
     return this.#rates === undefined ? undefined : (this.#rates.get(queue) ?? atRest)
   }
 
-  /** The machine has applied something. */
+  /** Resumes sampling. Called when the machine has applied an entry. */
   stir(): void {
     if (!this.#isResting) return
     this.#isResting = false
     const last = this.#last
     if (last !== undefined) {
-      // Nothing had happened until now.
+      // Record the idle period up to now.
       this.#last = { ...last, atMs: this.#options.clock.now() }
       this.#keep(last, this.#last)
     }
@@ -95,7 +95,7 @@ export class Activity {
   async #look(): Promise<void> {
     const { clock, group } = this.#options
     this.#lookIn(LOOK_MS)
-    // While the node catches up, old messages go through the queues at once.
+    // While the node catches up, replayed messages would distort the rates.
     if (this.#isLooking || !group.registered) return
     this.#isLooking = true
     const { machine } = group
@@ -178,7 +178,7 @@ function countersOf({ totals }: Machine): Counters {
   return { published, delivered, settled: acked + rejected, deadLettered: joined - redriven - moved }
 }
 
-/** The counters of a queue begin anew if it is deleted and declared again. */
+/** The counters of a queue are reset if it is deleted and declared again. */
 function perSecond(count: number, seconds: number): number {
   return seconds > 0 ? Math.max(0, Math.round((10 * count) / seconds) / 10) : 0
 }

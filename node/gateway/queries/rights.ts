@@ -5,7 +5,7 @@ import { exclusiveMessagesText } from '../../../wire/model/rights.ts'
 import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
 
-/** Looks at the rights and the state anew for each call. */
+/** Evaluates the current rights and state on each call. */
 export class QueryRights {
   readonly #session: ClientSession
   readonly #machine: Machine
@@ -19,23 +19,24 @@ export class QueryRights {
   check({ what, name = '', origin }: Query): void {
     const session = this.#session
     switch (what) {
-      // Each client asks how far the cluster's rules have come. `status` leaves out the rest.
+      // Every client queries the machine version. `status` filters out the rest.
       case 'cluster':
         return
-      // Whoever publishes a message that must have a queue learns the same.
+      // A publisher learns the same from a publish that requires a queue.
       case 'isRouted':
         return
-      // Each command of a dry run needs its own right. Whoever can set nothing up must not make the node copy its state.
+      // Each command of a dry run needs its own right. A user who can declare nothing must not make the node copy its
+      // state.
       case 'dryRun':
         if (!session.may('queues')) session.require('manage')
         return
-      // The answer has what the user may use.
+      // The answer is filtered by the user's rights.
       case 'queues':
       case 'exchanges':
       case 'find':
         if (!session.may('queues')) session.require('observe')
         return
-      // Whoever publishes to an exchange asks whether it needs headers.
+      // A publisher to an exchange queries whether the exchange routes by headers.
       case 'exchange':
         if (!session.may('publish', name) && !this.seesExchange(name)) session.require('queues', name)
         return
@@ -87,7 +88,7 @@ export class QueryRights {
     return this.#machine.ownerOf(queue) !== undefined && !this.seesQueue(queue)
   }
 
-  /** Whether the user may have the dead letters that came from this queue, wherever they wait. */
+  /** Whether the user may have the dead letters that came from this queue, in whichever queue they are. */
   seesOrigin(origin: string, formerOwner?: string): boolean {
     return this.#machine.mayHaveDeadLettersOf(this.#session.user.name, origin, formerOwner)
   }
@@ -99,7 +100,10 @@ export class QueryRights {
     )
   }
 
-  /** What the user may see of a queue. Of one that only keeps its dead letters, these are its own ones and its redrives. */
+  /**
+   * The stats that the user may see. For a queue that only stores the user's dead letters: their count and the user's
+   * redrives.
+   */
   stats(stats: QueueStats): QueueStats {
     const { queue, durable, exclusive, paused } = stats
     if (this.seesQueue(queue)) return stats
@@ -123,7 +127,7 @@ export class QueryRights {
     return { node, version, machine }
   }
 
-  /** Whether dead letters of the user's queues wait in this queue, or may come to it. */
+  /** Whether dead letters of the user's queues are in this queue, or may be routed to it. */
   #hasDeadLettersIn(queue: string): boolean {
     const machine = this.#machine
     if (!this.#session.may('queues') || !machine.keepsDeadLetters(queue)) return false
@@ -141,7 +145,7 @@ export class QueryRights {
     throw new MeshError('Forbidden', exclusiveMessagesText(queue))
   }
 
-  /** The refusal is that of a command on the queue, so AMQP clients hear that it is locked. */
+  /** The error is the same as for a command on the queue, so AMQP clients get RESOURCE_LOCKED. */
   #refuseStats(queue: string): never {
     this.#session.require('queues', queue)
     throw new MeshError('Precondition', `the queue '${queue}' is exclusive to another session`)

@@ -32,7 +32,7 @@ export class Selection<T> {
     }
   }
 
-  /** Returns the rows of the page in their order. The selection is used up then. */
+  /** Returns the rows of the page in their order. Can be called only once. */
   take(): T[] {
     const page: T[] = []
     while (this.#heap.length > this.#offset) {

@@ -1,6 +1,6 @@
 /**
- * Questions about users. Two of them have the node make hashes, since browsers cannot, and the replicated machine must
- * not. So a password travels to one node only, over the socket on which clients log in, and never reaches the log.
+ * Queries about users. Two of them compute hashes on the node, since browsers cannot and the state machine must not. So
+ * a password is sent to one node only, over the socket on which clients log in, and never reaches the log.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query, UserInfo } from '../../../wire/frames/session.ts'
@@ -8,10 +8,10 @@ import type { Access } from '../../auth/access.ts'
 import type { Machine } from '../../machine/index.ts'
 
 const SECRET_CHARS_MAX = 1_024
-/** Nothing slows down who guesses tokens, so they must be long. */
+/** Token guesses are not throttled, so tokens must be long. */
 const TOKEN_CHARS_MIN = 16
 
-/** Returns the function that answers the question, or undefined if the question is about something else. */
+/** Returns the function that answers the query, or undefined if the query is not about users. */
 export function userQuery(
   { what, secret = '' }: Query,
   machine: Machine,

@@ -1,9 +1,9 @@
 /**
- * The certificate that a node uses. Its files are read again and again, so that it can be renewed while the node runs.
- * Connections that are open keep the old one.
+ * The node's TLS certificate. Its files are polled, so that it can be renewed while the node runs. Open connections
+ * keep the old certificate.
  *
- * A renewal writes several files one after the other. New files are used when they fit together, and pass every check
- * that the files in use pass (handshake-checks.ts). Until then the node keeps the old certificate.
+ * A renewal writes several files one after the other. New files are used once they match each other and pass every
+ * check that the files in use pass (handshake-checks.ts). Until then the node keeps the old certificate.
  */
 import type { Clock } from '../../../raft/index.ts'
 import type { TlsConfig } from '../../config/config.ts'
@@ -14,7 +14,7 @@ import { checkAsClient, findRegression } from './handshake-checks.ts'
 /** How often the files are read, milliseconds. */
 const LOOK_MS = 1_000
 const DAY_MS = 24 * 3_600_000
-/** The node begins to warn so many days before the certificate ends. */
+/** The node starts to warn this many days before the certificate expires. */
 const WARN_DAYS = 14
 
 export interface CertificatesOptions {
@@ -23,7 +23,7 @@ export interface CertificatesOptions {
   readonly logger: Logger
   /** The URL under which members and clients reach this node. Absent: host names are not checked. */
   readonly url?: string | undefined
-  /** Whether the node dials other members, and so shows its certificate as a client. */
+  /** Whether the node dials other members, and so presents a client certificate. */
   readonly hasPeers?: boolean
 }
 
@@ -31,7 +31,7 @@ export interface CertificatesOptions {
 interface InUse extends CheckedCredentials {
   /** The contents of the files. */
   readonly read: Credentials
-  /** Why other members refuse this certificate when the node dials them. */
+  /** Why other members reject this certificate when the node dials them. */
   readonly clientProblem: string | undefined
 }
 
@@ -39,9 +39,9 @@ export class Certificates {
   readonly #files: TlsConfig
   readonly #options: CertificatesOptions
   #inUse: InUse
-  /** Why the last look found no files that can be used. */
+  /** Why the files were unusable at the last poll. */
   #fault: string | undefined
-  /** The same, once it has lasted for two looks. */
+  /** The same reason, once it has persisted for two polls. */
   #lastingFault: string | undefined
   #cancelTimer = () => {}
   #isStopped = false
@@ -69,7 +69,7 @@ export class Certificates {
     return new Date(Math.min(...this.#inUse.expiries.map(({ date }) => date.getTime())))
   }
 
-  /** Whether connections without TLS are taken and made, too. */
+  /** Whether plaintext connections are also accepted and dialed. */
   get plain(): TlsConfig['plain'] {
     return this.#files.plain
   }
@@ -89,7 +89,7 @@ export class Certificates {
     this.#cancelTimer()
   }
 
-  /** What an operator should do something about. */
+  /** Problems that need an operator's attention. */
   warnings(): string[] {
     const warnings: string[] = []
     const { clientProblem, expiries } = this.#inUse
@@ -129,7 +129,7 @@ export class Certificates {
     for (const callback of this.#onChange) callback()
   }
 
-  /** A fault that is gone at the next look came from files that were just being replaced. */
+  /** A fault that is gone at the next poll came from files that were being replaced. */
   #judge(fault: string | undefined): void {
     const lasts = fault === this.#fault ? fault : undefined
     if (lasts !== undefined && lasts !== this.#lastingFault) {
@@ -146,7 +146,7 @@ async function prepare(
   { hasPeers }: CertificatesOptions,
 ): Promise<InUse> {
   const problem = hasPeers ? await checkAsClient(checked) : undefined
-  // Problems with dates pass by themselves, or have a warning of their own.
+  // A certificate that is not valid yet will become valid, and expiry has its own warning.
   return { ...checked, read, clientProblem: problem?.isOfDates ? undefined : problem?.text }
 }
 

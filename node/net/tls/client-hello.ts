@@ -1,4 +1,4 @@
-/** Reads the little that a port must know of a ClientHello before it starts the handshake (RFC 8446 §4.1.2, §5.1). */
+/** Parses the parts of a ClientHello that are needed before the handshake starts (RFC 8446 §4.1.2, §5.1). */
 
 /** The type of a handshake record, with which every TLS connection begins. */
 export const TLS_HANDSHAKE = 0x16
@@ -9,7 +9,7 @@ const SESSION_ID_AT = RECORD_HEADER_BYTES + 4 + 2 + 32
 /** The number of the extension for ALPN (RFC 7301). */
 const ALPN = 16
 
-/** How many bytes must arrive before the first record is complete, as far as these bytes tell. */
+/** The length of the first record, as far as it can be determined from these bytes. */
 export function firstRecordBytes(bytes: Buffer): number {
   const length = bytes.length < RECORD_HEADER_BYTES ? 0 : bytes.readUInt16BE(3)
   // OpenSSL refuses a longer record by its header.

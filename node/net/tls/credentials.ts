@@ -1,4 +1,4 @@
-/** Reads the certificate of a node with its key and its CAs, and checks whether they fit together. */
+/** Reads a node's certificate, key and CAs, and checks that they match. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../../wire/errors.ts'
@@ -18,7 +18,7 @@ export interface Expiry {
   readonly date: Date
 }
 
-/** Files that fit together. */
+/** Credentials whose files match each other. */
 export interface CheckedCredentials {
   /** Every certificate in `ca` is a trust anchor here, also an intermediate CA. */
   readonly credentials: Credentials
@@ -49,7 +49,7 @@ export async function readCredentials({ cert, key, ca }: TlsConfig): Promise<Cre
   }
 }
 
-/** Throws MeshError `Validation` when the files do not fit together. */
+/** Throws MeshError `Validation` when the files do not match. */
 export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credentials): CheckedCredentials {
   const chain = certificatesIn('tls.cert', files.cert, cert)
   const leaf = chain[0]!
@@ -85,7 +85,7 @@ function certificatesIn(option: string, file: string, pem: string): X509Certific
   try {
     if (blocks.length > 0) return blocks.map((block) => new X509Certificate(block))
   } catch {
-    // The text below says the same.
+    // Reported by the error below.
   }
   throw new MeshError('Validation', `${option}: ${file} holds no certificate in PEM`)
 }

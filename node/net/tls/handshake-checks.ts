@@ -1,6 +1,6 @@
 /**
- * Tries a certificate before the node uses it. The node shakes hands with itself, in memory, so OpenSSL applies all of
- * its rules: dates, key usage, key size, name constraints.
+ * Tests a certificate before the node uses it. The node runs a TLS handshake with itself in memory, so OpenSSL applies
+ * all of its rules: dates, key usage, key size, name constraints.
  *
  * The checks are separate, because the certificate in use may fail one for a good reason. For example, a node without
  * `ca` does not know the private CA that its clients trust. That must not let an expired renewal pass.
@@ -40,13 +40,13 @@ async function checkHandshake({ credentials }: CheckedCredentials): Promise<Prob
   return problemOf('fails a TLS handshake', (await shakeHands(credentials, {})).failure)
 }
 
-/** With a client that trusts whoever has signed the certificate. */
+/** With a client that trusts the certificate's issuer. */
 async function checkValidity({ credentials, top }: CheckedCredentials): Promise<Problem | undefined> {
   const { ofServer } = await shakeHands(credentials, { ca: top.toString(), allowPartialTrustChain: true })
   return problemOf('would be refused by clients', ofServer)
 }
 
-/** With a client that trusts what the node trusts. */
+/** With a client that trusts the node's CAs. */
 async function checkTrust({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
   const { ofServer } = await shakeHands(credentials, credentials)
   return problemOf('would not be trusted by clients and members', ofServer)
@@ -93,7 +93,7 @@ async function shakeHands(server: Credentials, client: ConnectionOptions): Promi
     ])
     return { ofServer: verificationError(dialed), ofClient: verificationError(accepted) }
   } catch (error) {
-    // The message of an error of OpenSSL has an address in memory, which would make one problem look like many.
+    // OpenSSL's error message contains a memory address, which would make one problem look like many.
     const { reason, message } = error as Error & { reason?: string }
     const failure = reason ?? message
     return { failure, ofServer: failure, ofClient: failure }

@@ -1,9 +1,9 @@
 /**
- * Takes the connections of a port that speaks TLS. The first byte of a connection tells whether it begins with TLS. If
- * the operator allows it, connections without TLS are served as well, so that a cluster can go over to TLS node by node.
+ * Accepts the connections of a TLS port. The first byte shows whether a connection uses TLS. If the operator allows it,
+ * plaintext connections are served too, so that a cluster can migrate to TLS node by node.
  *
- * Only members are asked for a certificate, because a browser that is asked for one gives up its WebSocket. The first
- * message of the handshake tells the two apart: browsers offer protocols by ALPN, and members of all releases offer none.
+ * A client certificate is requested only from members, because a browser aborts its WebSocket on such a request. The
+ * ClientHello distinguishes the two: browsers offer ALPN protocols, and members of all releases offer none.
  */
 import type { Socket } from 'node:net'
 import { createServer, type Server } from 'node:tls'
@@ -16,20 +16,20 @@ export interface TlsGateOptions {
   /** How long a caller may take for its first record, and then for the handshake, milliseconds. */
   readonly handshakeTimeoutMs: number
   readonly logger: Logger
-  /** What callers may ask for by ALPN. Default: the gate does not speak ALPN. */
+  /** The supported ALPN protocols. Default: no ALPN. */
   readonly protocols?: string[]
   /** Whether other members dial this port. */
   readonly hasMembers?: boolean
-  /** Takes the connections that may come in. */
+  /** Receives the admitted connections. */
   readonly serve: (socket: Socket) => void
-  /** Tells a caller without TLS what is wrong, and closes the connection. */
+  /** Sends an explanation to a plaintext caller, and closes the connection. */
   readonly refuse: (socket: Socket) => void
 }
 
 export class TlsGate {
   readonly #options: TlsGateOptions
   readonly #server: Server
-  /** Asks for a certificate. Undefined if no caller of this port needs one. */
+  /** Requests a client certificate. Undefined if no caller of this port needs one. */
   readonly #memberServer: Server | undefined
 
   constructor(options: TlsGateOptions) {
@@ -39,7 +39,7 @@ export class TlsGate {
     this.#memberServer = options.hasMembers && hasCa ? this.#makeServer(true) : undefined
   }
 
-  /** Takes a connection that has just been accepted. */
+  /** Handles a newly accepted connection. */
   admit(socket: Socket): void {
     const close = () => socket.destroy()
     // Unlike the socket's own timeout, this one does not start again with each byte.
@@ -75,7 +75,8 @@ export class TlsGate {
       ...(protocols && { ALPNProtocols: protocols }),
       handshakeTimeout: handshakeTimeoutMs,
       requestCert,
-      // Clients without ALPN have no certificate either, so they are let in here. The listener for peers checks it.
+      // Clients without ALPN have no certificate either, so they are admitted here. The peer listener checks
+      // certificates.
       rejectUnauthorized: false,
     })
     server.on('secureConnection', serve)

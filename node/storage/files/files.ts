@@ -1,6 +1,6 @@
 /**
  * The file port: the few operations of a file system that storage needs. Behind it the simulator runs the same code on
- * files that crash, tear and rot. What is written where is decided in wal.ts.
+ * files with crashes, torn writes and corruption. What is written where is decided in wal.ts.
  */
 
 export interface File {

@@ -2,7 +2,7 @@
  * The file port on the real file system.
  *
  * Descriptors are opened with O_DSYNC: a write returns when its data are on the disk, with all metadata that is needed
- * to find them again. So one trip through the thread pool does what takes write and fdatasync two trips
+ * to find them again. So one trip through the thread pool replaces the two of write and fdatasync
  * (docs/internals/adr/0001 has the measurements).
  */
 import { close, constants, fstat, fsync, open, read, writev } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
- * The file port with patience: an operation that was refused because descriptors or memory ran out is tried again
- * (shortage-retry.ts). Writes and syncs are not.
+ * Wraps the file port to retry operations that failed because descriptors or memory ran out (shortage-retry.ts). Writes
+ * and syncs are never retried.
  */
 import type { File, Files } from './files.ts'
 import type { Patience } from './shortage-retry.ts'

@@ -1,26 +1,24 @@
 /**
- * Waits until a shortage of the whole machine or process is over: too many open files, or no memory for the moment.
- * Such a shortage says nothing about the disk, and the failed operation has changed nothing, so it is tried again.
+ * Retries operations during a resource shortage of the host or process: too many open files, or no memory. Such an
+ * error does not indicate a disk fault, and the failed operation has changed nothing.
  *
- * A failed write or sync is never tried again. Nobody knows how much of it the disk has, and a second attempt may
- * report a false success (trap 21).
+ * A failed write or sync is never retried. How much of it reached the disk is unknown, and a second attempt may report
+ * a false success (trap 21).
  */
 import type { Clock } from '../../../raft/index.ts'
 
 const PAUSE_MS = 100
-/** How long a node waits before it serves and once it stops. A longer wait would help nobody then. */
+/** How long operations are retried during startup and shutdown. */
 const SHORT_MS = 10_000
 
 const codes = ['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN']
-/**
- * Calls that change a file or make a change durable. If memory runs out in one of them, nobody knows how much was done.
- */
+/** Calls that change a file or make a change durable. If memory runs out in one of them, the effect is unknown. */
 const writes = ['write', 'writev', 'pwrite', 'fsync', 'fdatasync']
-/** LevelDB passes on only the message. These messages come for certain from opening a file. */
+/** LevelDB passes on only the message. These messages can only come from opening a file. */
 const words = /: (Too many open files|Too many open files in system|File table overflow)$/
 const CAUSES_MAX = 5
 
-/** Whether the operating system refused because descriptors or memory ran out, and nothing was written. */
+/** Whether a call failed because descriptors or memory ran out, and nothing was written. */
 export function isShortage(error: unknown): boolean {
   let cause = error
   for (let depth = 0; cause instanceof Error && depth < CAUSES_MAX; depth++) {
@@ -49,12 +47,12 @@ export class Patience {
     this.#limitedMs = options.clock.now()
   }
 
-  /** The node serves: from now on it waits as long as the shortage takes. */
+  /** Called when the node starts serving: from now on retries have no time limit. */
   serve(): void {
     this.#limitMs = Number.POSITIVE_INFINITY
   }
 
-  /** The node stops: from now on it waits only for a short time. */
+  /** Called when the node stops: from now on retries have a short time limit. */
   end(): void {
     this.#limitMs = SHORT_MS
     this.#limitedMs = this.#options.clock.now()

@@ -2,7 +2,7 @@
  * Free space of a file system. The system counts blocks in units of `frsize`, which Node reports only in some versions
  * (trap 50). Nearly everywhere `bsize` is the same. On virtiofs and other FUSE mounts, such as the folders that Docker
  * Desktop shares, `bsize` is the size of an efficient transfer, often 256 times as much. There the `stat` command of
- * the operating system is asked, once for each directory.
+ * the operating system is run, once for each directory.
  */
 import { execFile } from 'node:child_process'
 import { statfs } from 'node:fs/promises'
@@ -48,7 +48,7 @@ export async function blockBytes(
   return Number.isSafeInteger(asked) && asked > 0 ? asked : bsize
 }
 
-/** GNU coreutils and BusyBox have this command. macOS does not need it: there `statfs` tells all. */
+/** GNU coreutils and BusyBox have this command. macOS does not need it: there `statfs` is sufficient. */
 async function askStat(path: string): Promise<number> {
   if (process.platform !== 'linux') throw new Error('only Linux has both sizes')
   const { stdout } = await promisify(execFile)('stat', ['-f', '-c', '%S', '--', path], { timeout: ASK_MS })

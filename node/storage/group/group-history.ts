@@ -1,16 +1,17 @@
 /**
- * What the log holds for one group. A start builds it record by record while it scans the segments.
+ * The recovered log of one group. Recovery builds it record by record while it scans the segments.
  *
  * An entry at or below the last index replaces the entry at that index and all after it (paper §5.3), with their
  * memberships (trap 18). So a truncation needs no record of its own.
  *
- * Segments may be missing, on purpose or by damage, and records between whole ones may be bad. So the entries form
- * *chains*: in a chain each entry meets the one before it, by index and term (record.ts). An entry that meets none
- * begins a chain of its own. After damage nobody can tell whether the lost records replaced the last entries before it.
- * So only the entries that were known to be committed before the damage stay, unless a later entry meets the others.
+ * Segments may be missing, on purpose or by damage, and records between intact ones may be bad. So the entries form
+ * *chains*: in a chain each entry follows the one before it, by index and term (record.ts). An entry that follows no
+ * known entry begins a new chain. After damage it is unknown whether the lost records replaced the last entries before
+ * it. So only the entries that were known to be committed before the damage stay, unless a later entry follows the
+ * others.
  *
  * Invariants:
- * 1. Chains are disjoint and rise in their indexes; a record at `index` leaves nothing above it in any of them.
+ * 1. Chains are disjoint and ascending by index; a record at `index` leaves nothing above it in any of them.
  * 2. Entries at or below `#settled` were committed while this log held them.
  *
  * This file does no I/O.
@@ -34,8 +35,8 @@ import { KeptTable } from './retained-table.ts'
 const emptyHardState: HardState = { term: 0, vote: '', commit: 0 }
 
 /**
- * What is missing before the next record: records that were removed because they no longer count, or damaged ones that
- * may still count.
+ * What is missing before the next record: records that were removed because they are obsolete, or damaged ones that may
+ * still be valid.
  */
 export type Hole = 'removed' | 'damaged'
 
@@ -44,7 +45,7 @@ export interface EntryId {
   readonly term: Term
 }
 
-/** A run of entries in which each meets the one before it. */
+/** A run of entries in which each follows the one before it. */
 interface Chain {
   readonly index: LogIndexTable
   readonly terms: TermRuns
@@ -60,7 +61,7 @@ export class GroupHistory {
   #memberships: Entry[] = []
   #newestMembership: Entry | undefined
   #settled: LogIndex = 0
-  /** What was missing or bad since the last record that says where the log ends. */
+  /** What was missing or bad since the last record that shows where the log ends. */
   #hole: Hole | undefined
   /** Nothing above the checkpoint is missing from the last chain, as far as the records show. */
   #isEndKnown = true
@@ -82,7 +83,7 @@ export class GroupHistory {
     this.#isHardStateKnown = false
   }
 
-  /** Takes the next record of this group. Returns a description of what is wrong with the record, or undefined. */
+  /** Processes the next record of this group. Returns a description of what is wrong with the record, or undefined. */
   accept({ header, offset, body }: PlacedRecord, segment: number): string | undefined {
     const { type, index, term } = header
     if (header.isKept) {
@@ -115,8 +116,8 @@ export class GroupHistory {
   }
 
   /**
-   * Called after the last record: chooses the chain that is the log. Returns whether all that the group has promised is
-   * there, as far as the records show.
+   * Called after the last record: chooses the chain that is the log. Returns whether all synced data of the group is
+   * present, as far as the records show.
    */
   finish(): boolean {
     const { index: checkpoint, term } = this.#checkpoint
@@ -148,8 +149,8 @@ export class GroupHistory {
   }
 
   /**
-   * The first entry that is there but does not meet the log; or the log's own first entry, if that does not meet the
-   * checkpoint.
+   * The first entry that is there but does not connect to the log; or the log's own first entry, if that does not
+   * connect to the checkpoint.
    */
   get firstUnmet(): LogIndex | undefined {
     return this.#firstUnmet
@@ -165,7 +166,7 @@ export class GroupHistory {
     return this.#memberships.at(-1) ?? this.#newestMembership
   }
 
-  /** The record that a start writes for later starts when it has found something missing. */
+  /** The record that recovery writes for later starts when it has found something missing. */
   stateRecord(): PlainRecord {
     const { term, commit, vote } = this.#hardState
     const end = { lastIndex: this.index.lastIndex, lastTerm: this.terms.lastTerm }
@@ -237,7 +238,7 @@ export class GroupHistory {
     if (term < chain.terms.lastTerm)
       return `entry ${index} has term ${term} behind ${chain.terms.lastTerm} in ${this.#name}`
     if (body === undefined) {
-      // The entry existed, but its body is damaged, so the log cannot go on through it.
+      // The entry existed, but its body is damaged, so the log cannot continue through it.
       this.#chains.push(newChain(index, term))
       return undefined
     }
@@ -272,8 +273,8 @@ export class GroupHistory {
   }
 
   /**
-   * A record says that the log ended with this entry. Two logs with an entry of the same index and term agree up to it
-   * (paper §5.3).
+   * Handles a record that shows that the log ended with this entry. Two logs with an entry of the same index and term
+   * agree up to it (paper §5.3).
    */
   #meet(chain: Chain, lastIndex: LogIndex): void {
     if (chain !== this.#chains.at(-1) || lastIndex < chain.index.lastIndex) {
@@ -284,7 +285,9 @@ export class GroupHistory {
     this.#isEndKnown = true
   }
 
-  /** A record says that the log ended with an entry that is not here. A new chain begins after that entry. */
+  /**
+   * Handles a record that shows that the log ended with an entry that is not here. A new chain begins after that entry.
+   */
   #beginChain(lastIndex: LogIndex, lastTerm: Term): Chain {
     this.#voidFrom(this.#hole === 'damaged' ? Math.min(this.#settled, lastIndex) + 1 : lastIndex + 1)
     const chain = newChain(lastIndex, lastTerm)
@@ -315,7 +318,7 @@ export class GroupHistory {
     this.#voidsFrom = Math.min(this.#voidsFrom ?? sequence, sequence)
   }
 
-  /** Keeps the entries readable, though they are no part of the log any more. */
+  /** Keeps the entries readable, though they are not part of the log any more. */
   #keepUpTo({ index: table }: Chain, last: LogIndex): void {
     this.kept.takeOver(table, table.firstIndex, Math.min(last, table.lastIndex))
   }

@@ -1,17 +1,17 @@
 /**
- * One group's log: the `LogStorage` that Raft's driver gets. It also has the group's *kept* entries: entries that are
- * no part of the log any more, but messages still refer to them.
+ * One group's log: the `LogStorage` that Raft's driver gets. It also has the group's *retained* entries: entries that
+ * are no longer part of the log, but that messages still refer to.
  *
- * Entries of the log live in two places. Those whose batch is synced are on disk and in the index. The younger ones,
- * the tail, are still objects in memory, so that reads see them at once. `append` changes both synchronously, so a cut
- * never waits for the disk. If the write of an entry completes after the entry was cut, the result is recognised and
- * ignored.
+ * Entries of the log live in two places. Those whose batch is synced are on disk and in the index. The newer ones, the
+ * tail, are still objects in memory, so that reads see them at once. `append` changes both synchronously, so a
+ * truncation never waits for the disk. If the write of an entry completes after the entry was truncated, the result is
+ * recognised and ignored.
  *
  * Invariants:
  * 1. The tail continues the index without a gap: tail[0].index === index.lastIndex + 1.
- * 2. Terms never fall along the log (paper §5.3), nor does the hard state's.
- * 3. A kept entry was committed, here or where it came from. So it is the same on every node, except that messages which
- *    were settled may be cut out of it. The log itself has only whole entries.
+ * 2. Terms never decrease along the log (paper §5.3), nor does the hard state's.
+ * 3. A retained entry was committed, here or where it came from. So it is the same on every node, except that messages
+ *    which were settled may be cut out of it. The log itself has only whole entries.
  */
 import {
   type Entry,
@@ -31,7 +31,7 @@ import type { GroupHistory } from './group-history.ts'
 import { type EntryCutter, HeldEntries, type Need } from './held-entries.ts'
 import { CHUNK_ROWS } from './retained-chunk.ts'
 
-/** Entries on disk that may stay at the front of the tail before the array is cut. */
+/** Entries on disk that may stay at the front of the tail before the array is trimmed. */
 const TAIL_SLACK = 1024
 
 /** References that are looked up in one turn of the event loop: about a millisecond. */
@@ -52,7 +52,7 @@ export interface SharedLog {
   readonly isEnding: boolean
   /** Resolves in a later turn of the event loop. */
   turn(): Promise<void>
-  /** Calls `step` until it returns false or the log is ending. Other work gets a turn after each few milliseconds. */
+  /** Calls `step` until it returns false or the log is ending. Yields to the event loop every few milliseconds. */
   repeat(step: () => boolean): Promise<void>
 }
 
@@ -72,7 +72,7 @@ export class GroupLog implements LogStorage, PlacementSink {
   #tailDone = 0
   /** Entries at or below this index are committed and covered by a checkpoint, so other nodes have them too. */
   #checkpoint: LogIndex
-  /** Number of appends under way that make records on disk void. */
+  /** Number of appends in progress that make records on disk void. */
   #voiding = 0
   /** The greatest commit index that is in the log, or is being written to it. */
   #settled: LogIndex
@@ -114,12 +114,12 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Empties the log, which then goes on after `base`. Committed entries stay held, outside the log, until a compaction
-   * finds that nobody needs them.
+   * Empties the log, which then continues after `base`. Committed entries stay held, outside the log, until a
+   * compaction finds that they are not needed.
    */
   reset(base: Base): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
-    // Entries covered by the checkpoint are committed, and we told others that we hold them. Write that commit index
+    // Entries covered by the checkpoint are committed, and this node has acknowledged them. Write that commit index
     // first, so that a restart keeps them. If that write fails, so does the next.
     this.tellCommitted().catch(() => {})
     const voidsFrom =
@@ -152,7 +152,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     if (this.#shared.failure !== undefined) throw this.#shared.failure
     const last = this.#lastIndex
     if (from < this.held.index.firstIndex || from > last) return []
-    // Both parts are fixed here, in one turn, so a later cut does not change what this read returns.
+    // Both parts are fixed here, synchronously, so a later truncation does not change what this read returns.
     let bytes = 0
     let to = from
     for (; to <= last && !this.held.isDamaged(to); to++) {
@@ -169,7 +169,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     return old.length < onDisk - from ? old : old.concat(young)
   }
 
-  // ---- entries that are held, in the log or not
+  // ---- held entries: those of the log, and retained ones
 
   /**
    * Writes committed entries that messages refer to and that the log does not hold. Resolves when they are synced; from
@@ -188,16 +188,16 @@ export class GroupLog implements LogStorage, PlacementSink {
     })
   }
 
-  /** Whether the entry is in the log or kept, and not known to be damaged. */
+  /** Whether the entry is in the log or retained, and not known to be damaged. */
   holds(index: LogIndex): boolean {
     return this.held.has(index) || (index > this.held.index.lastIndex && index <= this.#lastIndex)
   }
 
   /**
-   * Returns those of the given entries that are not held for good. Entries of the log above `committed` count as
-   * missing, because they may still be replaced or go in a reset; by default `committed` is what the log itself knows.
-   * Many references take several turns of the event loop. So the caller pins them first, or a compaction in between may
-   * drop them.
+   * Returns those of the given entries that are not durably held. Entries of the log above `committed` count as
+   * missing, because they may still be replaced or dropped by a reset; by default `committed` is the log's own commit
+   * index. Many references take several turns of the event loop. So the caller pins them first, or a compaction in
+   * between may drop them.
    */
   async missing(
     references: Iterable<LogIndex>,
@@ -231,14 +231,14 @@ export class GroupLog implements LogStorage, PlacementSink {
     }
   }
 
-  /** Whether a restart at this moment might find records that `held` does not know any more. */
+  /** Whether a restart at this moment might find records that `held` no longer lists. */
   get isVoiding(): boolean {
     return this.#voiding > 0
   }
 
   /**
-   * Writes down the commit index that a checkpoint tells. When a log has gaps, later starts believe only the log
-   * itself, and that checkpoint may be replaced by another one.
+   * Persists the commit index that the checkpoint implies. When a log has gaps, recovery trusts only the log itself,
+   * and that checkpoint may be replaced by another one.
    */
   async tellCommitted(): Promise<void> {
     const commit = Math.max(this.#settled, this.#checkpoint)
@@ -251,8 +251,8 @@ export class GroupLog implements LogStorage, PlacementSink {
    */
   async compact(firstIndex: LogIndex, checkpoint: LogIndex, need: Need): Promise<void> {
     this.#checkpoint = Math.max(this.#checkpoint, checkpoint)
-    // This happens at once, because `need` says what was needed when it was made. The files go later, after
-    // `tellCommitted`.
+    // This happens at once, because `need` is valid only for the moment when it was made. The files are removed later,
+    // after `persistCommit`.
     const first = Math.min(firstIndex, this.held.index.lastIndex + 1)
     this.held.compact(first, this.#lastIndex, need)
     // Closing the log does not wait for the rest: the entries are gone for every reader already.
@@ -260,7 +260,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     await this.tellCommitted()
   }
 
-  /** Writes the entries at these places once more, as kept entries. Returns the bytes of their records. */
+  /** Writes the entries at these locations once more, as retained entries. Returns the bytes of their records. */
   async rewrite(placement: PlacementBuilder, cutter?: EntryCutter): Promise<number> {
     const entries = await this.#readPlaced(placement)
     if (cutter !== undefined) await this.#cutAll(entries, cutter)
@@ -278,7 +278,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     })
   }
 
-  /** Reads these kept entries, as far as they are whole. */
+  /** Reads these retained entries, as far as they are intact. */
   readKept(indexes: readonly LogIndex[]): Promise<Entry[]> {
     const placement = new PlacementBuilder()
     for (const index of indexes) {
@@ -289,7 +289,7 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   onPlaced(entry: Entry, segment: number, offset: number): void {
-    // An entry that a later append cut off is not in the tail any more, and neither are the entries after it.
+    // An entry that a later append truncated is not in the tail any more, and neither are the entries after it.
     if (this.#tail[this.#tailDone] !== entry) return
     this.held.index.push(segment, offset, entry.data.length)
     this.#tailDone++
@@ -339,8 +339,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Cuts the log so that an entry of this index can follow. Returns the lowest segment that may hold entries that were
-   * cut.
+   * Truncates the log so that an entry of this index can follow. Returns the lowest segment that may hold truncated
+   * entries.
    */
   #makeRoom(index: LogIndex): number | undefined {
     const { firstIndex, lastIndex } = this.held.index
@@ -395,7 +395,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     return young
   }
 
-  /** Whether an entry that could not be read at its place is held at another one. */
+  /** Whether an entry that could not be read at its location is held at another one. */
   #liesElsewhere({ indexes }: PlacementBuilder, read: readonly Entry[]): boolean {
     if (read.length === indexes.length) return false
     const found = new Set(read.map(({ index }) => index))
@@ -407,8 +407,8 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /**
-   * Other nodes have the kept entries, and those that a checkpoint covers. Above the checkpoint the cluster may count
-   * on this node's copy.
+   * Other nodes have the retained entries, and those that a checkpoint covers. Above the checkpoint the cluster may
+   * depend on this node's copy.
    */
   readonly #onRotten = (index: LogIndex, place: RecordPlace, error: DamagedLogError): void => {
     if (index > this.#checkpoint && this.held.isOfLog(index, place)) throw error

@@ -1,7 +1,7 @@
 /**
- * The entries of one group that are on disk: those of its log, and those that it keeps beside the log.
+ * The entries of one group that are on disk: those of its log, and the retained ones.
  *
- * This file does no I/O, and does not know entries that are not on disk yet.
+ * This file does no I/O, and does not track entries that are not on disk yet.
  */
 import type { Entry, LogIndex, Term } from '../../../raft/index.ts'
 import { type LogIndexTable, PlacementBuilder, type RecordPlace } from '../log/log-index.ts'
@@ -10,15 +10,15 @@ import type { TermRuns } from '../log/term-runs.ts'
 import type { KeptPlace } from './retained-chunk.ts'
 import type { KeptTable } from './retained-table.ts'
 
-/** A set of entries that somebody needs. */
+/** The indexes of the entries that messages refer to. */
 export interface LiveEntries {
   has(index: LogIndex): boolean
   readonly size: number
-  /** Rising. */
+  /** In ascending order. */
   [Symbol.iterator](): Iterator<LogIndex>
 }
 
-/** Cuts messages that nobody needs any more out of kept entries. Entries of the log itself are never cut. */
+/** Cuts messages that are no longer needed out of retained entries. Entries of the log itself are never cut. */
 export interface EntryCutter {
   /** How many messages of the entry are needed. Undefined: the whole entry. */
   needed(index: LogIndex): number | undefined
@@ -26,7 +26,7 @@ export interface EntryCutter {
   cut(entry: Entry): Entry
 }
 
-/** Bytes of records in one segment that somebody needs. */
+/** Bytes of needed records in one segment. */
 export interface SegmentUse {
   log: number
   kept: number
@@ -35,19 +35,20 @@ export interface SegmentUse {
 /** Which entries below the log's new beginning are needed. */
 export interface Need {
   readonly live: readonly LiveEntries[]
-  /** Kept entries in this segment or a later one are needed: they were written after `live` was made. */
+  /** Retained entries in this segment or a later one are needed: they were written after `live` was made. */
   readonly keepFrom: number
 }
 
 /**
- * An entry may lie in two places, in the log and beside it. One of the two copies may be damaged and the other whole.
+ * An entry may be stored in two locations, in the log and as a retained entry. One of the two copies may be damaged and
+ * the other intact.
  */
 export class HeldEntries {
   /** The log's entries. */
   readonly index: LogIndexTable
   readonly terms: TermRuns
   readonly #kept: KeptTable
-  /** Entries whose bytes on disk are damaged: in the log, and among the kept ones. */
+  /** Entries whose bytes on disk are damaged: in the log, and among the retained ones. */
   readonly #damaged = new Set<LogIndex>()
   readonly #damagedKept = new Set<LogIndex>()
 
@@ -76,14 +77,14 @@ export class HeldEntries {
     return this.#damagedKept.size > 0 && this.#damagedKept.has(index)
   }
 
-  /** Whether the log's entry of that index lies at this place. */
+  /** Whether the log's entry of that index is stored at this location. */
   isOfLog(index: LogIndex, { sequence, offset }: RecordPlace): boolean {
     return this.index.has(index) && this.index.sequenceOf(index) === sequence && this.index.offsetOf(index) === offset
   }
 
   /**
-   * The record at this place cannot be read. A copy that was repaired since lies elsewhere. Returns whether the damage
-   * is new.
+   * Marks the record at this location as unreadable. A copy that was repaired since is stored elsewhere. Returns
+   * whether the damage is new.
    */
   markDamaged(index: LogIndex, place: RecordPlace): boolean {
     const kept = this.#kept.placeOf(index)
@@ -94,7 +95,7 @@ export class HeldEntries {
     return isKept || isOfLog
   }
 
-  /** A kept entry was written to this place. */
+  /** Records the location of a newly written retained entry. */
   put({ index, term, data }: Entry, sequence: number, offset: number): void {
     this.#kept.put(index, sequence, offset, data.length)
     this.#damagedKept.delete(index)
@@ -107,13 +108,13 @@ export class HeldEntries {
     this.index.move(index, sequence, offset, data.length)
   }
 
-  /** Forgets the log's entries from `index` on. The caller cuts the terms. */
+  /** Forgets the log's entries from `index` on. The caller truncates the terms. */
   truncate(index: LogIndex): void {
     this.index.truncate(index)
     for (const damaged of this.#damaged) if (damaged >= index) this.#damaged.delete(damaged)
   }
 
-  /** Empties the log, which then goes on after `base`. Its entries up to `settled` are kept. */
+  /** Empties the log, which then continues after `base`. Its entries up to `settled` are retained. */
   reset(base: { readonly index: LogIndex; readonly term: Term }, settled: LogIndex): void {
     this.#keepFromLog(Math.min(settled, this.index.lastIndex))
     this.index.restart(base.index + 1)
@@ -148,7 +149,7 @@ export class HeldEntries {
     return false
   }
 
-  /** The places of consecutive entries of the log, `to` exclusive. */
+  /** The locations of consecutive entries of the log, `to` exclusive. */
   slice(from: LogIndex, to: LogIndex): PlacementBuilder {
     const placement = new PlacementBuilder()
     for (let index = from; index < to; index++) this.#addFromLog(index, placement)
@@ -156,12 +157,12 @@ export class HeldEntries {
   }
 
   /**
-   * Adds the places of the held entries from `from` on: at least one, if there is any, stopping before `bytesMax` of
+   * Adds the locations of the held entries from `from` on: at least one, if there is any, stopping before `bytesMax` of
    * data is passed. Returns the bytes of data.
    */
   collect(from: LogIndex, bytesMax: number, placement: PlacementBuilder): number {
     let bytes = 0
-    /** Returns whether there was room. */
+    /** Returns whether the entry fit. */
     const add = (index: LogIndex, sequence: number, offset: number, bodyBytes: number): boolean => {
       if (bytes + bodyBytes > bytesMax && placement.indexes.length > 0) return false
       bytes += bodyBytes
@@ -179,7 +180,7 @@ export class HeldEntries {
     this.#kept.scan(from, (index, sequence, offset, bodyBytes) => {
       addLogBelow(index)
       if (this.#isKeptDamaged(index)) return hasRoom
-      // Prefer the kept copy: it was committed somewhere, while the log's own entry of this index may still be
+      // Prefer the retained copy: it was committed somewhere, while the log's own entry of this index may still be
       // replaced.
       if (index === next) next++
       hasRoom &&= add(index, sequence, offset, bodyBytes)
@@ -206,7 +207,7 @@ export class HeldEntries {
     }
   }
 
-  /** Bytes of damaged kept records, by segment. Nobody needs those. */
+  /** Bytes of damaged retained records, by segment. They are not needed. */
   #damagedUse(): Map<number, number> {
     const damaged = new Map<number, number>()
     for (const index of this.#damagedKept) {
@@ -219,14 +220,16 @@ export class HeldEntries {
   }
 
   /**
-   * Adds the kept entries to the segments in which they lie, if these are given. Looks at no more than `rowsMax`
-   * entries from `from` on. Returns where to go on, or undefined at the end.
+   * Adds the retained entries to the segments in which they are stored, if these are given. Scans no more than
+   * `rowsMax` entries from `from` on. Returns where to continue, or undefined at the end.
    */
   findKept(segments: ReadonlyMap<number, LogIndex[]>, from: LogIndex, rowsMax: number): LogIndex | undefined {
     return this.scanKept(from, rowsMax, (index, sequence) => segments.get(sequence)?.push(index))
   }
 
-  /** Visits the kept entries from `from` on, `rowsMax` at most. Returns where to go on, or undefined at the end. */
+  /**
+   * Visits the retained entries from `from` on, `rowsMax` at most. Returns where to continue, or undefined at the end.
+   */
   scanKept(
     from: LogIndex,
     rowsMax: number,
@@ -242,12 +245,12 @@ export class HeldEntries {
     return next
   }
 
-  /** The place of the kept entry, if it can be read there. */
+  /** The place of the retained entry, if it can be read there. */
   keptPlace(index: LogIndex): KeptPlace | undefined {
     return this.#isKeptDamaged(index) ? undefined : this.#kept.placeOf(index)
   }
 
-  /** Keeps the log's undamaged entries up to `last`. Returns those that were kept already. */
+  /** Retains the log's undamaged entries up to `last`. Returns those that were retained already. */
   #keepFromLog(last: LogIndex): LogIndex[] {
     const had: LogIndex[] = []
     let next = this.index.firstIndex
@@ -264,7 +267,7 @@ export class HeldEntries {
     return had
   }
 
-  /** Replaces a damaged kept copy by the log's copy, which is whole. */
+  /** Replaces a damaged retained copy by the log's copy, which is intact. */
   #keepInstead(index: LogIndex): void {
     this.#kept.put(index, this.index.sequenceOf(index), this.index.offsetOf(index), this.index.bodyBytesOf(index))
     this.#damagedKept.delete(index)
@@ -275,7 +278,7 @@ export class HeldEntries {
   }
 }
 
-/** Runs for each kept entry in each compaction, so it makes no closure. */
+/** Runs for each retained entry in each compaction, so it makes no closure. */
 function isLive(live: readonly LiveEntries[], index: LogIndex): boolean {
   for (let i = 0; i < live.length; i++) if (live[i]!.has(index)) return true
   return false

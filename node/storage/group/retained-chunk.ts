@@ -1,11 +1,11 @@
 /**
- * A few thousand kept entries next to each other: sorted columns of typed arrays, 20 bytes an entry. A chunk is so
+ * A few thousand retained entries next to each other: sorted columns of typed arrays, 20 bytes an entry. A chunk is so
  * small that a row can be inserted by moving the others, several times in one turn of the event loop.
  *
  * A whole page of the log becomes a chunk as it is. It needs no column of indexes, since these are consecutive, and its
  * memory is neither copied nor touched. With the first change to its rows the chunk gets columns of its own.
  *
- * Invariant: indexes rise strictly.
+ * Invariant: indexes are strictly ascending.
  */
 import type { LogIndex } from '../../../raft/index.ts'
 import { type IndexPage, type LogIndexTable, PAGE_ENTRIES } from '../log/log-index.ts'
@@ -86,14 +86,14 @@ export class KeptChunk {
     }
   }
 
-  /** The entry of this row lies at another place now. */
+  /** Updates the location of the entry in this row. */
   move(row: number, { sequence, offset, bodyBytes }: KeptPlace): void {
     this.sequences[row] = sequence
     this.offsets[row] = offset
     this.bodyBytes[row] = bodyBytes
   }
 
-  /** Inserts a row. There must be room. */
+  /** Inserts a row. The chunk must have capacity. */
   insert(row: number, index: LogIndex, place: KeptPlace): void {
     const indexes = this.#own(this.count + 1)
     if (row < this.count) {
@@ -106,7 +106,7 @@ export class KeptChunk {
     this.move(row, place)
   }
 
-  /** Appends entries of the log. There must be room. */
+  /** Appends entries of the log. The chunk must have capacity. */
   appendFromLog(log: LogIndexTable, from: LogIndex, count: number): void {
     const indexes = this.#own(this.count + count)
     for (let i = 0; i < count; i++) indexes[this.count + i] = from + i
@@ -114,7 +114,7 @@ export class KeptChunk {
     this.count += count
   }
 
-  /** Appends rows of another chunk, `to` exclusive. There must be room. */
+  /** Appends rows of another chunk, `to` exclusive. The chunk must have capacity. */
   appendRows(from: KeptChunk, row: number, to: number): void {
     const indexes = this.#own(this.count + to - row)
     from.#copyIndexes(row, to, indexes, this.count)
@@ -154,7 +154,7 @@ export class KeptChunk {
     else for (let i = row; i < to; i++) target[at + i - row] = this.#firstOfPage + i
   }
 
-  /** Gives the chunk columns of its own with room for `rows`. Returns the column of indexes. */
+  /** Gives the chunk columns of its own with capacity for `rows`. Returns the column of indexes. */
   #own(rows: number): Float64Array {
     const capacity = this.#indexes?.length ?? 0
     if (this.#indexes !== undefined && rows <= capacity) return this.#indexes

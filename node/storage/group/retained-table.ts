@@ -1,19 +1,19 @@
 /**
- * Where the entries lie that a group still holds though its log no longer does: chunks of sorted columns, searched by
- * bisection.
+ * The locations of a group's retained entries, which are on disk but no longer in its log: chunks of sorted columns,
+ * with binary search.
  *
  * There may be tens of millions of these entries, and no turn of the event loop may walk them all. So the log hands its
- * entries over in whole pages. Entries that a compaction drops are gone for every reader at once, and are taken out of
- * the chunks in slices.
+ * entries over in whole pages. Entries that a compaction drops are gone for every reader at once, and are purged from
+ * the chunks in time slices.
  *
- * Invariant: chunks rise in their indexes, and none is empty.
+ * Invariant: chunks are ascending by index, and none is empty.
  */
 import { invariant, type LogIndex } from '../../../raft/index.ts'
 import { type LogIndexTable, SEQUENCES_MAX } from '../log/log-index.ts'
 import { SegmentBytes } from '../log/segment-bytes.ts'
 import { CHUNK_ROWS, KeptChunk, type KeptPlace } from './retained-chunk.ts'
 
-/** Called for one kept entry. Returns whether to go on with the next. */
+/** Called for one retained entry. Returns whether to continue with the next. */
 export type VisitKept = (index: LogIndex, sequence: number, offset: number, bodyBytes: number) => boolean
 
 /** Rows that are to be dropped: those below `before` that are not needed. */
@@ -23,27 +23,27 @@ export interface Doom {
 }
 
 export class KeptTable {
-  /** Bytes of the records of all rows, dropped rows that are yet to be taken out included. */
+  /** Bytes of the records of all rows, dropped rows that are yet to be purged included. */
   readonly use = new SegmentBytes()
   #chunks: KeptChunk[] = []
   /** The chunk that was looked up last. The next lookup is mostly in the same one. */
   #recent = 0
-  /** The drop under way. Below `from` all dropped rows have been taken out. */
+  /** The drop in progress. Below `from` all dropped rows have been purged. */
   #doom: (Doom & { from: LogIndex }) | undefined
-  /** Rows that were put since the drop began. It does not concern them. */
+  /** Rows that were put since the drop began. They are exempt from it. */
   readonly #spared = new Set<LogIndex>()
 
   has(index: LogIndex): boolean {
     return this.#find(index) !== undefined
   }
 
-  /** The place of the entry, if it is kept. */
+  /** The place of the entry, if it is retained. */
   placeOf(index: LogIndex): KeptPlace | undefined {
     const chunk = this.#find(index)
     return chunk?.placeAt(chunk.rowOf(index))
   }
 
-  /** Adds the entry, or notes its new place. `offset`: of its record's header. */
+  /** Adds the entry, or records its new location. `offset`: of its record's header. */
   put(index: LogIndex, sequence: number, offset: number, bodyBytes: number): void {
     invariant(sequence <= SEQUENCES_MAX, 'the sequence of a segment fits into its column')
     if (this.#doom !== undefined) this.#spared.add(index)
@@ -60,7 +60,7 @@ export class KeptTable {
   }
 
   /**
-   * Takes over the log's entries from `first` to `last`, except those that are kept already. Returns the indexes of
+   * Takes over the log's entries from `first` to `last`, except those that are retained already. Returns the indexes of
    * these.
    */
   takeOver(log: LogIndexTable, first: LogIndex, last: LogIndex): LogIndex[] {
@@ -84,15 +84,14 @@ export class KeptTable {
     return had
   }
 
-  /** Drops rows: they are gone for every reader from now on. The caller then calls `takeOut` until it returns false. */
+  /** Drops rows: they are gone for every reader from now on. The caller then calls `purge` until it returns false. */
   doom(doom: Doom): void {
     this.#doom = { ...doom, from: 0 }
     this.#spared.clear()
   }
 
   /**
-   * Takes dropped rows out of their chunks. Looks at `rowsMax` rows, or a few more. Returns whether there is more to
-   * do.
+   * Purges dropped rows from their chunks. Scans `rowsMax` rows, or a few more. Returns whether there is more to do.
    */
   takeOut(rowsMax: number): boolean {
     const doom = this.#doom
@@ -114,7 +113,7 @@ export class KeptTable {
     return true
   }
 
-  /** Calls `visit` for each row with an index of at least `from`, in rising order, until `visit` returns false. */
+  /** Calls `visit` for each row with an index of at least `from`, in ascending order, until `visit` returns false. */
   scan(from: LogIndex, visit: VisitKept): void {
     for (let number = this.#chunkFrom(from); number < this.#chunks.length; number++) {
       const chunk = this.#chunks[number] as KeptChunk
@@ -145,7 +144,7 @@ export class KeptTable {
   }
 
   /**
-   * Joins a chunk that has become small to the one before it. So any two neighbours have more rows than fit into one
+   * Merges a chunk that has become small into the one before it. So any two neighbours have more rows than fit into one
    * chunk.
    */
   #joinToFormer(number: number): void {
@@ -194,13 +193,13 @@ export class KeptTable {
     return chunk !== undefined && chunk.last < index ? number + 1 : number
   }
 
-  /** The chunk that takes a new row of this index. It has room. */
+  /** The chunk that takes a new row of this index. It has capacity. */
   #withRoom(index: LogIndex): KeptChunk {
     const number = this.#chunkOf(index)
     const chunk = this.#chunks[number]
     if (chunk === undefined) return this.#addChunk()
     if (chunk.room > 0) return chunk
-    // Rows mostly come in rising order, so a full last chunk is left full.
+    // Rows mostly come in ascending order, so a full last chunk is left full.
     if (number === this.#chunks.length - 1 && index > chunk.last) return this.#addChunk()
     const upper = chunk.splitOff(CHUNK_ROWS / 2)
     this.#chunks.splice(number + 1, 0, upper)

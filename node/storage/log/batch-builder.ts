@@ -14,7 +14,7 @@ import type { PendingAppend } from './pending-append.ts'
 import { encodeRecordHeader, RECORD_HEADER_BYTES, type RecordHeader } from './record.ts'
 import { placeSeed } from './segment.ts'
 
-/** Bodies up to this size are copied behind their headers. */
+/** Bodies up to this size are copied after their headers. */
 const COPIED_BODY_BYTES_MAX = 4096
 /**
  * With at most this many, headers (one buffer between two bodies) and bodies stay below IOV_MAX, 1,024. So one write is
@@ -66,7 +66,7 @@ export function withOpening(batch: Batch, states: readonly GroupState[]): Batch 
   }
 }
 
-/** An append of one record for which nobody waits. */
+/** An append of one record, without a completion callback. */
 function plainAppend(state: GroupState, head: PlainRecord): PendingAppend {
   return {
     state,
@@ -82,8 +82,8 @@ function plainAppend(state: GroupState, head: PlainRecord): PendingAppend {
 }
 
 /**
- * Called after a batch was written at `offset`. Brings the states of the groups up to date, and tells for every entry
- * where it lies.
+ * Called after a batch was written at `offset`. Updates the states of the groups, and reports the location of every
+ * entry.
  */
 export function placeBatch(batch: Batch, segment: number, offset: number): void {
   let place = offset + BATCH_HEADER_BYTES
@@ -146,7 +146,7 @@ export class BatchBuilder {
     return { parts, records: fill.records, recordBytes: fill.recordBytes }
   }
 
-  /** Adds records of one append while there is room. Returns the first record that did not fit. */
+  /** Adds records of one append while the batch has capacity. Returns the first record that did not fit. */
   #fillFrom(
     append: PendingAppend,
     from: number,
@@ -166,7 +166,7 @@ export class BatchBuilder {
   }
 
   /**
-   * The bytes of the batch for its place: `offset` in the segment of `seed`. `groups`: see batch.ts. The buffers are
+   * The bytes of the batch for its location: `offset` in the segment of `seed`. `groups`: see batch.ts. The buffers are
    * valid until the next call.
    */
   encode(batch: Batch, number: number, groups: number, seed: number, offset: number): Uint8Array[] {

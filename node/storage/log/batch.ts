@@ -4,10 +4,10 @@
  *     0  u32 checksum of the header    8  u64 number            24 u32 bytes of records    32 u32 0
  *     4  u32 magic                     16 u64 syncedThrough     28 u32 count of records    36 u32 count of groups
  *
- * `syncedThrough` is the number of the last batch that was synced when this one was written. So a whole header anywhere
- * after a bad batch proves that the bad one had been synced. This proof tells damage from a torn tail (trap 22). A
- * batch without records is a marker: it says only that everything before it is synced. The count of groups is the
- * number of groups with a record before this batch. It shows when all records of a group are lost.
+ * `syncedThrough` is the number of the last batch that was synced when this one was written. So an intact header
+ * anywhere after a bad batch proves that the bad one had been synced. This proof distinguishes damage from a torn tail
+ * (trap 22). A batch without records is a marker: it records only that everything before it is synced. The count of
+ * groups is the number of groups with a record before this batch. It shows when all records of a group are lost.
  *
  * This file does no I/O.
  */
@@ -40,7 +40,7 @@ export function encodeBatchHeader(target: Buffer, header: BatchHeader, seed: num
   target.writeUInt32LE(crc32(target.subarray(4, BATCH_HEADER_BYTES), seed), 0)
 }
 
-/** undefined: the header is damaged, or no batch was ever written at this place. */
+/** undefined: the header is damaged, or no batch was ever written at this location. */
 export function decodeBatchHeader(segment: Buffer, at: number, seed: number): BatchHeader | undefined {
   if (at + BATCH_HEADER_BYTES > segment.length || segment.readUInt32LE(at + 4) !== MAGIC) return undefined
   const expected = crc32(segment.subarray(at + 4, at + BATCH_HEADER_BYTES), placeSeed(seed, at))
@@ -64,17 +64,17 @@ export interface PlacedRecord {
 
 export interface DecodedRecords {
   /**
-   * The records in order, up to the first one whose header is bad. After that one nobody can tell where the next record
-   * begins.
+   * The records in order, up to the first one whose header is bad. After that one the start of the next record is
+   * unknown.
    */
   readonly records: readonly PlacedRecord[]
-  /** Where that bad header is; undefined when every header is whole. */
+  /** Where that bad header is; undefined when every header is intact. */
   readonly brokenAt: number | undefined
   /** Every byte of every record is as it was written. */
   readonly isWhole: boolean
 }
 
-/** The records of a batch whose header was whole. */
+/** The records of a batch whose header was intact. */
 export function decodeRecords(segment: Buffer, at: number, batch: BatchHeader, seed: number): DecodedRecords {
   const records: PlacedRecord[] = []
   let offset = at + BATCH_HEADER_BYTES

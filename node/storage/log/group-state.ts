@@ -1,9 +1,9 @@
 /**
- * What must be known of a group before its next record: its hard state, and where its log ends.
+ * The state that recovery needs before a group's next record: its hard state, and where its log ends.
  *
  * Every segment's first batch begins with a `groupState` record for each group. So any older segments may be removed.
- * And a start that lost some of them to damage still knows what the group has promised, and whether the log is there up
- * to its end.
+ * And if some of them are damaged, recovery still has the group's hard state, and can determine whether the log is
+ * complete.
  *
  *     header: term and commit of the hard state    body: u64 last index, u64 last term, vote
  *
@@ -48,7 +48,7 @@ export class GroupState {
     return RECORD_HEADER_BYTES + VOTE_AT + this.#vote.length
   }
 
-  /** The log now holds this record of the group. */
+  /** Applies a record of the group that was written to the log. */
   applyRecord({ type, term, index, body }: PlainRecord): void {
     this.isWritten = true
     if (type === RecordType.hardState) {
@@ -68,7 +68,7 @@ export class GroupState {
     }
   }
 
-  /** The log now ends with this entry. */
+  /** Records that the log now ends with this entry. */
   applyEntry({ index, term }: Entry): void {
     this.isWritten = true
     this.#lastIndex = index

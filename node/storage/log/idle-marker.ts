@@ -1,6 +1,6 @@
 /**
- * Writes a marker when a log has been quiet for some time after its last batch. The marker tells a later start that
- * this batch was synced.
+ * Writes a marker when a log has been idle for some time after its last batch. The marker proves to recovery that this
+ * batch was synced.
  *
  * There is one timer at a time. While the log is busy the timer is not cancelled: when it fires, it is set anew.
  */
@@ -16,7 +16,7 @@ export class IdleMarker {
   #isBusy = false
   #cancelTimer: (() => void) | undefined
 
-  /** `write` writes a marker, or returns false when the log is not quiet. */
+  /** `write` writes a marker, or returns false when the log is not idle. */
   constructor(clock: Pick<Clock, 'setTimer'>, afterMs: number, write: () => boolean) {
     this.#clock = clock
     this.#afterMs = afterMs
@@ -27,14 +27,14 @@ export class IdleMarker {
     return this.#isDue
   }
 
-  /** A batch is on disk. */
+  /** Called when a batch is on disk. */
   written(): void {
     this.#isDue = true
     this.#isBusy = true
     if (this.#cancelTimer === undefined) this.#setTimer()
   }
 
-  /** A marker is on disk. */
+  /** Called when a marker is on disk. */
   marked(): void {
     this.#isDue = false
     this.#isBusy = true

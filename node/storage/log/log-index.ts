@@ -1,7 +1,7 @@
 /**
- * Where the entries of one group's log lie on disk: the sequence of a segment, and an offset in it. An entry takes 12
- * bytes of memory, in pages of typed arrays that the garbage collector does not walk. Thanks to the pages the log can
- * grow at its end and be dropped at its front without being copied.
+ * Where the entries of one group's log are stored on disk: the sequence of a segment, and an offset in it. An entry
+ * takes 12 bytes of memory, in pages of typed arrays that the garbage collector does not walk. Thanks to the pages the
+ * log can grow at its end and be dropped at its front without being copied.
  *
  * Entries that are not on disk yet are not in this table; group-log.ts holds them.
  */
@@ -9,31 +9,31 @@ import type { LogIndex } from '../../../raft/index.ts'
 import { invariant } from '../../../raft/index.ts'
 import { SegmentBytes } from './segment-bytes.ts'
 
-/** 2^32 segments are as many as the columns can name. With segments of the usual size that is 128 PiB of log. */
+/** 2^32 segments are as many as the columns can address. With segments of the usual size that is 128 PiB of log. */
 export const SEQUENCES_MAX = 0xffff_ffff
 
 /** A power of two. */
 export const PAGE_ENTRIES = 4096
 
-/** Where one record lies. */
+/** Where one record is stored. */
 export interface RecordPlace {
-  /** Names the segment. */
+  /** The segment's sequence number. */
   readonly sequence: number
   /** Where the record's header begins in the segment. */
   readonly offset: number
 }
 
-/** The places of some entries. This is a copy, so it stays true while the log goes on. */
+/** The locations of some entries. This is a copy, so it stays valid while the log changes. */
 export interface Placement {
   readonly indexes: readonly LogIndex[]
-  /** The segments in which the records lie. */
+  /** The segments in which the records are stored. */
   readonly sequences: readonly number[]
   /** Where the records' headers begin in their segments. */
   readonly offsets: readonly number[]
   readonly bodyBytes: readonly number[]
 }
 
-/** Where entries lie, row by row. */
+/** Where entries are stored, row by row. */
 export interface IndexPage {
   readonly sequences: Uint32Array
   readonly offsets: Uint32Array
@@ -48,7 +48,7 @@ export class LogIndexTable {
   /** Rows at the front of the first page that were dropped. */
   #skipped = 0
   #count = 0
-  /** Entries that were moved, all of them to younger segments. All others lie in the order of their indexes. */
+  /** Entries that were moved, all of them to newer segments. All others are stored in the order of their indexes. */
   readonly #moved = new Set<LogIndex>()
 
   constructor(firstIndex: LogIndex = 1) {
@@ -83,7 +83,7 @@ export class LogIndexTable {
     this.#put(row, sequence, offset, bodyBytes)
   }
 
-  /** Notes that the entry lies at another place from now on. */
+  /** Updates the location of the entry. */
   move(index: LogIndex, sequence: number, offset: number, bodyBytes: number): void {
     invariant(this.has(index), 'only an entry of the log is moved')
     this.#release(index, index + 1)
@@ -117,7 +117,7 @@ export class LogIndexTable {
     this.#skipped -= pages * PAGE_ENTRIES
   }
 
-  /** Empties the table, which then goes on at `firstIndex`. */
+  /** Empties the table, which then continues at `firstIndex`. */
   restart(firstIndex: LogIndex): void {
     this.use.clear()
     this.#moved.clear()
@@ -170,7 +170,7 @@ export class LogIndexTable {
     return PAGE_ENTRIES - (this.#rowOf(index) % PAGE_ENTRIES)
   }
 
-  /** Copies the places of `count` consecutive entries into the columns of another table, from its row `to` on. */
+  /** Copies the locations of `count` consecutive entries into the columns of another table, from its row `to` on. */
   copy(from: LogIndex, count: number, target: IndexPage, to: number): void {
     this.#eachPage(from, from + count, (page, row, end, index) => {
       const at = to + index - from
@@ -220,7 +220,7 @@ export class LogIndexTable {
   }
 }
 
-/** Collects places to be read. */
+/** Collects locations to be read. */
 export class PlacementBuilder implements Placement {
   readonly indexes: LogIndex[] = []
   readonly sequences: number[] = []

@@ -1,6 +1,7 @@
 /**
- * Reads entries back from the segments. One disk read fetches records that lie near each other, and every byte that is
- * returned has passed its checksum. A sector that the disk cannot read costs the records that lie on it, and no others.
+ * Reads entries back from the segments. One disk read fetches records that are stored near each other, and every byte
+ * that is returned has passed its checksum. A sector that the disk cannot read costs the records that are stored on it,
+ * and no others.
  *
  * Only a few reads run at a time, so that the log's syncs never wait for them in the thread pool.
  */
@@ -16,17 +17,17 @@ import { readAround } from './unreadable.ts'
 
 /** Threads that reads may take, of the 4 in the thread pool. */
 const READS_MAX = 2
-/** A gap of up to this many bytes between two wanted records is read along: that costs less than a second read. */
+/** A gap of up to this many bytes between two wanted records is read too: that costs less than a second read. */
 const GAP_BYTES_MAX = 64 * 1024
 /** Size of one disk read, unless a single record is larger. */
 const SPAN_BYTES_MAX = 4 * 1024 * 1024
 /**
- * Files that stay open for reading. Opening a file again costs little beside a read, and some systems allow few
+ * Files that stay open for reading. Opening a file again costs little compared to a read, and some systems allow few
  * descriptors.
  */
 const OPEN_FILES_MAX = 8
 
-/** Called for an entry that is damaged at the place where it was read. */
+/** Called for an entry that is damaged at the location where it was read. */
 export type OnRotten = (index: LogIndex, place: RecordPlace, error: DamagedLogError) => void
 
 /** Records `from` (inclusive) to `to` (exclusive) of a placement, all in one segment, and the bytes around them. */
@@ -59,9 +60,9 @@ export class LogReader {
   }
 
   /**
-   * Reads the entries at these places, as views of the bytes that were read. Damaged entries are left out: `onRotten`
-   * is called for each of them, and may throw. Rejects with StorageFailedError when the disk fails in more than a few
-   * sectors.
+   * Reads the entries at these locations, as views of the bytes that were read. Damaged entries are left out:
+   * `onRotten` is called for each of them, and may throw. Rejects with StorageFailedError when the disk fails in more
+   * than a few sectors.
    */
   read(group: GroupId, placement: Placement, onRotten: OnRotten): Promise<Entry[]> {
     const read = this.#slots.run(async () => {
@@ -83,15 +84,16 @@ export class LogReader {
   }
 
   /**
-   * Resolves when every read that has begun by now has ended. Nobody uses the places that were given to those reads
-   * after that.
+   * Resolves when every read that has begun by now has ended. After that, the locations that those reads were given are
+   * no longer in use.
    */
   async passed(): Promise<void> {
     await Promise.all(this.#underWay)
   }
 
   /**
-   * Closes the file of a segment that is about to be removed. No read of that segment may be under way, or begin later.
+   * Closes the file of a segment that is about to be removed. No read of that segment may be in progress, or begin
+   * later.
    */
   async forget(sequence: number): Promise<void> {
     const segment = this.#open.get(sequence)
@@ -101,7 +103,7 @@ export class LogReader {
   }
 
   /**
-   * Waits for the reads under way: if a descriptor were closed too early, its number might already mean another file.
+   * Waits for the reads in progress: if a descriptor were closed too early, its number might already mean another file.
    */
   async close(): Promise<void> {
     await this.#slots.idle()

@@ -3,7 +3,7 @@ import type { Entry, HardState, LogIndex, NodeId, Term } from '../../../raft/ind
 import type { GroupState, PlainRecord } from './group-state.ts'
 import { RecordType } from './record.ts'
 
-/** Learns, in log order, where each entry of a synced batch lies. */
+/** Receives the location of each entry of a synced batch, in log order. */
 export interface PlacementSink {
   /** `offset`: of the record's header. */
   onPlaced(entry: Entry, segment: number, offset: number): void
@@ -16,14 +16,14 @@ export interface PendingAppend {
   /** A record that is written before the entries. */
   readonly head: PlainRecord | undefined
   readonly entries: readonly Entry[]
-  /** The entries are kept entries, so they are no part of the log. */
+  /** The entries are retained entries, so they are not part of the log. */
   readonly isKept: boolean
-  /** Term of the entry before the first one; 0 for kept entries. */
+  /** Term of the entry before the first one; 0 for retained entries. */
   readonly previousTerm: Term
   /**
    * The lowest segment that may hold records which this append makes void; undefined when there are none. The segment
-   * that takes the append must outlive the segments from `voidsFrom` on. Otherwise their void records would count
-   * again.
+   * that takes the append must outlive the segments from `voidsFrom` on. Otherwise their void records would be
+   * recovered as valid.
    */
   readonly voidsFrom: number | undefined
   resolve(): void

@@ -1,20 +1,20 @@
 /**
- * The record: an entry, or a fact about one group's log. It has a header of 48 bytes and a body.
+ * The record: an entry, or metadata of one group's log. It has a header of 48 bytes and a body.
  *
  *     0  u32 checksum of the header    16 u32 group id                       32 u64 term
  *     4  u32 checksum of the body      20 u32 previous term, low 32 bits     40 u64 index
  *     8  u32 body length               24 u64 group incarnation              48 body
  *     12 u8 type, u8 × 3 0
  *
- * The header has a checksum of its own, so that a damaged length is never taken for the end of the log (trap 23). The
- * header's checksum starts from the record's place (segment.ts) and covers the body's checksum, so both are tied to the
- * place. The body's checksum alone does not depend on the place. It is the same on every node, so that peers can
- * recognise a body by index and checksum. Every record names its group and group incarnation, so that a new group never
- * reads the records of an older one with the same id (trap 27).
+ * The header has a checksum of its own, so that a damaged length is never mistaken for the end of the log (trap 23).
+ * The header's checksum starts from the record's location (segment.ts) and covers the body's checksum, so both are tied
+ * to the location. The body's checksum alone does not depend on the location. It is the same on every node, so that
+ * peers can recognise a body by index and checksum. Every record names its group and group incarnation, so that a new
+ * group never reads the records of an older one with the same id (trap 27).
  *
  * `previous term` is the term of the entry before this one in the log. It is the consistency check of AppendEntries
- * (§5.3 of the paper), applied to records. Entries after a damaged place are joined to those before it only if they
- * meet.
+ * (§5.3 of the paper), applied to records. Entries after a damaged location are joined to those before it only if the
+ * terms match.
  *
  * This file does no I/O and does not know the order of records.
  */
@@ -25,28 +25,28 @@ import { readUint64, writeUint64 } from './uint64.ts'
 export const RECORD_HEADER_BYTES = 48
 
 /**
- * These numbers are on disk: never renumber. Entries keep their own numbers; kept entries have their own number plus
- * `KEPT`.
+ * These numbers are on disk: never renumber. Entries keep their own numbers; retained entries have their own number
+ * plus `KEPT`.
  */
 export const RecordType = {
   ...EntryType,
   /** `term` and `index` are the hard state's term and commit index; the body is its vote. */
   hardState: 16,
-  /** What must be known of a group before its next record: see group-state.ts. */
+  /** The state that recovery needs before a group's next record: see group-state.ts. */
   groupState: 17,
-  /** The log is empty and goes on after the entry (index, term). */
+  /** The log is empty and continues after the entry (index, term). */
   base: 18,
   /**
-   * A start reported damage in segment `term` at offset `index`, and went on. Later starts do not report it again. This
-   * record has no group.
+   * Recovery reported damage in segment `term` at offset `index`, and continued. Later starts do not report it again.
+   * This record has no group.
    */
   acceptedDamage: 19,
 } as const
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
 /**
- * Marks kept entries: entries at or below the log's base that messages still refer to. They are no part of the log any
- * more.
+ * Marks retained entries: entries at or below the log's base that messages still refer to. They are no longer part of
+ * the log.
  */
 const KEPT = 32
 const TWO_32 = 0x1_0000_0000
@@ -57,7 +57,7 @@ const otherTypes: ReadonlySet<number> = new Set(Object.values(RecordType).filter
 export interface RecordHeader {
   readonly group: GroupId
   readonly type: RecordType
-  /** The record is a kept entry, and `type` is the type of that entry. */
+  /** The record is a retained entry, and `type` is the type of that entry. */
   readonly isKept: boolean
   readonly term: number
   readonly index: number
@@ -76,7 +76,7 @@ export function termBits(term: number): number {
   return term % TWO_32
 }
 
-/** `seed`: of the record's place, see placeSeed. */
+/** `seed`: of the record's location, see placeSeed. */
 export function encodeRecordHeader(target: Buffer, at: number, header: RecordHeader, seed: number): void {
   target.writeUInt32LE(header.bodyChecksum, at + 4)
   target.writeUInt32LE(header.bodyBytes, at + 8)
@@ -89,7 +89,7 @@ export function encodeRecordHeader(target: Buffer, at: number, header: RecordHea
   target.writeUInt32LE(crc32(target.subarray(at + 4, at + RECORD_HEADER_BYTES), seed), at)
 }
 
-/** undefined: the header is damaged, or no record was ever written at this place. */
+/** undefined: the header is damaged, or no record was ever written at this location. */
 export function decodeRecordHeader(source: Buffer, at: number, seed: number): RecordHeader | undefined {
   if (at + RECORD_HEADER_BYTES > source.length) return undefined
   if (source.readUInt32LE(at) !== crc32(source.subarray(at + 4, at + RECORD_HEADER_BYTES), seed)) return undefined
@@ -108,7 +108,7 @@ export function decodeRecordHeader(source: Buffer, at: number, seed: number): Re
   }
 }
 
-/** The body of the record at `at`, as a view, if it is whole. */
+/** The body of the record at `at`, as a view, if it is intact. */
 export function verifiedBody(source: Buffer, at: number, header: RecordHeader): Buffer | undefined {
   const bodyAt = at + RECORD_HEADER_BYTES
   if (bodyAt + header.bodyBytes > source.length) return undefined

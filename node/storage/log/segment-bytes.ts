@@ -1,8 +1,8 @@
 /**
- * Counts the bytes of records in each segment. Every record that comes or goes changes the counts. So nobody has to
- * walk millions of entries in one turn to learn which segments are needed.
+ * Counts the bytes of records in each segment. The counts are updated incrementally, so finding the needed segments
+ * does not take a blocking scan of millions of entries.
  *
- * Invariant: a segment is listed exactly as long as a record lies in it.
+ * Invariant: a segment is listed exactly as long as a record is stored in it.
  */
 import { invariant } from '../../../raft/index.ts'
 import { RECORD_HEADER_BYTES } from './record.ts'
@@ -20,22 +20,22 @@ interface Segment {
 
 export class SegmentBytes {
   readonly #segments = new Map<number, Segment>()
-  /** The segment that was changed last. Records that follow each other mostly lie in one segment. */
+  /** The segment that was changed last. Records that follow each other are mostly stored in one segment. */
   #recent: Segment | undefined
 
-  /** A record with a body of this size lies in the segment. */
+  /** Counts a record with a body of this size. */
   add(sequence: number, bodyBytes: number): void {
     this.#add(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
-  /** That record does not lie in the segment any more. */
+  /** Removes such a record from the count. */
   take(sequence: number, bodyBytes: number): void {
     this.#take(sequence, RECORD_HEADER_BYTES + bodyBytes)
   }
 
   /**
-   * Adds the records of many rows, `to` exclusive. Rows next to each other mostly lie in one segment, so each run is
-   * added at once.
+   * Adds the records of many rows, `to` exclusive. Rows next to each other are mostly stored in one segment, so each
+   * run is added at once.
    */
   addRows(columns: RecordColumns, from: number, to: number): void {
     for (let row = from; row < to; ) {
@@ -83,7 +83,7 @@ export class SegmentBytes {
   }
 }
 
-/** The first row that lies in another segment. */
+/** The first row that is stored in another segment. */
 function endOfRun({ sequences }: RecordColumns, from: number, to: number): number {
   const sequence = sequences[from]
   let row = from + 1

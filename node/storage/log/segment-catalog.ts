@@ -2,13 +2,13 @@
  * Which segments the log consists of, and which of them may be removed.
  *
  * A segment may hold records that make records of older segments void: entries that replaced others, a restart of the
- * log, or a note that something was given up after damage. Such a segment *guards* the older ones. If it were removed
- * first, the next start would take the void records for valid ones. So it may go only when no segment is left between
- * the lowest one with such void records and itself. Records that the older segments had made void are gone by then,
- * because those segments were guards too.
+ * log, or a record of accepted damage. Such a segment *guards* the older ones. If it were removed first, the next start
+ * would mistake the void records for valid ones. So it may be removed only when no segment is left between the lowest
+ * one with such void records and itself. Records that the older segments had made void are gone by then, because those
+ * segments were guards too.
  *
- * In a log with damage, no segment may go before an older one, up to the segment in which a start has noted the damage.
- * Any of them may hold the proof that records before the damage still count.
+ * In a log with damage, no segment may be removed before an older one, up to the segment in which recovery has recorded
+ * the damage. Any of them may hold the proof that records before the damage are still valid.
  *
  * This file does no I/O.
  */
@@ -18,16 +18,19 @@ export interface SegmentInfo {
   /** Size of the file. */
   readonly bytes: number
   /**
-   * The segment may go only when all from this one up to itself are gone. If this is its own sequence, it may go at any
-   * time.
+   * The segment may be removed only when all from this one up to itself are gone. If this is its own sequence, it may
+   * be removed at any time.
    */
   guardsFrom: number
-  /** Mean size of a needed message in the kept entries, if a compaction has learned it (node/storage/reclaim-estimate.ts). */
+  /**
+   * Mean size of a needed message in the retained entries, if a compaction has measured it
+   * (node/storage/reclaim-estimate.ts).
+   */
   messageBytes?: number | undefined
 }
 
 export class SegmentCatalog {
-  /** In rising order. */
+  /** In ascending order. */
   readonly #segments = new Map<number, SegmentInfo>()
   #suspectUpTo = 0
 
@@ -45,13 +48,13 @@ export class SegmentCatalog {
     this.#segments.set(sequence, { sequence, bytes, guardsFrom: sequence })
   }
 
-  /** The segment has taken records that make records void in segments from `voidsFrom` on. */
+  /** Records that the segment has records which void records in segments from `voidsFrom` on. */
   guard(sequence: number, voidsFrom: number): void {
     const segment = this.#segments.get(sequence)
     if (segment !== undefined) segment.guardsFrom = Math.min(segment.guardsFrom, voidsFrom)
   }
 
-  /** Segment `sequence` is damaged or missing. Segment `until` holds the note of that damage. */
+  /** Segment `sequence` is damaged or missing. Segment `until` holds the record of that damage. */
   distrust(sequence: number, until: number): void {
     this.#suspectUpTo = Math.max(this.#suspectUpTo, sequence)
     for (const segment of this.#segments.values()) {
@@ -61,18 +64,18 @@ export class SegmentCatalog {
 
   /**
    * Whether there is damage in this segment or after it. Such a segment should be rewritten, so that the segments that
-   * guard it can go.
+   * guard it can be removed.
    */
   isSuspect(sequence: number): boolean {
     return sequence <= this.#suspectUpTo
   }
 
-  /** The segments before `sequence`, rising. */
+  /** The segments before `sequence`, ascending. */
   before(sequence: number): SegmentInfo[] {
     return [...this.#segments.values()].filter((segment) => segment.sequence < sequence)
   }
 
-  /** The candidates that may be removed now, in one step, rising. */
+  /** The candidates that may be removed now, in one step, ascending. */
   removable(candidates: ReadonlySet<number>): number[] {
     const found: number[] = []
     /** The newest segment so far that stays. */

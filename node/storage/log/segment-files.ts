@@ -1,8 +1,8 @@
 /**
- * The segment files of one log, as a start uses them: it reads them whole, overwrites places in them, and removes them.
- * While the log is in use, the writer and the reader hold files of their own.
+ * The segment files of one log, as recovery uses them: it reads them completely, overwrites ranges in them, and removes
+ * them. While the log is in use, the writer and the reader hold files of their own.
  *
- * This file does not judge the bytes that it reads.
+ * This file does not validate the bytes that it reads.
  */
 import { join } from 'node:path'
 import { DamagedLogError } from '../errors.ts'
@@ -42,16 +42,16 @@ export class SegmentFiles {
     this.#identity = identity
   }
 
-  /** The sequences of the files that exist, rising. */
+  /** The sequences of the files that exist, ascending. */
   async list(): Promise<number[]> {
     const names = await this.#files.list(this.#directory)
     return names.flatMap((name) => segmentSequence(name) ?? [])
   }
 
   /**
-   * undefined: the sector cannot be read, or holds no whole header, or holds the header of another segment. Throws
-   * DamagedLogError for the header of another node or of an unknown format, because this node must not go on with such
-   * a file.
+   * undefined: the sector cannot be read, or holds no intact header, or holds the header of another segment. Throws
+   * DamagedLogError for the header of another node or of an unknown format, because this node must not continue with
+   * such a file.
    */
   async readHeader(sequence: number): Promise<SegmentHeader | undefined> {
     const sector = Buffer.alloc(SEGMENT_HEADER_BYTES)
@@ -67,7 +67,7 @@ export class SegmentFiles {
     return header.sequence === sequence ? header : undefined
   }
 
-  /** The whole segment. Places that cannot be read look damaged. The bytes are valid until the next read. */
+  /** The whole segment. Ranges that cannot be read look damaged. The bytes are valid until the next read. */
   async read(sequence: number): Promise<Segment> {
     return this.#withFile(sequence, async (file) => {
       const size = await file.size()

@@ -1,12 +1,12 @@
 /**
- * Gets the next segment ready while the present one is in use. Its file is filled with synced zeros, because
+ * Preallocates the next segment while the current one is in use. Its file is filled with synced zeros, because
  * overwriting existing blocks costs about half of what growing a file costs (docs/internals/adr/0001). The file after
  * it is created too. If there is a spare, the zeros go into the spare, which then takes the name of the empty file that
  * was made before.
  *
  * Recovery relies on two rules. First, a segment's successor exists, and its directory entry is synced, before the
- * segment takes its first batch (trap 25). So a start notices when the last file is lost. Second, files are created one
- * after the other, each synced before the next is made. So a crash never leaves a gap in their numbers.
+ * segment takes its first batch (trap 25). So recovery detects when the last file is lost. Second, files are created
+ * one after the other, each synced before the next is made. So a crash never leaves a gap in their numbers.
  *
  * This file writes only zeros. The header of a segment is written by the writer.
  */
@@ -47,7 +47,9 @@ export class SegmentPreparation {
     this.ready.catch(() => {})
   }
 
-  /** Lets the filling go on up to `bytes`. So it keeps pace with the log and does not compete with it all at once. */
+  /**
+   * Lets the filling continue up to `bytes`. So it keeps pace with the log and does not compete with it all at once.
+   */
   allow(bytes: number): void {
     this.#allowed = Math.max(this.#allowed, bytes)
     this.#wake?.()

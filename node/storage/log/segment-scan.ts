@@ -1,11 +1,11 @@
 /**
- * Walks over the batches of one segment that was read whole, and over the damaged places between them.
+ * Walks over the batches of one segment that was read completely, and over the damaged ranges between them.
  *
- * A batch with a whole header says where the next one begins, even if some of its records are bad. After a bad header
- * the walk goes on at the next whole one. Batches begin at sectors, and their checksums depend on segment, offset and
- * node. So neither old bytes nor the content of a message can be mistaken for a batch.
+ * A batch with an intact header shows where the next one begins, even if some of its records are bad. After a bad
+ * header the walk continues at the next intact one. Batches begin at sectors, and their checksums depend on segment,
+ * offset and node. So neither old bytes nor the content of a message can be mistaken for a batch.
  *
- * This file does no I/O, and only reports. recovery.ts decides what to do.
+ * This file does no I/O, and only reports its findings. recovery.ts decides what to do.
  */
 import { BATCH_HEADER_BYTES, type BatchHeader, decodeBatchHeader, decodeRecords, type PlacedRecord } from './batch.ts'
 import { alignToSector, SECTOR_BYTES, SEGMENT_HEADER_BYTES } from './segment.ts'
@@ -27,7 +27,7 @@ export interface FoundBatch {
 /** Zeros to compare with. Most of a segment that was just begun is zeros, and the comparison of long pieces is fast. */
 const zeros = Buffer.alloc(64 * 1024)
 
-/** Every batch with a whole header, in order, from the segment's header on. */
+/** Every batch with an intact header, in order, from the segment's header on. */
 export function* walkBatches(segment: Buffer, seed: number): Generator<FoundBatch, void> {
   const contentEnd = endOfContent(segment, SEGMENT_HEADER_BYTES)
   let at = SEGMENT_HEADER_BYTES
@@ -44,7 +44,7 @@ export function* walkBatches(segment: Buffer, seed: number): Generator<FoundBatc
   }
 }
 
-/** Where the first whole batch header with a number above `number` begins, from `from` on and before `to`. */
+/** Where the first intact batch header with a number above `number` begins, from `from` on and before `to`. */
 function findBatchHeader(segment: Buffer, from: number, to: number, seed: number, number: number): number | undefined {
   for (let at = from; at < to; at += SECTOR_BYTES) {
     const header = decodeBatchHeader(segment, at, seed)

@@ -1,20 +1,21 @@
 /**
- * Files of removed segments that are to become segments again. Overwriting the blocks of an existing file costs less
- * than getting new blocks. And deleting a file of tens of megabytes costs as much once more, because many file systems
- * pass that on to the disk.
+ * Spares: files of removed segments that are recycled as new segments. Overwriting the blocks of an existing file costs
+ * less than getting new blocks. And deleting a file of tens of megabytes costs as much once more, because many file
+ * systems pass that on to the disk.
  *
  * A spare is full of old records. Zeros replace them durably while the file has a spare's name; only then is it renamed
  * to a segment's name (segment-preparation.ts). So a file with a segment's name never holds anything but zeros and the
- * records that were written for that segment. A start therefore need not judge spares: it removes those that it finds.
+ * records that were written for that segment. Recovery therefore need not validate spares: it removes those that it
+ * finds.
  *
- * A file becomes a spare only after the manifest says that its segment was removed, and only if it has the size of new
+ * A file becomes a spare only after the manifest lists its segment as removed, and only if it has the size of new
  * segments.
  */
 import { join } from 'node:path'
 import type { Files } from '../files/files.ts'
 import { segmentName, spareName } from './segment.ts'
 
-/** While segments come and go in turn, more spares than this are hardly ever needed. */
+/** With segments added and removed at the same rate, more spares than this are rarely needed. */
 export const SPARES_MAX = 2
 
 export interface SparesOptions {
@@ -34,8 +35,8 @@ export class SegmentSpares {
   }
 
   /**
-   * Takes segments that nobody uses any more, and that the manifest lists as removed. Deletes their files, or makes
-   * spares of them, `max` at most.
+   * Retires unused segments that the manifest lists as removed. Deletes their files, or makes spares of them, `max` at
+   * most.
    */
   async retire(segments: readonly { readonly sequence: number; readonly bytes: number }[], max: number): Promise<void> {
     const { files, directory, segmentBytes } = this.#options

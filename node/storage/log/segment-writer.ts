@@ -2,12 +2,12 @@
  * The end of the log: finds the place of each batch and writes the batch there, durably.
  *
  * A batch begins at a sector of 512 bytes. On a disk with sectors of 4 KiB a write may therefore rewrite synced bytes,
- * with the same content. This relies on a disk that leaves old or new bytes in a sector when the power goes, not an
+ * with the same content. This relies on a disk that leaves old or new bytes in a sector after a power loss, not an
  * unreadable sector (trap 54).
  *
  * There is one write at a time, and its promise resolves when the batch is synced. A new segment's header goes to disk
  * in one write with the segment's first batch. After a failed write this object must not be used any more (trap 21);
- * wal.ts sees to that.
+ * wal.ts ensures that.
  */
 import { invariant } from '../../../raft/index.ts'
 import type { File, Files } from '../files/files.ts'
@@ -89,8 +89,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Finds the place for a batch of this size. Moves on to the next segment when the batch does not fit into this one.
-   * `openingBytes`: by how much a segment's first batch is larger.
+   * Finds the location for a batch of this size. Moves on to the next segment when the batch does not fit into this
+   * one. `openingBytes`: by how much a segment's first batch is larger.
    */
   async place(batchBytes: number, openingBytes: number): Promise<Place> {
     const fits = () => {
@@ -106,7 +106,7 @@ export class SegmentWriter {
     return this.#end.offset === SEGMENT_HEADER_BYTES
   }
 
-  /** Writes the batch at the place that `place` gave for it. */
+  /** Writes the batch at the location that `place` gave for it. */
   async write(buffers: readonly Uint8Array[], batchBytes: number): Promise<void> {
     const { sequence, offset, segmentBytes, lastBatch, highest } = this.#end
     const header = this.#unwrittenHeader

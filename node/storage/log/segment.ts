@@ -5,8 +5,8 @@
  *     512    batch | padding to the next sector | batch | … | zeros, written ahead of use, up to `segmentBytes`
  *
  * Each batch starts at a sector of its own, so that no write touches a sector with synced bytes. So a torn sector holds
- * only unsynced ones. The header goes to disk in one write with the first batch. It tells where the log ended in the
- * segment before, and so proves that the segment before is synced as a whole.
+ * only unsynced ones. The header goes to disk in one write with the first batch. It records where the log ended in the
+ * segment before, and so proves that the segment before is completely synced.
  *
  * This file does no I/O.
  */
@@ -15,7 +15,7 @@ import type { Incarnation, NodeId } from '../../../raft/index.ts'
 import { invariant } from '../../../raft/index.ts'
 import { readUint64, writeUint64 } from './uint64.ts'
 
-/** Size of what a disk writes whole or not at all: the smallest sector in use. */
+/** Size of a disk's atomic write: the smallest sector in use. */
 export const SECTOR_BYTES = 512
 export const SEGMENT_HEADER_BYTES = SECTOR_BYTES
 const VERSION = 2
@@ -65,13 +65,14 @@ export function alignToSector(offset: number): number {
 
 /**
  * Start value for the checksums of a segment. Bytes that were written for another segment, node or incarnation fail
- * every check here, wherever they come from: a recycled file, a copy, or a sector that the disk put in the wrong place.
+ * every check here, wherever they come from: a recycled file, a copy, or a sector that the disk put at the wrong
+ * address.
  */
 export function segmentSeed(identity: LogIdentity, sequence: number): number {
   return crc32(`${sequence}\0${identity.nodeId}\0${identity.incarnation}`)
 }
 
-/** Start value for one place in the segment. Bytes that were written at another offset fail too. */
+/** Start value for one location in the segment. Bytes that were written at another offset fail too. */
 export function placeSeed(seed: number, offset: number): number {
   return (seed ^ offset) >>> 0
 }
@@ -98,7 +99,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes
 }
 
-/** undefined: the header is not whole. 'unknownVersion': it is whole, but this program does not know its format. */
+/** undefined: the header is not whole. 'unknownVersion': it is intact, but this release does not support its format. */
 export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | 'unknownVersion' | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined
   const sector = bytes.subarray(0, SEGMENT_HEADER_BYTES)

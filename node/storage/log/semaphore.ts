@@ -1,4 +1,4 @@
-/** Lets a limited number of tasks run at a time. The others wait in the order in which they came. */
+/** Lets a limited number of tasks run at a time. The others wait in FIFO order. */
 export class Slots {
   readonly #count: number
   #free: number

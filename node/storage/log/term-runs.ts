@@ -1,7 +1,7 @@
 /**
  * The terms of a log, stored as runs: a log of millions of entries has only as many runs as it had leaders.
  *
- * Invariant: both indexes and terms rise from run to run, because a log's terms never fall (paper §5.3).
+ * Invariant: both indexes and terms increase from run to run, because a log's terms never decrease (paper §5.3).
  */
 import type { LogIndex, Term } from '../../../raft/index.ts'
 

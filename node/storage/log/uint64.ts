@@ -1,5 +1,5 @@
 /**
- * Whole numbers in 8 little-endian bytes. BigInt would allocate for every field of every record, and no counter of ours
+ * Integers in 8 little-endian bytes. BigInt would allocate for every field of every record, and no counter of ours
  * passes 2^53.
  */
 const TWO_32 = 0x1_0000_0000

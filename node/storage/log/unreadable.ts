@@ -1,8 +1,8 @@
 /**
- * Reads files around places that the disk cannot read any more. Such places, like a rotten sector, fail with EIO.
+ * Reads files that have unreadable ranges, such as bad sectors, which fail with EIO.
  *
- * An unreadable place is filled with bytes that no record and no unused place holds. So whoever checks the bytes finds
- * the place damaged, and nobody takes it for a place that was never written (trap 30).
+ * An unreadable range is filled with bytes that occur in no record and no unused space. So validation finds the range
+ * damaged, and never mistakes it for space that was never written (trap 30).
  *
  * All other errors are passed on, and so is EIO when the disk fails in many places.
  */
@@ -12,13 +12,13 @@ const CHUNK_BYTES = 256 * 1024
 /** A page of the operating system: the smallest piece that fails by itself. */
 const PIECE_BYTES = 4096
 /**
- * Pieces of one file that may fail. A disk may try for seconds before it gives one up, and a disk that fails in more
- * places is broken.
+ * Pieces of one file that may fail. A disk may retry for seconds before it reports an error, and a disk that fails in
+ * more places is broken.
  */
 const FAILED_PIECES_MAX = 64
 const FILLER = 0xff
 
-/** Whether the system could not read this place from the medium. It may still read the places beside it. */
+/** Whether the system could not read this range from the medium. It may still read the adjacent ranges. */
 function isUnreadable(error: unknown): boolean {
   return (error as { readonly code?: unknown } | undefined)?.code === 'EIO'
 }

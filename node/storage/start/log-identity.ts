@@ -1,7 +1,4 @@
-/**
- * Finds out whose log the segments in a folder are, from their headers alone. A start needs this when it finds the log
- * but not the store.
- */
+/** Reads the node identity from the segment headers. Recovery needs this when the log exists but the store is lost. */
 import { join } from 'node:path'
 import type { Files } from '../files/files.ts'
 import { decodeSegmentHeader, type LogIdentity, SEGMENT_HEADER_BYTES, segmentSequence } from '../log/segment.ts'
@@ -11,7 +8,7 @@ export async function segmentNames(files: Files, logDirectory: string): Promise<
   return (await files.list(logDirectory)).filter((name) => segmentSequence(name) !== undefined)
 }
 
-/** undefined: no header is whole, or the headers disagree. */
+/** undefined: no header is intact, or the headers disagree. */
 export async function readLogIdentity(files: Files, logDirectory: string): Promise<LogIdentity | undefined> {
   let found: LogIdentity | undefined
   for (const name of await segmentNames(files, logDirectory)) {

@@ -18,7 +18,7 @@ import { endOfRemoved, isRemoved, lastRemoved, type RemovedSegments } from '../s
 /** The most files that exist after the segment in use: that of the next segment, and one more. */
 const FILES_AHEAD = 2
 
-/** A place in the log. */
+/** A location in the log. */
 export interface Place {
   readonly sequence: number
   readonly offset: number
@@ -33,7 +33,7 @@ export interface Rest extends Place {
   readonly bytes: number
 }
 
-/** Bytes that are to be written once more at their own place. */
+/** Bytes that are to be written once more at their own location. */
 export interface Again extends Place {
   readonly data: Buffer
 }
@@ -63,10 +63,10 @@ export class LogScan {
   readonly #segments: SegmentFiles
   readonly #options: ScanOptions
   readonly #damages: PlacedDamage[] = []
-  /** Damage that an earlier start has reported: `sequence:offset`, and the segment that holds the note. */
+  /** Damage that an earlier start has reported: `sequence:offset`, and the segment that holds its record. */
   readonly #accepted = new Map<string, number>()
   readonly #headers = new Map<number, SegmentHeader>()
-  /** Segments whose files exist and were not removed on purpose, rising. */
+  /** Segments whose files exist and were not removed on purpose, ascending. */
   #present: number[] = []
   /** The last segment that was in use, whether or not its file exists. */
   #used = 0
@@ -124,7 +124,7 @@ export class LogScan {
     return this.#accepted.get(`${sequence}:${offset}`)
   }
 
-  /** Notes that something synced is bad or gone. `hole`: records may be missing there. */
+  /** Records that synced data is corrupt or missing. `hole`: records may be missing there. */
   #damage(sequence: number, offset: number, what: string, hole = true): void {
     this.#damages.push({ sequence, offset, what })
     if (hole) this.#hole('damaged')
@@ -180,7 +180,8 @@ export class LogScan {
   }
 
   /**
-   * Judges the missing files from `from` up to `to`, which exists. So no range of removed segments goes beyond `to`.
+   * Classifies the missing files from `from` up to `to`, which exists. So no range of removed segments goes beyond
+   * `to`.
    */
   #passMissing(from: number, to: number): void {
     let sequence = from
@@ -208,14 +209,16 @@ export class LogScan {
     this.#expected = header?.firstBatch ?? this.#expected
     if (sequence === this.#used) this.#scanLast(segment, header)
     else this.#scanFinished(segment, header)
-    // Without these headers nothing tells how much this segment held.
+    // Without these headers the segment's original length is unknown.
     if (header === undefined && !this.#headers.has(sequence + 1)) this.#hole('damaged')
     if (header !== undefined && bytes.length < header.segmentBytes) {
       this.#damage(sequence, bytes.length, `the segment has lost its end: it had ${header.segmentBytes} bytes`)
     }
   }
 
-  /** All of this segment was synced before the next one was used. The next one's header tells where this one ended. */
+  /**
+   * All of this segment was synced before the next one was used. The next one's header records where this one ended.
+   */
   #scanFinished({ sequence, bytes, seed }: Segment, header: SegmentHeader | undefined): void {
     const next = this.#headers.get(sequence + 1)
     const view = next === undefined ? bytes : bytes.subarray(0, next.previousEnd)
@@ -230,7 +233,7 @@ export class LogScan {
     if (!(isAllThere && isLastThere) && !isCut) this.#damage(sequence, end, this.#badBatch)
   }
 
-  /** The last batch of the log may be torn, or whole only in the page cache. */
+  /** The last batch of the log may be torn, or intact only in the page cache. */
   #scanLast(segment: Segment, header: SegmentHeader | undefined): void {
     const { sequence, bytes, seed } = segment
     let last: FoundBatch | undefined
@@ -265,7 +268,7 @@ export class LogScan {
     this.again = { sequence, offset, data }
   }
 
-  /** Judges a segment that was only prepared, or whose first batch was under way. */
+  /** Checks a segment that was only prepared, or whose first batch was in progress. */
   async #judgeUnused(sequence: number): Promise<void> {
     this.#judgeRest(await this.#segments.read(sequence), 0)
   }

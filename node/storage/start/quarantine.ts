@@ -1,6 +1,6 @@
 /**
- * Moves parts of a data directory out of the way, into a folder of its own beside them. Nothing is deleted: parts that
- * are of no use to the node may be of use to people.
+ * Moves unusable parts of a data directory into a `lost-…` folder. Nothing is deleted, since an operator may still
+ * recover data from them.
  */
 import { join } from 'node:path'
 import { ensureDirectory } from '../files/directories.ts'

@@ -1,5 +1,5 @@
 /**
- * Finds out whether a recovered log and a checkpoint belong together, and what to do if they do not.
+ * Checks whether a recovered log and a checkpoint are consistent, and determines how to reconcile them if not.
  *
  * Normally the log begins before the checkpoint's mark or right after it, and reaches the mark, since no checkpoint is
  * made ahead of the synced log (trap 26). An installed checkpoint may be ahead of the log, if a crash came between the
@@ -12,14 +12,14 @@ import type { LogIndex, RecoveredLog, SnapshotMark, Term } from '../../../raft/i
 import type { CheckpointOrigin } from '../store/checkpoints.ts'
 
 export interface Misfit {
-  /** The log must go on after this entry. */
+  /** The log must continue after this entry. */
   readonly base: { readonly index: LogIndex; readonly term: Term }
-  /** Synced entries of the log are lost by that. */
+  /** Whether the reset loses synced entries. */
   readonly forgets: boolean
   readonly what: string
 }
 
-/** undefined: log and checkpoint fit. */
+/** undefined: log and checkpoint are consistent. */
 export function findMisfit(
   log: RecoveredLog,
   checkpoint: { readonly mark: SnapshotMark; readonly origin: CheckpointOrigin } | undefined,

@@ -1,10 +1,10 @@
 /**
- * What a starting node found wrong in its log. open-storage.ts uses this report to decide what to do, the node writes
- * it to its own log, and people read it.
+ * The damage that recovery found in the log. open-storage.ts decides from this report what to do, and the node logs it
+ * for operators.
  */
 import type { Entry } from '../../../raft/index.ts'
 
-/** Bytes that were cut off, because nobody can tell whether they had been synced. */
+/** Bytes that were truncated. Whether they had been synced is unknown. */
 export interface Leftover {
   readonly file: string
   readonly offset: number
@@ -21,7 +21,7 @@ export interface LogDamage {
 
 export interface RecoveryReport {
   readonly torn?: Leftover
-  /** Damage that no earlier start has reported; all damage if something may be lost. At most `damagesMax` places. */
+  /** Damage that no earlier start has reported; all damage if something may be lost. At most `damagesMax` locations. */
   readonly damages: readonly LogDamage[]
   /** Entries above the checkpoint, or a hard state, may be lost. */
   readonly forgets: boolean

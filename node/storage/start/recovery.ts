@@ -1,25 +1,25 @@
 /**
- * Decides what a start does with the segments that it finds. It must not simply cut the log at the first bad record,
+ * Recovers the log from its segments at startup. Recovery must not simply truncate the log at the first bad record,
  * since a single flipped bit could then lose acknowledged messages (trap 22).
  *
- * Only one batch is ever under way. So a crash can leave exactly one thing unfinished: the batch after the last synced
- * one. The rules:
+ * Only one batch is ever in progress. So a crash can leave exactly one thing unfinished: the batch after the last
+ * synced one. The rules:
  *
- * - A bad batch is damage if something after it proves that it had been synced: a whole batch header, a later segment,
- *   or a file that is created only later. These are damage too: a missing file that was not removed on purpose, a
- *   segment that is shorter than its header says, and a bad header of a segment that was in use. Whole records are
- *   still used. Each has the term of the entry before it, which shows whether it fits the entries that are there
- *   (group-history.ts). So a gap above the checkpoint ends the log.
- * - A bad batch without such proof may be torn or damaged, and nobody can tell which. It is overwritten with zeros, and
- *   these are synced, so that it never comes back. The log ends before it.
+ * - A bad batch is damage if something after it proves that it had been synced: an intact batch header, a later
+ *   segment, or a file that is created only later. These are damage too: a missing file that was not removed on
+ *   purpose, a segment that is shorter than its header says, and a bad header of a segment that was in use. Intact
+ *   records are still used. Each has the term of the entry before it, which shows whether it fits the entries that are
+ *   there (group-history.ts). So a gap above the checkpoint ends the log.
+ * - A bad batch without such proof may be torn or damaged, and the two cannot be distinguished. It is overwritten with
+ *   zeros, and these are synced, so that it never comes back. The log ends before it.
  * - A tail of zeros is the end of the log.
- * - The last whole batch may be whole only in the page cache, because the process may have died during the write. So
- *   the same bytes are written to the same place once more, and are synced before anybody relies on them.
+ * - The last intact batch may be intact only in the page cache, because the process may have died during the write. So
+ *   the same bytes are written to the same location once more, and are synced before they are used.
  * - A header of another node, or of an unknown format, ends the start with DamagedLogError.
  *
- * The caller learns of damage and of torn batches before anything on disk is changed, and may refuse to go on. If the
- * start goes on, it writes a note into the log: where each group stands, and which damage was accepted. So later starts
- * come to the same result, and do not report the damage again.
+ * The caller is notified of damage and of torn batches before anything on disk is changed, and may refuse to continue.
+ * If the start continues, it records in the log the state of each group and the accepted damage. So later starts come
+ * to the same result, and do not report the damage again.
  *
  * One case stays hidden: the last batch was synced, and then turned into zeros, header included, before a marker
  * followed. It looks like a batch that was never written.
@@ -50,7 +50,7 @@ export interface Recovery {
   readonly groups: Map<string, GroupHistory>
   readonly catalog: SegmentCatalog
   readonly report: RecoveryReport
-  /** Damage to be noted in the log, together with where the groups stand; undefined when there is nothing to note. */
+  /** Damage to be recorded in the log, together with the groups' states; undefined when there is nothing to record. */
   readonly accepted: readonly PlacedDamage[] | undefined
 }
 
@@ -79,7 +79,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   return { end: scan.end, groups, catalog, report, accepted: isTold ? undefined : accepted }
 }
 
-/** Whether all that was promised is there, as far as the records show. */
+/** Whether all synced data is present, as far as the records show. */
 function finishGroups(scan: LogScan): boolean {
   let isComplete = !scan.isGroupLost
   for (const history of scan.groups.values()) {
@@ -98,7 +98,9 @@ function newestMembership(groups: Map<string, GroupHistory>, { checkpoint }: Sca
   return own?.newestMembership ?? histories.find((history) => history.newestMembership)?.newestMembership
 }
 
-/** Repairs the files. Apart from the notes that the log gets afterwards, only this part of a start changes the disk. */
+/**
+ * Repairs the files. Apart from the records that are appended afterwards, only this part of a start changes the disk.
+ */
 async function mend(scan: LogScan, segments: SegmentFiles): Promise<void> {
   const { again, rests, leftovers, absent } = scan
   if (again !== undefined) await segments.write(again.sequence, again.data, again.offset)

@@ -1,4 +1,4 @@
-/** Finds out whether other voters hold what this node may have forgotten. */
+/** Determines whether other voters hold the data that this node may have lost. */
 import { decodeMembership, type Entry, type Member } from '../../../raft/index.ts'
 
 /** The newest of these membership entries, which come from log and checkpoint; undefined when there is none. */

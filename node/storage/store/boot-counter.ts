@@ -1,11 +1,11 @@
 /**
  * The highest boot id that this data directory has used, in a file of its own beside log and store. Boot ids and the
- * numbers of doubts must always rise: the cluster takes a lower number for a message from before a restart, and drops
- * it. This file keeps them rising when the store is lost and the wall clock was set back.
+ * numbers of doubts must always increase: the cluster drops a message with a lower number as stale. This file keeps
+ * them increasing when the store is lost and the wall clock was set back.
  *
  *     boot    u32 checksum of the rest | 8 bytes `meshmqBT` | u64 boot id
  *
- * The file is replaced by renaming, so that a crash leaves the old one or the new one. If it is gone or rotten, the
+ * The file is replaced by renaming, so that a crash leaves the old one or the new one. If it is gone or corrupt, the
  * store and the clock remain.
  */
 import { join } from 'node:path'
@@ -40,7 +40,7 @@ export function readBoot(files: Files, dataDir: string): Promise<number> {
 /** Resolves when the boot id is durable. Only then may it be used. Rejects with StorageFailedError. */
 export function writeBoot(files: Files, dataDir: string, bootId: number): Promise<void> {
   return guarded(dataDir, async () => {
-    // A new file that a crash left behind may be torn. It was never in force.
+    // A new file that a crash left behind may be torn. It was never current.
     if ((await files.list(dataDir)).includes(NEW_NAME)) await files.remove(join(dataDir, NEW_NAME))
     const file = await files.open(join(dataDir, NEW_NAME), { create: true })
     try {

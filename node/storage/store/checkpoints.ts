@@ -1,9 +1,9 @@
 /**
- * The checkpoints of a node's machine. One of them is in force. The next is written beside it, chunk by chunk, and
- * takes its place in one synced change of the store, which also deletes the old chunks. So at every moment either the
- * old one or the new one is there, whole.
+ * Stores the checkpoints (snapshots) of a node's machine. One of them is current. The next is written beside it, chunk
+ * by chunk, and replaces it in one synced change of the store, which also deletes the old chunks. So at every moment
+ * either the old one or the new one is complete on disk.
  *
- *     checkpoint                          the record of the one in force
+ *     checkpoint                          the record of the current one
  *     chunk/<generation>/<number>         the chunks; a generation is one attempt to write a checkpoint; none has chunks of two
  *
  * A checkpoint that is being sent to a peer is pinned: it outlives its successor until it is released (trap 28).
@@ -44,8 +44,8 @@ export interface CheckpointWriter {
    */
   put(chunk: Uint8Array): Promise<void>
   /**
-   * Puts the checkpoint in force. If one at the same index or a newer one is in force already, this one is abandoned
-   * instead. A damaged one is replaced at its own index too. Resolves with the checkpoint that is in force then,
+   * Makes the checkpoint current. If one at the same index or a newer one is current already, this one is abandoned
+   * instead. A damaged one is replaced at its own index too. Resolves with the checkpoint that is current then,
    * durably.
    */
   commit(): Promise<CheckpointInfo>
@@ -77,7 +77,7 @@ export class Checkpoints {
   #damaged = false
   /** Checkpoints that have a successor but are still pinned, by the index of their mark. */
   readonly #pinned = new Map<LogIndex, Held>()
-  /** Keys of a damaged checkpoint. They are deleted when another one takes its place. */
+  /** Keys of a damaged checkpoint. They are deleted when another one replaces it. */
   #remains: readonly string[] = []
   #generation = 0
   #writtenBytes = 0
@@ -88,7 +88,7 @@ export class Checkpoints {
   }
 
   /**
-   * Reads the checkpoint in force and checks every chunk of it, then deletes what unfinished writers left. Without a
+   * Reads the current checkpoint and checks every chunk of it, then deletes what unfinished writers left. Without a
    * clock there are no pauses.
    */
   static async open(store: Store, clock?: PaceClock): Promise<Checkpoints> {
@@ -101,7 +101,7 @@ export class Checkpoints {
     return this.#current?.info
   }
 
-  /** Whether the checkpoint cannot be read, or could not at the start. This ends when another one takes its place. */
+  /** Whether the checkpoint cannot be read, or could not at the start. This ends when another one replaces it. */
   get damaged(): boolean {
     return this.#damaged
   }
@@ -155,7 +155,7 @@ export class Checkpoints {
     try {
       const chunk = await this.#store.get(chunkKey(held.generation, n))
       if (chunk !== undefined) return chunk
-      // Another checkpoint may have taken its place during the read.
+      // Another checkpoint may have replaced it during the read.
       if (this.#find(index) !== held) return undefined
     } catch (error) {
       if (!(error instanceof DamagedValueError)) throw error
@@ -200,9 +200,7 @@ export class Checkpoints {
     if (leftovers.length > 0) await this.#store.write({ deletes: leftovers })
   }
 
-  /**
-   * Reads all chunks. Each has its own checksum; the record says how many there are, and how long they are together.
-   */
+  /** Reads all chunks. Each has its own checksum; the record has their number and total length. */
   async #check({ info, generation }: Held): Promise<void> {
     let bytes = 0
     for (let n = 0; n < info.chunks; n++) {
@@ -214,8 +212,8 @@ export class Checkpoints {
   }
 
   /**
-   * Changes the memory at once, so that nobody begins to read chunks that are about to go. Until the store has changed
-   * too, readers of the new checkpoint read its chunks, which are durable already.
+   * Switches in memory at once, so that no read starts on chunks that are about to be deleted. Until the store has
+   * changed too, readers of the new checkpoint read its chunks, which are durable already.
    */
   async #switch(next: Held): Promise<void> {
     const former = this.#current
@@ -223,7 +221,7 @@ export class Checkpoints {
     this.#current = next
     this.#damaged = false
     this.#remains = []
-    // At the same index only a damaged checkpoint is replaced. A reader that has pinned it goes on reading in the new
+    // At the same index only a damaged checkpoint is replaced. A reader that has pinned it continues reading in the new
     // one.
     const isPinned = former !== undefined && former.pins > 0 && former.info.mark.index < next.info.mark.index
     if (isPinned) this.#pinned.set(former.info.mark.index, former)

@@ -1,9 +1,9 @@
 /**
- * The durable mark that this node may have forgotten something that it had promised: entries, a vote, a term. It is set
- * before the damaged part of the log is cut, so that no crash in between makes the node look whole. It is deleted once
- * the cluster has found out that nothing depends on what was forgotten.
+ * The durable mark that this node is in doubt: it may have lost entries, a vote or a term that it had synced. The mark
+ * is set before the damaged part of the log is truncated, so that a crash in between cannot hide the loss. It is
+ * deleted once the cluster has established that nothing depends on the lost data.
  *
- * What follows from a doubt is decided in raft/, and when one arises in open-storage.ts.
+ * raft/ decides the consequences of a doubt, and open-storage.ts when one is raised.
  */
 import { DamagedValueError, type Store } from './store.ts'
 import { readRecord, recordPut } from './store-record.ts'
@@ -17,7 +17,7 @@ export interface DoubtMark {
    * number of its own. Above 0.
    */
   readonly number: number
-  /** Why there is a doubt, for people. */
+  /** The cause of the doubt, for operators. */
   readonly reason: string
   /** Wall clock, milliseconds. */
   readonly at: number
@@ -49,15 +49,15 @@ export class Doubts {
   }
 
   /**
-   * Resolves when the mark and `alongside` are durable. The new doubt replaces an older one: whoever clears the older
-   * one does not know what is forgotten now.
+   * Resolves when the mark and `alongside` are durable. The new doubt replaces an older one: clearing the older one
+   * must not clear the new loss.
    */
   async raise(mark: DoubtMark, alongside: readonly (readonly [string, Uint8Array])[] = []): Promise<void> {
     this.#mark = mark
     await this.#store.write({ puts: [...alongside, recordPut(KEY, FORMAT, mark)] })
   }
 
-  /** Has no effect when another doubt, or none, is in force. */
+  /** Has no effect when another doubt, or none, is current. */
   async clear(number: number): Promise<void> {
     if (this.#mark?.number !== number) return
     await this.#store.write({ deletes: [KEY] })

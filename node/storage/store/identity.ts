@@ -1,6 +1,6 @@
 /**
- * The identity of a data directory: node id, data incarnation, cluster id, and the number of its starts. It is one
- * record in the node's store. The record is replaced as a whole, so that a crash leaves the old one or the new one.
+ * The identity of a data directory: node id, data incarnation, cluster id, and boot id. It is one record in the node's
+ * store. The record is replaced as a whole, so that a crash leaves the old one or the new one.
  *
  * Every segment of the log repeats node id and incarnation. If the record is gone or damaged, it is rebuilt from the
  * segments. Everything else in the store is then lost, so the caller must raise a doubt together with it.
@@ -27,7 +27,7 @@ export interface IdentityOptions {
    * damaged.
    */
   readonly readLogIdentity: () => Promise<LogIdentity | undefined>
-  /** Gives a new random name that nobody ever used. */
+  /** Generates a new, unique incarnation. */
   readonly mintIncarnation: () => Incarnation
   /** Wall clock, milliseconds. */
   readonly wallNow: () => number
@@ -38,9 +38,9 @@ export interface IdentityRecord {
   readonly incarnation: Incarnation
   /** Absent until the log's first entry is known. */
   readonly clusterId?: string
-  /** Set when the record was rebuilt from the log. Whatever else it had said is lost. */
+  /** Set when the record was rebuilt from the log. Its other fields are lost. */
   readonly rebuilt?: true
-  /** Set when there was a cluster whose id is lost, together with everything that could tell it. */
+  /** Set when the directory belonged to a cluster whose id is lost and cannot be recovered. */
   readonly founded?: true
   /**
    * Set when a committed membership has listed this directory. A membership in the log is not enough: its leader may
@@ -57,7 +57,7 @@ export type IdentityOrigin = 'stored' | 'minted' | 'missing' | 'damaged'
 
 export class Identity {
   readonly origin: IdentityOrigin
-  /** Boot id of the start before this one; 0: the record knows of none. */
+  /** Boot id of the start before this one; 0: none is recorded. */
   readonly formerBootId: number
   readonly #store: Store
   #record: IdentityRecord
@@ -72,8 +72,8 @@ export class Identity {
   }
 
   /**
-   * Finds out whose directory this is, and changes nothing yet; `begin` does. Throws IdentityError, or the errors of
-   * the store.
+   * Reads or rebuilds the identity, and changes nothing yet; `begin` does. Throws IdentityError, or the errors of the
+   * store.
    */
   static async open(options: IdentityOptions): Promise<Identity> {
     const { store, nodeId, wallNow } = options
@@ -82,7 +82,7 @@ export class Identity {
       const whose = `the data directory belongs to node ${record.nodeId}, not to ${nodeId}`
       throw new IdentityError('ForeignDirectory', whose)
     }
-    // At least the wall clock, so that the boot id rises even after the stored counter was lost.
+    // At least the wall clock, so that the boot id increases even after the stored counter was lost.
     const bootId = Math.max(record.bootId + 1, Math.floor(wallNow()))
     invariant(Number.isSafeInteger(bootId), 'boot ids are exact integers')
     return new Identity(store, { ...record, bootId }, origin, record.bootId)
@@ -92,7 +92,7 @@ export class Identity {
     return this.#record.nodeId
   }
 
-  /** Names the contents of this data directory. After the directory was emptied, it gets another incarnation. */
+  /** Identifies the contents of this data directory. After the directory was emptied, it gets another incarnation. */
   get incarnation(): Incarnation {
     return this.#record.incarnation
   }
@@ -101,7 +101,7 @@ export class Identity {
     return this.#record.clusterId
   }
 
-  /** Whether the directory was part of a cluster, even if it no longer knows which one. */
+  /** Whether the directory was part of a cluster, even if the cluster id is lost. */
   get founded(): boolean {
     return this.#record.clusterId !== undefined || this.#record.founded === true
   }
@@ -132,7 +132,7 @@ export class Identity {
     await write(recordPut(KEY, FORMAT, this.#record))
   }
 
-  /** Remembers the cluster that the log's first entry names. Throws IdentityError when it was another one. */
+  /** Persists the cluster id from the log's first entry. Throws IdentityError when it was another one. */
   async setClusterId(clusterId: string): Promise<void> {
     await this.#replace((record) => {
       if (record.clusterId !== undefined && record.clusterId !== clusterId) {
@@ -143,13 +143,14 @@ export class Identity {
     })
   }
 
-  /** Remembers that a committed membership lists this directory. */
+  /** Persists that a committed membership lists this directory. */
   async markJoined(): Promise<void> {
     await this.#replace((record) => (record.joined ? record : { ...record, joined: true }))
   }
 
   /**
-   * Remembers that there is a cluster. So this directory never founds another one, even if log and checkpoint are lost.
+   * Persists that there is a cluster. So this directory never bootstraps another one, even if log and checkpoint are
+   * lost.
    */
   async markFounded(): Promise<void> {
     await this.#replace((record) => (this.founded ? record : { ...record, founded: true }))

@@ -1,20 +1,20 @@
 /**
  * The store port on `level`. LevelDB's lock also keeps a second process out of the directory.
  *
- * LevelDB does not check what it reads unless asked, and `level` has no option to ask for it (trap 24). So each value
- * carries a checksum of its own. The checksum covers the key, so that no value passes for that of another key.
+ * LevelDB verifies checksums only on request, and `level` has no option for that (trap 24). So each value carries a
+ * checksum of its own. The checksum covers the key, so that no value passes for that of another key.
  *
  * The store takes at most two of Node's few pool threads, so that the log's syncs never wait for it. One thread is for
- * reads and writes, which run one after the other. The other gives back the disk space of deleted values. LevelDB would
- * do that in its own time, which may be never for values that are written once and deleted once.
+ * reads and writes, which run one after the other. The other reclaims the disk space of deleted values. LevelDB would
+ * do that lazily, which may be never for values that are written once and deleted once.
  *
- * If LevelDB's own structure has rotted, the store is damaged as a whole (IdentityError `StoreDamaged`). The opening
- * reads all of the store, so that rot is found when something can be done about it, rather than by a compaction later.
- * NB: in rare cases an assertion of LevelDB ends the process instead, which nobody can catch.
+ * If LevelDB's own structure is corrupt, the store is damaged as a whole (IdentityError `StoreDamaged`). Opening reads
+ * all of the store, so that corruption is found at startup, where it can be handled, rather than by a compaction later.
+ * NB: in rare cases an assertion of LevelDB ends the process instead, which cannot be caught.
  *
  * Fail-stop: after a failed write nothing is written again (trap 21). There is one exception: LevelDB could not open a
  * file because descriptors ran out. Then the change is not in LevelDB's log, and may be tried again. But LevelDB may
- * refuse every later write too, so it is opened anew first.
+ * refuse every later write too, so it is reopened first.
  */
 import { crc32 } from 'node:zlib'
 import { Level } from 'level'
@@ -25,7 +25,7 @@ import type { Patience } from '../files/shortage-retry.ts'
 import { Slots } from '../log/semaphore.ts'
 import { DamagedValueError, type Store, type StoreChange } from './store.ts'
 
-/** A change that deletes fewer keys frees little. Their space is given back with the next change that deletes many. */
+/** A change that deletes fewer keys frees little. Their space is reclaimed with the next change that deletes many. */
 const COMPACT_DELETES = 4
 /** Sorts after every key that begins with the prefix before it, because keys are ASCII. */
 const PREFIX_END = '\uffff'
@@ -40,7 +40,7 @@ export interface LevelStoreOptions {
   readonly files: Files
   /** Created if it is missing. */
   readonly directory: string
-  /** Called once when the disk has failed, even if nobody waits for a write. The node must stop. */
+  /** Called once when the disk has failed, even if no write is pending. The node must stop. */
   readonly onFailure?: (error: StorageFailedError) => void
   /** Without it, a shortage of descriptors is a failure like any other. */
   readonly patience?: Patience
@@ -156,7 +156,7 @@ export class LevelStore implements Store {
     return this.#failure
   }
 
-  /** Gives disk space back. One compaction runs at a time; keys that are deleted meanwhile wait for the next. */
+  /** Reclaims disk space. One compaction runs at a time; keys that are deleted meanwhile wait for the next. */
   #reclaim(deletes: readonly string[]): void {
     const keys = [...deletes, ...(this.#garbage === undefined ? [] : [this.#garbage.from, this.#garbage.to])].sort()
     this.#garbage = { from: keys[0]!, to: keys.at(-1)! }
@@ -195,9 +195,8 @@ async function openLevel(directory: string): Promise<ServerLevel> {
 }
 
 /**
- * Whether LevelDB could not make sense of what it read. Rot in its own books may also send it past the end of a file,
- * or to a file that never existed. LevelDB reports these two cases as system errors. Real system errors have other
- * messages here.
+ * Whether LevelDB found corruption. Corrupt metadata may also make it read past the end of a file, or open a file that
+ * never existed. LevelDB reports these two cases as system errors. Real system errors have other messages here.
  */
 function isRot(error: unknown): boolean {
   const code = codeOf(error)

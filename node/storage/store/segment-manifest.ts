@@ -1,7 +1,7 @@
 /**
  * Lists the segments of the log that were removed on purpose. The list is written before a file is deleted. So a file
- * that is gone without being listed is damage, and never the result of a crash (trap 30: nothing is judged superfluous
- * later).
+ * that is gone without being listed is damage, and never the result of a crash (trap 30: no file is declared unneeded
+ * after the fact).
  *
  * The list stays small however much is removed. Neighbours form one range, so there are never more ranges than segments
  * that are left or were lost. One segment that stays for years costs one range, not a number for each segment that is
@@ -22,13 +22,13 @@ export interface SegmentRange {
 export interface RemovedSegments {
   /** All segments with a lower sequence were removed. */
   readonly removedBelow: number
-  /** More removed segments: rising ranges above `removedBelow`, none of them empty, and none touches the next. */
+  /** More removed segments: ascending ranges above `removedBelow`, none of them empty, and none touches the next. */
   readonly removed: readonly SegmentRange[]
 }
 
 export interface SegmentManifest {
   readonly value: RemovedSegments
-  /** Resolves when the removal is noted durably. Only then may the files go. */
+  /** Resolves when the removal is recorded durably. Only then may the files be deleted. */
   remove(sequences: readonly number[]): Promise<void>
 }
 
@@ -47,7 +47,7 @@ export async function openSegmentManifest(store: Store): Promise<SegmentManifest
 class StoredSegmentManifest implements SegmentManifest {
   readonly #store: Store
   #value: RemovedSegments
-  /** The value of the latest write, which may still be under way. */
+  /** The value of the latest write, which may still be in progress. */
   #latest: RemovedSegments
 
   constructor(store: Store, value: RemovedSegments) {
@@ -74,7 +74,7 @@ export function isRemoved(value: RemovedSegments, sequence: number): boolean {
   return endOfRemoved(value, sequence) > sequence
 }
 
-/** The first segment from this one on that was not removed: this one, or the one after the range in which it lies. */
+/** The first segment from this one on that was not removed: this one, or the one after the range that contains it. */
 export function endOfRemoved({ removedBelow, removed }: RemovedSegments, sequence: number): number {
   if (sequence < removedBelow) return removedBelow
   let low = 0

@@ -7,8 +7,8 @@ import { IdentityError } from '../errors.ts'
 import type { Store } from './store.ts'
 
 /**
- * undefined: there is no such record. Rejects with DamagedValueError, or with IdentityError when a later version of the
- * program wrote the record.
+ * undefined: there is no such record. Rejects with DamagedValueError, or with IdentityError when a later release wrote
+ * the record.
  */
 export async function readRecord<T>(store: Store, key: string, format: number): Promise<T | undefined> {
   const bytes = await store.get(key)

@@ -1,7 +1,7 @@
 /**
  * The store port: a small ordered map from keys to values. It holds what a node replaces as a whole: its identity, the
  * mark of a doubt, the manifest of its log's segments, and its checkpoints. In production a `level` store is behind it
- * (level-store.ts); in tests and in the simulator, a store that crashes, rots and vanishes.
+ * (level-store.ts); in tests and in the simulator, a store with crashes, corruption and total loss.
  *
  * Data that is written often, or whose damage must be found record by record, belongs in the log (trap 24).
  */
@@ -28,10 +28,10 @@ export interface StoreChange {
 export interface Store {
   /** undefined: there is no such key. Rejects with DamagedValueError when the value is not what was written. */
   get(key: string): Promise<Uint8Array | undefined>
-  /** The keys that begin with the prefix, rising by code units. Keys of damaged values are among them. */
+  /** The keys that begin with the prefix, ascending by code units. Keys of damaged values are among them. */
   keys(prefix: string): Promise<string[]>
   /** Makes the whole change or none of it; durable when it resolves. Changes are made in the order of the calls. */
   write(change: StoreChange): Promise<void>
-  /** Waits for the writes under way, then releases the lock for other processes. Idempotent. */
+  /** Waits for the writes in progress, then releases the lock for other processes. Idempotent. */
   close(): Promise<void>
 }

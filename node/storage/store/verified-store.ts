@@ -1,14 +1,14 @@
 /**
- * A store that notices when a value vanishes. LevelDB may lose a key to rot without an error, or return an older value
- * of it. A doubt that was lost in this way would look like a doubt that never was. So one more value, the table of
+ * A store that detects lost values. LevelDB may lose a key to corruption without an error, or return an older value of
+ * it. A doubt that was lost in this way would look like the absence of a doubt. So one more value, the table of
  * contents, lists the other values and their checksums. Each change of a listed value writes the table in the same
  * atomic batch.
  *
- * The table lists the keys without a slash: identity, doubt, manifest, and the checkpoint's record. That record says
- * how many chunks there are.
+ * The table lists the keys without a slash: identity, doubt, manifest, and the checkpoint's record. That record has the
+ * number of chunks.
  *
- * If the table itself is gone or rotten, the values that are there count. Missing values count as damaged, since nobody
- * can tell whether they ever existed.
+ * If the table itself is gone or corrupt, the existing values are accepted. Missing values count as damaged, since it
+ * is unknown whether they ever existed.
  */
 import { crc32 } from 'node:zlib'
 import { DamagedValueError, type Store, type StoreChange } from './store.ts'
@@ -24,7 +24,7 @@ interface Contents {
 
 export class ListedStore implements Store {
   readonly #store: Store
-  /** Checksum of each listed value, writes under way included; undefined: the value is known to be absent. */
+  /** Checksum of each listed value, writes in progress included; undefined: the value is known to be absent. */
   readonly #sums: Map<string, number | undefined>
   /** Whether a value that is not in `#sums` is known to be absent, and not lost. */
   readonly #isComplete: boolean
@@ -35,7 +35,7 @@ export class ListedStore implements Store {
     this.#isComplete = isComplete
   }
 
-  /** Takes the store over: from now on it must be used only through the returned one. */
+  /** Wraps the store, which from now on must be used only through the wrapper. */
   static async open(store: Store): Promise<ListedStore> {
     const contents = await readContents(store)
     if (contents !== undefined) return new ListedStore(store, new Map(Object.entries(contents.values)), true)
