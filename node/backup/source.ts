@@ -11,8 +11,10 @@ import type { BackupPart, BackupPlace, Definitions } from '../../wire/frames/ses
 import type { Access, User } from '../auth/access.ts'
 import type { InForce } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
-import type { CheckpointInfo, CheckpointStore, HeldEntries, LiveEntries } from '../checkpointing/ports.ts'
+import type { CheckpointStore, EntryStore } from '../checkpointing/ports.ts'
 import type { Machine } from '../machine/index.ts'
+import type { LiveEntries } from '../storage/group/held-entries.ts'
+import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import { encodeEntryBody, encodeHead, encodeRecordHead, factsOf, RecordType } from './format.ts'
 import { Part } from './part.ts'
 
@@ -29,7 +31,7 @@ export interface BackupSourceOptions {
   readonly wallNow: () => number
   readonly release: string
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'readChunk' | 'pin'>
-  readonly entries: Pick<HeldEntries, 'readHeld' | 'missing'>
+  readonly entries: Pick<EntryStore, 'readHeld' | 'missing'>
   readonly checkpointer: {
     readonly inForce: InForce
     /** Resolves when a durable checkpoint covers this entry. */

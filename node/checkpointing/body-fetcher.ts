@@ -4,9 +4,10 @@
  *
  * Bounded: at most PULLS_MAX answers are in flight or being written, however many entries are wanted.
  */
+
+import type { Entry, LogIndex } from '../../raft/index.ts'
 import { FETCH_INDEXES_MAX } from '../peers/fetch-codec.ts'
 import type { FetchClient } from './fetch-client.ts'
-import type { Entry, LogIndex } from './ports.ts'
 
 const PULLS_MAX = 3
 

@@ -6,8 +6,10 @@
  * Bounded by the number of entries that the checkpoint and the in-flight deliveries refer to. The fetcher limits the
  * number of concurrent requests.
  */
+
+import type { LogIndex } from '../../raft/index.ts'
 import type { BodyFetcher } from './body-fetcher.ts'
-import type { CheckpointingBasics, LogIndex } from './ports.ts'
+import type { CheckpointingBasics } from './ports.ts'
 
 /** Backoff between two rounds while bodies are still missing, milliseconds. */
 const PAUSE_MS_MIN = 200

@@ -11,21 +11,17 @@
  *    entries above a mark that is being installed somewhere (trap 28). While the disk is nearly full, nothing is kept
  *    for peers that do not respond.
  */
+
+import type { GroupId, LogIndex, SnapshotMark } from '../../raft/index.ts'
 import { invariant, type RaftStatus } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import { nextTurn, TimeSlice } from '../base/time-slice.ts'
+import type { MachineCheckpoint } from '../machine/index.ts'
+import type { CompactionPlan } from '../storage/compaction.ts'
+import type { LiveEntries } from '../storage/group/held-entries.ts'
+import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import { entryCutter } from './entry-cutter.ts'
-import type {
-  CheckpointInfo,
-  CheckpointingBasics,
-  CheckpointStore,
-  CompactionPlan,
-  GroupId,
-  LiveEntries,
-  LogIndex,
-  MachineCheckpoint,
-  SnapshotMark,
-} from './ports.ts'
+import type { CheckpointingBasics, CheckpointStore } from './ports.ts'
 import { TrailingLog } from './trailing-log.ts'
 
 /**
@@ -69,12 +65,15 @@ const SHORT_OF_ROOM_MS = 5_000
  */
 const SHARE_OFFSET = 0.618
 
+/** The part of a `MachineCheckpoint` that is written. `references` is complete only after the last step. */
+type CapturedState = Pick<MachineCheckpoint, 'steps'> & { references(): LiveEntries }
+
 export interface CheckpointerOptions extends CheckpointingBasics {
   readonly group: GroupId
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'begin'>
   /** Entries that the checkpoint found at startup refers to. Ignored if there was none. */
   readonly references: LiveEntries
-  readonly machine: { checkpoint(): MachineCheckpoint }
+  readonly machine: { checkpoint(): CapturedState }
   readonly driver: {
     status(): Pick<RaftStatus, 'appliedIndex' | 'persistedIndex' | 'firstIndex'> & {
       /** The leader's replication state of its peers; empty on other nodes. */
@@ -331,7 +330,7 @@ export class Checkpointer {
   }
 
   /** Returns undefined when an install or a stop interrupts the writing. Nothing is left of this checkpoint then. */
-  async #write(mark: SnapshotMark, captured: MachineCheckpoint): Promise<CheckpointInfo | undefined> {
+  async #write(mark: SnapshotMark, captured: CapturedState): Promise<CheckpointInfo | undefined> {
     const writer = this.#options.checkpoints.begin(mark, 'local')
     const slice = new TimeSlice(this.#options.clock)
     for (const chunk of captured.steps()) {

@@ -5,26 +5,27 @@
  *
  * raft/ decides when an install is due, and node/machine/ what is in a state.
  */
-import type { RaftDriver, SnapshotMark } from '../../raft/index.ts'
+import type { InstallOffer, LogIndex, RaftDriver, SnapshotMark } from '../../raft/index.ts'
 import type { EntrySource } from '../group/body-reader.ts'
 import type { CheckpointKeeper } from '../group/ports.ts'
 import { CheckpointReader, EntrySet, type Machine, type RestoredState } from '../machine/index.ts'
 import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
+import type { LiveEntries } from '../storage/group/held-entries.ts'
 import { BodyFetcher } from './body-fetcher.ts'
 import { BodyRepair } from './body-repair.ts'
 import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'
 import { FetchClient } from './fetch-client.ts'
 import { InstallSource } from './install-source.ts'
 import { Installer } from './installer.ts'
-import type { CheckpointingBasics, CheckpointStore, HeldEntries, InstallOffer, LiveEntries, LogIndex } from './ports.ts'
+import type { CheckpointingBasics, CheckpointStore, EntryStore } from './ports.ts'
 
 export interface CheckpointingOptions
   extends CheckpointingBasics,
     Pick<CheckpointerOptions, 'group' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'> {
   readonly random: () => number
   readonly checkpoints: CheckpointStore
-  readonly log: HeldEntries
+  readonly log: EntryStore
   readonly machine: Machine
   readonly driver: RaftDriver
   /** Replaces the machine's state and everything that is derived from it. */

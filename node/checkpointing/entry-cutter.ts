@@ -2,8 +2,10 @@
  * Determines for compactions which messages of an entry are needed: those that some checkpoint in use refers to. All
  * others were settled or dropped in the committed history.
  */
+
+import type { LogIndex } from '../../raft/index.ts'
 import { cutEntry, normalizeRuns, References, type Run } from '../machine/index.ts'
-import type { EntryCutter, LiveEntries, LogIndex } from './ports.ts'
+import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
 
 /**
  * Returns undefined if some checkpoint does not list its messages. This is so until a node makes the first checkpoint

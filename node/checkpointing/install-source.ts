@@ -10,17 +10,12 @@
  * An entry that is not applied here is never served: another leader's entry may still be committed in its place.
  */
 
+import type { Entry, LogIndex } from '../../raft/index.ts'
 import { FETCH_BYTES_MAX, type FetchAnswer, type FetchQuestion, type FetchResponse } from '../peers/fetch-codec.ts'
 import { DamagedCheckpointError } from '../storage/errors.ts'
-import type {
-  CheckpointInfo,
-  CheckpointingBasics,
-  CheckpointStore,
-  Entry,
-  HeldEntries,
-  LiveEntries,
-  LogIndex,
-} from './ports.ts'
+import type { LiveEntries } from '../storage/group/held-entries.ts'
+import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
+import type { CheckpointingBasics, CheckpointStore, EntryStore } from './ports.ts'
 
 /** How long a pin outlives the last query of its peer, milliseconds. */
 export const PIN_MS = 15_000
@@ -30,7 +25,7 @@ const SERVES_MAX = 4
 
 export interface InstallSourceOptions extends CheckpointingBasics {
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'readChunk' | 'pin'>
-  readonly entries: Pick<HeldEntries, 'readHeld'>
+  readonly entries: Pick<EntryStore, 'readHeld'>
   /** Entries that the current checkpoint refers to. */
   readonly references: () => LiveEntries
   readonly appliedIndex: () => LogIndex

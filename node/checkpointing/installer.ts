@@ -10,19 +10,15 @@
  *
  * Bounded: PULLS_MAX chunks are in flight. The Raft core decides whether an install is needed.
  */
+
+import type { InstallOffer, SnapshotMark } from '../../raft/index.ts'
 import { CheckpointFormatError } from '../machine/index.ts'
+import type { LiveEntries } from '../storage/group/held-entries.ts'
+import type { CheckpointWriter } from '../storage/store/checkpoints.ts'
 import type { BodyFetcher } from './body-fetcher.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import type { FetchClient } from './fetch-client.ts'
-import type {
-  CheckpointingBasics,
-  CheckpointStore,
-  CheckpointWriter,
-  HeldEntries,
-  InstallOffer,
-  LiveEntries,
-  SnapshotMark,
-} from './ports.ts'
+import type { CheckpointingBasics, CheckpointStore, EntryStore } from './ports.ts'
 
 const PULLS_MAX = 3
 
@@ -46,7 +42,7 @@ export interface InstallerOptions extends CheckpointingBasics {
   readonly client: FetchClient
   readonly bodies: BodyFetcher
   readonly checkpoints: Pick<CheckpointStore, 'begin'>
-  readonly entries: Pick<HeldEntries, 'missing' | 'keep'>
+  readonly entries: Pick<EntryStore, 'missing' | 'keep'>
   readonly checkpointer: Pick<Checkpointer, 'suspend' | 'adopt' | 'installed'>
   readonly driver: {
     status(): { readonly commitIndex: number }

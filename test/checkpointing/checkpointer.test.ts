@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { SLICE_MS } from '../../node/base/time-slice.ts'
 import { Checkpointer, type CheckpointerOptions, firstShareOf } from '../../node/checkpointing/checkpointer.ts'
-import type { CompactionPlan } from '../../node/checkpointing/ports.ts'
+import type { CompactionPlan } from '../../node/storage/compaction.ts'
 import { HandClock, MemoryCheckpoints, markAt, rest, silent } from './support.ts'
 
 /** A driver, a machine and a log, with only the parts that a checkpointer uses. */

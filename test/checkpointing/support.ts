@@ -5,13 +5,7 @@
 import { BodyFetcher } from '../../node/checkpointing/body-fetcher.ts'
 import { FetchClient } from '../../node/checkpointing/fetch-client.ts'
 import { InstallSource } from '../../node/checkpointing/install-source.ts'
-import type {
-  CheckpointInfo,
-  CheckpointStore,
-  CheckpointWriter,
-  HeldEntries,
-  SnapshotMark,
-} from '../../node/checkpointing/ports.ts'
+import type { CheckpointStore, EntryStore } from '../../node/checkpointing/ports.ts'
 import {
   decodeFetchRequest,
   decodeFetchResponse,
@@ -21,7 +15,8 @@ import {
   type FetchResponse,
 } from '../../node/peers/fetch-codec.ts'
 import { DamagedCheckpointError } from '../../node/storage/errors.ts'
-import type { Clock, Entry } from '../../raft/index.ts'
+import type { CheckpointInfo, CheckpointWriter } from '../../node/storage/store/checkpoints.ts'
+import type { Clock, Entry, SnapshotMark } from '../../raft/index.ts'
 
 export class HandClock implements Clock {
   nowMs = 1_000
@@ -127,7 +122,7 @@ export class MemoryCheckpoints implements CheckpointStore {
   }
 }
 
-export class MemoryEntries implements HeldEntries {
+export class MemoryEntries implements EntryStore {
   readonly kept = new Map<number, Entry>()
   /** Entries of the log. Those above the committed index may be replaced later. */
   readonly log = new Map<number, Entry>()
