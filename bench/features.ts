@@ -1,4 +1,4 @@
-/** Features of messages and queues whose price W2 measures with `--with`. */
+/** Features of messages and queues whose cost `publish-consume --with` measures. */
 import type { PublishOptions, QueueOptions } from '../client/index.ts'
 
 interface Feature {
@@ -6,7 +6,7 @@ interface Feature {
   readonly publish?: (id: number) => PublishOptions
   /** Settings of the queue. */
   readonly settings?: QueueOptions
-  /** True if messages may overtake each other. */
+  /** True if messages may be delivered out of order. */
   readonly reorders?: true
 }
 
@@ -19,7 +19,7 @@ const features = {
   priority: { publish: (id) => ({ priority: id % 10 }), reorders: true },
   ttl: { publish: () => ({ ttlMs: HOUR_MS }) },
   delay: { publish: () => ({ delayMs: 10 }), reorders: true },
-  // The cluster remembers a limited number of ids.
+  // A short window, since the cluster stores a limited number of deduplication ids.
   dedup: { publish: (id) => ({ dedupId: String(id), dedupMs: 5_000 }) },
   limits: { settings: { maxLength: 20_000_000, maxBytes: 10_000_000_000, overflow: 'reject' } },
   retry: { settings: { maxAttempts: 5 } },

@@ -1,9 +1,9 @@
 /**
  * Measures the queue machine alone with a long backlog of each kind of message: `npm run bench:backlog -- 1000000`.
- * Each kind is published, kept in a checkpoint, and consumed.
+ * Each kind is published, checkpointed, and consumed.
  *
- * Rates and stalls are CPU time, so that other processes on the machine do not count. A stall is the time of one step
- * during which a node does nothing else: an entry, the capture of a checkpoint, or one of its chunks.
+ * Rates and stalls are CPU time, so that other processes on the machine do not count. A stall is the duration of one
+ * step that blocks a node's event loop: an entry, the capture of a checkpoint, or one of its chunks.
  */
 import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
@@ -19,7 +19,7 @@ const PREFETCH = 1_000
 
 const kinds: Readonly<Record<string, (message: number) => MessageAttributes | undefined>> = {
   plain: () => undefined,
-  // Equal delays would be the easy case. These end in another order than they began.
+  // Equal delays would be the easy case. These expire out of publish order.
   'with a delay': (message) => ({ delayMs: HOUR_MS + ((message * 7919) % HOUR_MS) }),
   'with a TTL': (message) => ({ ttlMs: 24 * HOUR_MS + ((message * 7919) % HOUR_MS) }),
   'ten priorities': (message) => ({ priority: message % PRIORITIES }),
@@ -29,7 +29,10 @@ const kinds: Readonly<Record<string, (message: number) => MessageAttributes | un
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
 
-/** Resolves when another collection frees nothing more. The first ones leave what code of former turns refers to. */
+/**
+ * Collects garbage until nothing more is freed. The first collections keep objects that earlier event-loop turns
+ * still refer to.
+ */
 async function heapBytes(): Promise<number> {
   for (let bytes = Number.POSITIVE_INFINITY; ; ) {
     await setImmediate()
@@ -40,7 +43,7 @@ async function heapBytes(): Promise<number> {
   }
 }
 
-/** Adds up the time of steps, and remembers the longest. */
+/** Records the total and the longest duration of steps. */
 class Steps {
   totalMs = 0
   longestMs = 0

@@ -51,7 +51,7 @@ export class MachineDriver {
     return this.machine.apply(++this.#index, 1, entry)
   }
 
-  /** Applies an entry, and settles what it delivers. Returns the number of deliveries. */
+  /** Applies an entry, and acknowledges the resulting deliveries. Returns their number. */
   applyAndSettle(entry: Uint8Array): number {
     let settled = 0
     for (const effect of this.applyBytes(entry)) {
@@ -69,7 +69,7 @@ export class MachineDriver {
     return this.#entryOf([encodeSettleFrame(stamp, [item])])
   }
 
-  /** An entry that only says that this much time has passed. */
+  /** An entry that only advances the machine's time. */
   advanceEntry(ms: number): Uint8Array {
     this.#timeMs += ms
     return this.#entryOf([encodeNodeCommand(0, { type: 'advance' })])

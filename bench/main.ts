@@ -6,15 +6,14 @@
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { builtProgram } from './brokers/cluster.ts'
 import { MeshmqBroker } from './brokers/meshmq.ts'
-import { builtProgram } from './cluster.ts'
-import { compareBrokers } from './comparison.ts'
-import { formatRuns } from './figures.ts'
+import { compareBrokers } from './comparison/compare.ts'
 import { type BenchOptions, parseBenchOptions, type WorkloadName } from './options.ts'
-import { describeMachine, machineTime, requireRealDisk, stolenTimeWarning } from './system.ts'
-import { absenceWorkload } from './workloads/absence.ts'
+import { formatRuns } from './stats/figures.ts'
+import { describeMachine, machineTime, requireRealDisk, stolenTimeWarning } from './stats/system.ts'
 import { backlogWorkload } from './workloads/backlog.ts'
-import { coldStartWorkload } from './workloads/cold-start.ts'
+import { catchUpWorkload } from './workloads/catch-up.ts'
 import { failoverWorkload } from './workloads/failover.ts'
 import { loadWorkload } from './workloads/load.ts'
 import { retriesWorkload } from './workloads/retries.ts'
@@ -30,15 +29,15 @@ type RowRun = (bench: Bench) => Promise<Row | Row[]>
 function rowsOf(workload: WorkloadName, options: BenchOptions): RowRun[] {
   if (isShared(workload)) return sharedWorkloads(workload, options).map(repeated)
   switch (workload) {
-    case 'W6':
+    case 'failover':
       return [failoverWorkload]
-    case 'W7':
+    case 'backlog':
       return options.sizes.map((size) => (bench) => backlogWorkload(bench, size))
-    case 'W8':
-      return options.sizes.map((size) => (bench) => absenceWorkload(bench, size))
-    case 'W9':
+    case 'catch-up':
+      return options.sizes.map((size) => (bench) => catchUpWorkload(bench, size))
+    case 'soak':
       return options.sizes.map((size) => (bench) => soakWorkload(bench, size))
-    case 'W10':
+    case 'under-load':
       return options.like.flatMap((like) =>
         options.sizes.map(
           (size): RowRun =>
@@ -46,9 +45,7 @@ function rowsOf(workload: WorkloadName, options: BenchOptions): RowRun[] {
               loadWorkload(bench, size, like),
         ),
       )
-    case 'W11':
-      return [coldStartWorkload]
-    case 'W12':
+    case 'retries':
       return options.sizes.map((size) => (bench) => retriesWorkload(bench, size))
   }
 }
@@ -66,7 +63,7 @@ async function runRow(options: BenchOptions, run: RowRun, stopped: AbortSignal):
   return [await runOn(new Bench(options, broker), run, stopped)].flat()
 }
 
-/** Prints the rows of one workload. Rows with other columns than those before them begin another table. */
+/** Prints the rows of one workload. A row with different columns starts a new table. */
 function printWorkload(rows: readonly Row[]): void {
   if (rows.length === 0) return
   const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |\n`
@@ -84,7 +81,7 @@ function printWorkload(rows: readonly Row[]): void {
   process.stdout.write(`\n${text}`)
 }
 
-/** Runs one row. If that fails, the result says why, and the other rows go on. */
+/** Runs one row. A failure is returned as a row with a problem, so that the other rows can continue. */
 async function tryRow(name: string, options: BenchOptions, run: RowRun, stopped: AbortSignal): Promise<Row[]> {
   try {
     return await runRow(options, run, stopped)
@@ -157,6 +154,6 @@ function messageOf(error: unknown): string {
 
 main().catch((error: unknown) => {
   process.stderr.write(`bench: ${messageOf(error)}\n`)
-  // A run that was stopped may still wait for something, which would keep the process alive.
+  // An interrupted run may still have open timers or sockets, which would keep the process alive.
   process.exit(1)
 })

@@ -1,4 +1,4 @@
-/** Reads the values of options, for the command lines of all benchmarks. */
+/** Parses option values, for the command lines of all benchmarks. */
 
 export function split(text: string): string[] {
   return text.split(',').filter((part) => part !== '')

@@ -3,29 +3,50 @@ import { parseArgs } from 'node:util'
 import { type FeatureName, featureNames } from './features.ts'
 import { integer, split } from './option-values.ts'
 
-export const workloadNames = ['W1', 'W2', 'W3', 'W4', 'W5', 'W6', 'W7', 'W8', 'W9', 'W10', 'W11', 'W12'] as const
-export type WorkloadName = (typeof workloadNames)[number]
+/** The short alias of each workload. */
+const aliases = {
+  publish: 'W1',
+  'publish-consume': 'W2',
+  'fan-out': 'W3',
+  'request-reply': 'W4',
+  'publish-latency': 'W5',
+  failover: 'W6',
+  backlog: 'W7',
+  'catch-up': 'W8',
+  soak: 'W9',
+  'under-load': 'W10',
+  retries: 'W12',
+} as const
 
-/** These take so long that they run only if they are asked for. */
-const longWorkloads: readonly WorkloadName[] = ['W9', 'W10', 'W11', 'W12']
+export type WorkloadName = keyof typeof aliases
+const workloadNames = Object.keys(aliases) as readonly WorkloadName[]
 
-/** The workloads that W10 measures under load. */
-export const loadPaths = ['W1', 'W2'] as const satisfies readonly WorkloadName[]
+/** These take so long that they run only if they are named. */
+const longWorkloads: readonly WorkloadName[] = ['soak', 'under-load', 'retries']
+
+/** The workloads that `under-load` runs at a fixed rate. */
+const loadPaths = ['publish', 'publish-consume'] as const satisfies readonly WorkloadName[]
 export type LoadPath = (typeof loadPaths)[number]
 
 /** The workloads that --peers measures. */
-export const sharedNames = ['W1', 'W2', 'W3', 'W4', 'W5'] as const satisfies readonly WorkloadName[]
+export const sharedNames = [
+  'publish',
+  'publish-consume',
+  'fan-out',
+  'request-reply',
+  'publish-latency',
+] as const satisfies readonly WorkloadName[]
 export type SharedName = (typeof sharedNames)[number]
 
-/** The workloads that --turns measures. */
-const turnNames: readonly WorkloadName[] = ['W4', 'W5']
+/** The workloads that --slices measures. */
+const slicedNames: readonly WorkloadName[] = ['request-reply', 'publish-latency']
 
 export const peerNames = ['nats', 'rabbitmq', 'redis', 'redis-everysec'] as const
 export type PeerName = (typeof peerNames)[number]
 
 export interface BenchOptions {
   readonly workloads: readonly WorkloadName[]
-  /** Body sizes, bytes (W1, W2, W3, W5). */
+  /** Body sizes in bytes. `request-reply` and `failover` have a fixed size. */
   readonly sizes: readonly number[]
   /** The number of runs per row. The result is the median. */
   readonly reps: number
@@ -33,18 +54,18 @@ export interface BenchOptions {
   readonly warmUpSeconds: number
   /** The length of the measured part of a run. */
   readonly seconds: number
-  /** W2 and W3: the number of messages of a run. Undefined: as many as about `seconds` take. */
+  /** `publish-consume` and `fan-out`: the messages of a run. Undefined: enough for about `seconds`. */
   readonly messages: number | undefined
-  /** Publishes in flight (W1, W2, W3). */
+  /** Publishes in flight. */
   readonly window: number
   readonly prefetch: number
-  /** W2: features of messages and queues, each with a row of its own. */
+  /** `publish-consume`: features of messages and queues, one row for each. */
   readonly features: readonly FeatureName[]
-  /** Brokers that run the same workloads in turns with meshmq. */
+  /** Brokers that run the same workloads, interleaved with meshmq. */
   readonly peers: readonly PeerName[]
-  /** All brokers run at the same time, and each takes this many short turns in a run. Undefined: one runs after the other. */
-  readonly turns: number | undefined
-  /** Where the peers' programs are, if they are not in the PATH. */
+  /** All brokers stay up, and each gets this many time slices in a run. Undefined: one runs after the other. */
+  readonly slices: number | undefined
+  /** The directory of the peers' executables, if they are not in the PATH. */
   readonly programs: string | undefined
   /** meshmq is used through amqplib, too. */
   readonly amqp: boolean
@@ -52,54 +73,69 @@ export interface BenchOptions {
   readonly ackEvery: number
   /** The directory for the cluster's data during the benchmark. */
   readonly directory: string
-  /** First of ten ports: two for each node of meshmq, and up to ten for a peer. With `turns`, each peer has ten more. */
+  /** First of ten ports: two for each node of meshmq, up to ten for a peer. With `slices`, each peer has ten more. */
   readonly port: number
-  /** The node that publisher and consumer are connected to (W1, W2, W3, W5). */
+  /** The node that publisher and consumer are connected to. */
   readonly on: 'leader' | 'follower'
   /** Nodes (n1, n2, n3) and roles to run under --cpu-prof. */
   readonly profile: readonly string[]
-  /** W6: how many seconds to publish after the kill. */
+  /** `failover`: how many seconds to publish after the kill. */
   readonly afterSeconds: number
-  /** Messages that nobody consumes (W7), that a node misses (W8), or that are read meanwhile (W10). */
+  /** The size of the backlog in `backlog`, `catch-up` and `under-load`. */
   readonly backlog: number
-  /** W9, and each row of W10: how long it lasts, if not as long as usual. */
+  /** The duration of `soak`, `retries`, and each row of `under-load`. Undefined: the workload's default. */
   readonly minutes: number | undefined
-  /** W9 and W10: shares of the peak, in percent, if not the usual ones. */
+  /** `soak` and `under-load`: percentages of the peak throughput. Empty: the workload's default. */
   readonly loads: readonly number[]
-  /** W10: the workloads whose way it measures. */
+  /** `under-load`: the workloads that it runs at a fixed rate. */
   readonly like: readonly LoadPath[]
-  /** W9 and W10: messages a second, in place of a share of the peak. */
+  /** `soak` and `under-load`: messages a second, in place of a percentage of the peak. */
   readonly rate: number | undefined
-  /** W9: a node is killed once in this time. */
+  /** `soak`: the interval between two kills of a node. */
   readonly killEverySeconds: number
-  /** The file of an earlier run of W9, whose result is printed in place of a measurement. */
+  /** The samples of an earlier `soak`, whose report is printed in place of a measurement. */
   readonly samplesFile: string | undefined
   readonly jsonFile: string | undefined
 }
 
 export const defaultWorkloads = workloadNames.filter((name) => !longWorkloads.includes(name))
 
-const usage = `npm run bench [-- W1,W2,… [options]]    (default: all of ${defaultWorkloads.join(',')})
-  --size=128,1024   body sizes, bytes         --reps=3      runs of each row
-  --secs=6          measured part of a run    --window=1000 publishes in flight
-  --warm-up=2       seconds before that part
-  --messages=N      W2, W3: messages of a run, instead of as many as about --secs take
-  --prefetch=2000   of consumers              --on=leader   or follower: where clients connect
-  --dir=data/bench  on a real disk            --port=17101  first of ten
-  --with=plain,key  W2: one row for each feature: ${featureNames.join(', ')}
-  --peers=${peerNames.join(',')}   ${sharedNames.join(',')} in turns with meshmq
-  --turns=20        W4, W5: all brokers run at once, and each takes 20 turns of half a second
-  --programs=DIR    of the peers, if they are not in the PATH
+const usage = `npm run bench [-- WORKLOAD,… [options]]
+
+Workloads and their aliases (default: all but ${longWorkloads.join(', ')}):
+${workloadNames.map((name) => `  ${name.padEnd(17)} ${aliases[name]}`).join('\n')}
+
+Options:
+  --size=128,1024   body sizes in bytes
+  --reps=3          runs of each row
+  --warm-up=2       seconds before the measured part of a run
+  --secs=6          seconds of the measured part
+  --window=1000     publishes in flight
+  --prefetch=2000   of consumers
+  --on=leader       or follower: the node that clients connect to
+  --dir=data/bench  data directory, on a real disk
+  --port=17101      the first of ten ports
+  --json=FILE       writes the figures of every run
+  --profile=n1,publisher   nodes and roles to run under --cpu-prof (files in DIR/profiles)
+
+Other brokers (${sharedNames.join(', ')}):
+  --peers=${peerNames.join(',')}   brokers to run interleaved with meshmq
+  --slices=20       ${slicedNames.join(', ')}: all brokers stay up, and each gets 20 slices of 0.5 s (alias: --turns)
+  --programs=DIR    the peers' executables, if they are not in the PATH
   --amqp            uses meshmq through amqplib, too
   --ack-every=100   with amqplib: messages per acknowledgement
-  --after=12        W6: seconds after the kill
-  --backlog=1000000 W7: messages that nobody consumes; W8: that a node misses; W10: that are read meanwhile
-  --load=25,50,75   W10, W9: percent of peak  --rate=50000  instead: messages a second
-  --minutes=60      W9, W12, each row of W10  --like=W1,W2  W10: without a consumer, and with one
-  --kill-every=300  W9: seconds
-  --samples=FILE    prints the result of an earlier run of W9, which may have been interrupted
-  --profile=n1,publisher   nodes and roles to run under --cpu-prof (files in DIR/profiles)
-  --json=FILE       every run's figures`
+
+Single workloads:
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs)
+  --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
+  --after=12        failover: seconds after the kill
+  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog
+  --load=25,50,75   under-load, soak: percent of the peak throughput
+  --rate=50000      under-load, soak: messages a second, in place of --load
+  --minutes=60      under-load (each row), soak, retries: duration
+  --like=${loadPaths.join(',')}   under-load: without a consumer, and with one
+  --kill-every=300  soak: seconds between kills
+  --samples=FILE    prints the report of an earlier soak, which may have been interrupted`
 
 const definitions = {
   size: { type: 'string', default: '128,1024' },
@@ -111,6 +147,7 @@ const definitions = {
   prefetch: { type: 'string', default: '2000' },
   with: { type: 'string', default: 'plain' },
   peers: { type: 'string', default: '' },
+  slices: { type: 'string' },
   turns: { type: 'string' },
   programs: { type: 'string' },
   amqp: { type: 'boolean', default: false },
@@ -142,23 +179,24 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   const { amqp } = values
   const peers = split(values.peers).map(peerName)
   const compares = amqp || peers.length > 0
-  const turns = values.turns === undefined ? undefined : integer('turns', values.turns)
-  if (turns !== undefined && peers.length === 0) throw new Error('--turns compares brokers: add --peers')
-  const known: readonly WorkloadName[] = turns !== undefined ? turnNames : compares ? sharedNames : workloadNames
-  const usual = compares ? known : defaultWorkloads
-  const workloads = positionals.length === 0 ? usual : positionals.flatMap(split).map(workloadName)
+  const slicesText = values.slices ?? values.turns
+  const slices = slicesText === undefined ? undefined : integer('slices', slicesText)
+  if (slices !== undefined && peers.length === 0) throw new Error('--slices compares brokers: add --peers')
+  const known: readonly WorkloadName[] = slices !== undefined ? slicedNames : compares ? sharedNames : workloadNames
+  const defaults = compares ? known : defaultWorkloads
+  const workloads = positionals.length === 0 ? defaults : positionals.flatMap(split).map(workloadName)
   const unknown = workloads.find((name) => !known.includes(name))
   if (unknown !== undefined) {
-    const problem = turns === undefined ? 'is for the SDK of meshmq' : 'does not run in short turns'
+    const problem = slices === undefined ? 'is for the SDK of meshmq' : 'does not run in time slices'
     throw new Error(`${unknown} ${problem}: choose from ${known.join(', ')}`)
   }
-  const features = filled('with', values.with).map(featureName)
+  const features = nonEmptyList('with', values.with).map(featureName)
   // Only the SDK sends the options of messages and queues. The others would run plain messages under the feature's name.
   if (compares && features.some((name) => name !== 'plain'))
     throw new Error('--with is for the SDK of meshmq: leave out --peers and --amqp')
   return {
     workloads,
-    sizes: filled('size', values.size).map((text) => integer('size', text)),
+    sizes: nonEmptyList('size', values.size).map((text) => integer('size', text)),
     reps: integer('reps', values.reps),
     warmUpSeconds: integer('warm-up', values['warm-up']),
     seconds: integer('secs', values.secs),
@@ -167,7 +205,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     prefetch: integer('prefetch', values.prefetch),
     features,
     peers,
-    turns,
+    slices,
     programs: values.programs,
     amqp,
     ackEvery: integer('ack-every', values['ack-every']),
@@ -178,7 +216,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     afterSeconds: integer('after', values.after),
     backlog: integer('backlog', values.backlog),
     minutes: values.minutes === undefined ? undefined : integer('minutes', values.minutes),
-    like: filled('like', values.like).map(loadPath),
+    like: nonEmptyList('like', values.like).map(loadPath),
     loads: split(values.load).map((text) => integer('load', text)),
     rate: values.rate === undefined ? undefined : integer('rate', values.rate),
     killEverySeconds: integer('kill-every', values['kill-every']),
@@ -187,15 +225,20 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   }
 }
 
-/** A list that has at least one part. With none, the benchmark would measure nothing and succeed. */
-function filled(option: string, text: string): string[] {
+/** Rejects an empty list, with which the benchmark would measure nothing and succeed. */
+function nonEmptyList(option: string, text: string): string[] {
   const parts = split(text)
   if (parts.length === 0) throw new Error(`--${option} is empty`)
   return parts
 }
 
+/** `text` is a name or an alias, in upper or lower case. */
+function findWorkload<T extends WorkloadName>(names: readonly T[], text: string): T | undefined {
+  return names.find((name) => name === text.toLowerCase() || aliases[name] === text.toUpperCase())
+}
+
 function workloadName(text: string): WorkloadName {
-  const name = workloadNames.find((candidate) => candidate === text.toUpperCase())
+  const name = findWorkload(workloadNames, text)
   if (name === undefined) throw new Error(`there is no workload '${text}': choose from ${workloadNames.join(', ')}`)
   return name
 }
@@ -207,7 +250,7 @@ function peerName(text: string): PeerName {
 }
 
 function loadPath(text: string): LoadPath {
-  const name = loadPaths.find((candidate) => candidate === text.toUpperCase())
+  const name = findWorkload(loadPaths, text)
   if (name === undefined) throw new Error(`--like: choose from ${loadPaths.join(', ')}, not '${text}'`)
   return name
 }

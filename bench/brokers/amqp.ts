@@ -4,7 +4,7 @@ import { EXCHANGE } from '../clients/amqp.ts'
 import type { BenchOptions } from '../options.ts'
 import type { Broker } from './broker.ts'
 
-const COPIES = 3
+const REPLICAS = 3
 
 export abstract class AmqpBroker implements Broker {
   abstract readonly version: string
@@ -12,7 +12,7 @@ export abstract class AmqpBroker implements Broker {
   abstract readonly urls: readonly string[]
   abstract readonly pids: readonly number[]
   abstract readonly directory: string
-  /** The node on which queues are declared. It leads them. */
+  /** The node on which queues are declared, which makes it their leader. */
   protected leader = 0
   readonly #on: BenchOptions['on']
   #connection: ChannelModel | undefined
@@ -30,8 +30,8 @@ export abstract class AmqpBroker implements Broker {
       await this.#channel.assertQueue(queue, { durable: true, arguments: { 'x-queue-type': 'quorum' } })
       await this.#channel.bindQueue(queue, EXCHANGE, topic)
     }
-    const copies = isFirst ? await this.copies(queues[0]!) : COPIES
-    if (copies !== COPIES) throw new Error(`the queue has ${copies} copies instead of ${COPIES}`)
+    const replicas = isFirst ? await this.replicas(queues[0]!) : REPLICAS
+    if (replicas !== REPLICAS) throw new Error(`the queue has ${replicas} replicas instead of ${REPLICAS}`)
   }
 
   async clientUrl(): Promise<string> {
@@ -47,19 +47,19 @@ export abstract class AmqpBroker implements Broker {
   }
 
   async stop(): Promise<void> {
-    // A connection that is lost already refuses to close.
+    // Closing a connection that is already lost throws.
     await this.#connection?.close().catch(() => {})
     await this.stopNodes()
   }
 
   async #connect(): Promise<ChannelModel> {
     const connection = await connect(this.urls[this.leader]!)
-    // The next call says that the connection is lost. An event that nobody takes would end the benchmark.
+    // The next call reports a lost connection. An unhandled 'error' event would end the benchmark.
     connection.on('error', () => {})
     return connection
   }
 
-  /** The number of nodes that have a copy of the queue. */
-  protected abstract copies(queue: string): Promise<number>
+  /** The number of replicas of the queue. */
+  protected abstract replicas(queue: string): Promise<number>
   protected abstract stopNodes(): Promise<void>
 }

@@ -3,16 +3,16 @@ import type { QueueOptions } from '../../client/index.ts'
 
 export interface Broker {
   readonly version: string
-  /** What is true of a message once its publish is confirmed. */
+  /** The durability guarantee of a publish confirmation. */
   readonly confirms: string
-  /** True if messages may overtake each other, since the client publishes through several connections. */
+  /** True if messages may be reordered, since the client publishes through several connections. */
   readonly reorders?: true
   /** Where each node listens for the clients of bench/clients. */
   readonly urls: readonly string[]
   /** The process ids of the running nodes. */
   readonly pids: readonly number[]
   readonly directory: string
-  /** Creates durable queues that get every message of the topic. Each of them has a copy on all nodes. */
+  /** Creates durable queues that get every message of the topic. Each is replicated on all nodes. */
   declare(topic: string, queues: readonly string[], settings: QueueOptions): Promise<void>
   /** The URL of the node for publishers and consumers of the topic. */
   clientUrl(topic: string): Promise<string>
@@ -29,7 +29,7 @@ export function topicOf(queue: string): string {
   return queue.slice(0, queue.lastIndexOf('.'))
 }
 
-/** If the nodes do not get ready, those that run are stopped. */
+/** Waits until the broker is ready. On failure, stops the nodes that did start. */
 export async function whenReady(broker: Broker & { ready(): Promise<void> }): Promise<Broker> {
   try {
     await broker.ready()

@@ -1,9 +1,9 @@
 /** Three nodes of the built package, used through AMQP. */
 import { packageVersion } from '../../node/base/version.ts'
-import { BenchCluster } from '../cluster.ts'
 import type { BenchOptions } from '../options.ts'
 import { AmqpBroker } from './amqp.ts'
 import type { Broker } from './broker.ts'
+import { BenchCluster } from './cluster.ts'
 import { CONFIRMS } from './meshmq.ts'
 
 export async function startMeshmqAmqp(options: BenchOptions): Promise<Broker> {
@@ -35,7 +35,7 @@ class MeshmqAmqpBroker extends AmqpBroker {
   }
 
   /** Every node has all queues. */
-  protected async copies(): Promise<number> {
+  protected async replicas(): Promise<number> {
     return this.urls.length
   }
 

@@ -2,8 +2,8 @@
 import type { Client, QueueOptions } from '../../client/index.ts'
 import { packageVersion } from '../../node/base/version.ts'
 import { loadSdk } from '../clients/meshmq.ts'
-import { BenchCluster, type ClusterOptions } from '../cluster.ts'
 import type { Broker } from './broker.ts'
+import { BenchCluster, type ClusterOptions } from './cluster.ts'
 
 export const CONFIRMS = 'a majority has synced the message'
 
@@ -11,7 +11,7 @@ export class MeshmqBroker implements Broker {
   readonly version = packageVersion()
   readonly confirms = CONFIRMS
   readonly cluster: BenchCluster
-  /** Connected to the cluster, to declare queues and to look at them. */
+  /** A client for declaring and inspecting queues. */
   readonly client: Client
 
   static async start(options: ClusterOptions, nodes?: number): Promise<MeshmqBroker> {
@@ -54,7 +54,7 @@ export class MeshmqBroker implements Broker {
     return this.cluster.clientUrl()
   }
 
-  /** The number that a majority has confirmed. */
+  /** The ready and in-flight messages, by a consistent read. */
   async messagesIn(queue: string): Promise<number> {
     const { ready, unsettled } = await this.client.queue(queue).stats({ consistent: true })
     return ready + unsettled

@@ -1,4 +1,4 @@
-/** Three nodes of an installed NATS server. A queue is a durable consumer of a JetStream stream with three copies. */
+/** Three nodes of an installed NATS server. A queue is a durable consumer of a JetStream stream with three replicas. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { type JetStreamManager, jetstreamManager, RetentionPolicy, StorageType } from '@nats-io/jetstream'
@@ -81,7 +81,7 @@ class NatsBroker implements Broker {
   async messagesIn(queue: string): Promise<number> {
     const { streams, consumers } = this.#manager!
     const stream = natsName(topicOf(queue))
-    // A queue from which nobody has consumed yet is the stream itself.
+    // Until a consumer exists, the queue holds all messages of the stream.
     for await (const { name, num_pending, num_ack_pending } of consumers.list(stream)) {
       if (name === natsName(queue)) return num_pending + num_ack_pending
     }

@@ -8,7 +8,7 @@ import { startNats } from './nats.ts'
 import { startRabbitmq } from './rabbitmq.ts'
 import { startRedis } from './redis.ts'
 
-/** As many as RabbitMQ needs, which needs the most. */
+/** The ports reserved for a peer. RabbitMQ needs the most. */
 export const PORTS = 10
 
 interface Peer {
@@ -34,7 +34,7 @@ export function findPeer(name: PeerName, options: BenchOptions): (() => Promise<
   }
 }
 
-/** Looks into the folder first, and also into those for servers, which are not in every user's PATH. */
+/** Searches `folder`, then the PATH, then the sbin directories, which are not in every user's PATH. */
 function findProgram(name: string, folder: string | undefined): string | undefined {
   const given = folder === undefined ? [] : [folder, path.join(folder, 'bin'), path.join(folder, 'sbin')]
   const usual = [...(process.env.PATH ?? '').split(path.delimiter), '/usr/sbin', '/usr/local/sbin']

@@ -56,7 +56,7 @@ class RabbitmqBroker extends AmqpBroker {
     }
   }
 
-  protected async copies(queue: string): Promise<number> {
+  protected async replicas(queue: string): Promise<number> {
     const args = ['-q', '-n', nodeName(0), 'list_queues', '--no-table-headers', 'name', 'members']
     const { stdout } = await promisify(execFile)(this.#own('rabbitmqctl'), args, { env: this.#environment(0) })
     const line = stdout.split('\n').find((text) => text.startsWith(`${queue}\t`)) ?? ''

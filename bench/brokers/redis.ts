@@ -7,11 +7,11 @@ import { type Broker, topicOf, whenReady } from './broker.ts'
 import { ServerProcess } from './server-process.ts'
 
 const NODES = [0, 1, 2]
-const LOOK_MS = 50
+const POLL_MS = 50
 
 const meanings = {
   always: 'the master has synced the message, and two replicas have received it',
-  everysec: 'the master has the message in its memory; it syncs every second, and nobody waits for the replicas',
+  everysec: 'the master has the message in its memory; it syncs every second, and does not wait for the replicas',
 }
 type Sync = keyof typeof meanings
 
@@ -52,7 +52,7 @@ class RedisBroker implements Broker {
     this.directory = directory
     this.#nodes = nodes
     this.urls = NODES.map((i) => `redis://127.0.0.1:${options.port + i}`)
-    this.#master = new Redis(this.urls[0]!, { lazyConnect: true, retryStrategy: () => LOOK_MS })
+    this.#master = new Redis(this.urls[0]!, { lazyConnect: true, retryStrategy: () => POLL_MS })
     // Before the server listens, each attempt to connect is reported here as well.
     this.#master.on('error', () => {})
   }
@@ -74,7 +74,7 @@ class RedisBroker implements Broker {
   /** The first message creates the stream, and the first consumer its group. */
   async declare(): Promise<void> {}
 
-  /** Only the master takes what a client writes. */
+  /** Only the master accepts writes. */
   async clientUrl(): Promise<string> {
     return this.urls[0]!
   }
@@ -96,7 +96,7 @@ class RedisBroker implements Broker {
   }
 }
 
-/** Redis answers with names and values in turns. */
+/** Redis replies with a flat list of alternating names and values. */
 function fieldsOf(list: readonly unknown[]): Record<string, unknown> {
   return Object.fromEntries(list.flatMap((name, i) => (i % 2 === 0 ? [[name, list[i + 1]]] : [])))
 }

@@ -1,13 +1,13 @@
-/** A server program of a peer. */
+/** A server process of a peer. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
-import { sleep } from '../figures.ts'
+import { sleep } from '../stats/figures.ts'
 
 /** Erlang needs minutes on a busy machine. */
 const READY_TIMEOUT_MS = 300_000
 const STOP_TIMEOUT_MS = 30_000
-const LOOK_MS = 50
+const POLL_MS = 50
 
 export class ServerProcess {
   readonly #name: string
@@ -15,7 +15,7 @@ export class ServerProcess {
   readonly #child: ChildProcess
   #error: Error | undefined
 
-  /** Starts the program. All that it prints goes to the log. */
+  /** Starts the process. Its standard output and standard error go to `logFile`. */
   constructor(name: string, command: readonly [string, ...string[]], logFile: string, env = process.env) {
     this.#name = name
     this.#logFile = logFile
@@ -26,7 +26,7 @@ export class ServerProcess {
     this.#child.once('error', (error) => {
       this.#error = error
     })
-    // A benchmark that ends by an error leaves no server behind.
+    // Kill the server if the benchmark exits with an error.
     const kill = () => void this.#child.kill('SIGKILL')
     process.once('exit', kill)
     this.#child.once('exit', () => process.off('exit', kill))
@@ -48,7 +48,7 @@ export class ServerProcess {
         if (performance.now() > deadline)
           throw new Error(`${this.#name} is not ready: see ${this.#logFile}`, { cause: error })
       }
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
     }
   }
 

@@ -1,13 +1,13 @@
-/** Uses RabbitMQ, or meshmq as such, through amqplib. */
+/** Uses RabbitMQ, or meshmq's AMQP adapter, through amqplib. */
 import { type Channel, type ChannelModel, type ConfirmChannel, type ConsumeMessage, connect } from 'amqplib'
-import { sleep } from '../figures.ts'
+import { sleep } from '../stats/figures.ts'
 import type { BrokerClient, Source } from './client.ts'
 
 /** Each queue is bound to this exchange with its topic. */
 export const EXCHANGE = 'amq.direct'
-/** Answers to this address come back on the channel that sent the request. */
+/** Direct reply-to: replies to this address arrive on the channel that sent the request. */
 const REPLIES = 'amq.rabbitmq.reply-to'
-/** The last messages are acknowledged after this time, if fewer come than belong to an acknowledgement. */
+/** An incomplete batch of messages is acknowledged after this time. */
 const ACK_WAIT_MS = 5
 const STORING_MS = 1000
 
@@ -23,7 +23,7 @@ class AmqpClient implements BrokerClient {
   readonly #waiting = new Map<string, (reply: Buffer) => void>()
   #requests = 0
   #replies: Promise<unknown> | undefined
-  /** Sends the acknowledgement that still waits for more messages. */
+  /** Acknowledges the incomplete batch. */
   #ack: (() => void) | undefined
   #queue = ''
 
@@ -40,7 +40,7 @@ class AmqpClient implements BrokerClient {
     })
   }
 
-  async consume({ queue, prefetch, ackEvery }: Source, take: (body: Uint8Array) => void): Promise<void> {
+  async consume({ queue, prefetch, ackEvery }: Source, onMessage: (body: Uint8Array) => void): Promise<void> {
     let unacked = 0
     let last: ConsumeMessage | undefined
     let timer: NodeJS.Timeout | undefined
@@ -56,7 +56,7 @@ class AmqpClient implements BrokerClient {
     await this.#channel.prefetch(prefetch)
     await this.#channel.consume(queue, (message) => {
       if (message === null) throw new Error('the broker has cancelled the consumer')
-      take(message.content)
+      onMessage(message.content)
       last = message
       unacked += 1
       if (unacked >= ackEvery) ack()
@@ -66,7 +66,7 @@ class AmqpClient implements BrokerClient {
 
   async settle(): Promise<void> {
     this.#ack?.()
-    // The answer comes behind all that was sent before.
+    // The broker replies only after it has processed the earlier frames of the channel.
     await this.#channel.checkQueue(this.#queue)
   }
 
@@ -91,7 +91,7 @@ class AmqpClient implements BrokerClient {
   }
 
   async close(): Promise<void> {
-    // RabbitMQ gives messages back whose acknowledgement it is still storing when their channel ends.
+    // When a channel closes, RabbitMQ requeues messages whose acknowledgement it has not yet stored.
     if (this.#ack !== undefined) await sleep(STORING_MS)
     await this.#connection.close()
   }

@@ -4,8 +4,8 @@ import type { PublishOptions } from '../../client/index.ts'
 export interface BrokerClient {
   /** Resolves when the broker has confirmed the message. Only meshmq takes options. */
   publish(topic: string, body: Buffer, options?: PublishOptions): Promise<unknown>
-  /** Hands over every message of the queue, and acknowledges it. */
-  consume(source: Source, take: (body: Uint8Array) => void): Promise<void>
+  /** Passes every message of the queue to `onMessage`, and acknowledges it. */
+  consume(source: Source, onMessage: (body: Uint8Array) => void): Promise<void>
   /** Resolves when the broker has all acknowledgements. */
   settle(): Promise<unknown>
   /** Resolves with the reply. */

@@ -26,8 +26,8 @@ class MeshmqClient implements BrokerClient {
     this.request = (topic, body) => client.request(topic, body)
   }
 
-  async consume({ topic, queue, prefetch }: Source, take: (body: Uint8Array) => void): Promise<void> {
-    await this.#client.subscribe(topic, (message) => take(message.body as Uint8Array), { queue, prefetch })
+  async consume({ topic, queue, prefetch }: Source, onMessage: (body: Uint8Array) => void): Promise<void> {
+    await this.#client.subscribe(topic, (message) => onMessage(message.body as Uint8Array), { queue, prefetch })
   }
 
   settle(): Promise<unknown> {

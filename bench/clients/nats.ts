@@ -9,7 +9,7 @@ export function natsName(name: string): string {
 }
 
 export async function openNats(url: string): Promise<BrokerClient> {
-  // The option is what the makers of the library advise for fast requests.
+  // The library's documentation recommends this option for fast requests.
   const connection = await connect({ servers: url, noAsyncTraces: true })
   const client = new NatsClient(connection)
   await connection.flush()
@@ -36,7 +36,7 @@ class NatsClient implements BrokerClient {
     if (confirmation.includes('"error"')) throw new Error(confirmation)
   }
 
-  async consume({ topic, queue, prefetch }: Source, take: (body: Uint8Array) => void): Promise<void> {
+  async consume({ topic, queue, prefetch }: Source, onMessage: (body: Uint8Array) => void): Promise<void> {
     const [stream, name] = [natsName(topic), natsName(queue)]
     const { consumers } = await jetstreamManager(this.#connection)
     await consumers.add(stream, { durable_name: name, ack_policy: AckPolicy.Explicit, max_ack_pending: 5 * prefetch })
@@ -44,7 +44,7 @@ class NatsClient implements BrokerClient {
     await consumer.consume({
       max_messages: prefetch,
       callback: (message) => {
-        take(message.data)
+        onMessage(message.data)
         message.ack()
       },
     })
@@ -58,9 +58,9 @@ class NatsClient implements BrokerClient {
     return new Promise((resolve, reject) => {
       const id = (this.#count++).toString(36)
       this.#waiting.set(id, (reply) => {
-        // The server sends an empty reply if nobody is subscribed to the topic.
+        // The server sends an empty reply if the topic has no subscriber.
         if (reply.data.length > 0) resolve(reply)
-        else reject(new Error(`nobody answers ${topic}`))
+        else reject(new Error(`no responder for ${topic}`))
       })
       this.#connection.publish(topic, body, { reply: this.#inbox + id })
     })

@@ -1,7 +1,7 @@
 /** Opens the client for a broker. */
 import type { BrokerClient } from './client.ts'
 
-/** The scheme of the URL names the protocol. `inFlight` publishes or requests will wait for their answers together. */
+/** The scheme of the URL selects the protocol. `inFlight` is the number of concurrent publishes or requests. */
 export async function openClient(url: string, inFlight = 1): Promise<BrokerClient> {
   // Each process loads only the library that it uses.
   switch (new URL(url).protocol) {

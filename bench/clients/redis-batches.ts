@@ -1,15 +1,15 @@
 /** Adds entries to streams of Redis in batches. Each batch ends with one command that waits for the replicas. */
 import type { Redis } from 'ioredis'
 
-/** The number of connections that send batches in turns, if many publishes are in flight. */
-export const LANES = 4
+/** The number of connections that send batches, if many publishes are in flight. */
+export const CONNECTIONS = 4
 const REPLICAS = 2
 const WAIT_MS = 5_000
 
 /**
- * False if the server answers before it has synced: then nobody waits for replicas either. Otherwise, WAIT returns when
- * the replicas have received all that came before it. WAITAOF, which also waits until they have synced it, takes a second,
- * since replicas tell only once a second what they have synced.
+ * False if the server replies before it has synced: then the client does not wait for replicas either. Otherwise, WAIT
+ * returns when the replicas have received all earlier writes. WAITAOF, which also waits for their sync, takes a second,
+ * since replicas report their synced offset only once a second.
  */
 export async function waitsForReplicas(redis: Redis): Promise<boolean> {
   const [, sync] = await redis.config('GET', 'appendfsync')
@@ -32,7 +32,7 @@ export class Batches {
   readonly #entriesMax: number
   readonly #waits: boolean
   #waiting: Entry[] = []
-  #isPlanned = false
+  #isScheduled = false
 
   constructor(connections: readonly Redis[], inFlight: number, waits: boolean) {
     this.#idle = [...connections]
@@ -45,16 +45,16 @@ export class Batches {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ stream, body, resolve, reject })
       if (this.#entriesMax === 1) this.#send()
-      else this.#plan()
+      else this.#scheduleSend()
     })
   }
 
-  /** Sends after the callers have added all that they have now. */
-  #plan(): void {
-    if (this.#isPlanned) return
-    this.#isPlanned = true
+  /** Sends in the next event-loop turn, so that the entries of this turn share a batch. */
+  #scheduleSend(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
     setImmediate(() => {
-      this.#isPlanned = false
+      this.#isScheduled = false
       this.#send()
     })
   }
@@ -66,7 +66,7 @@ export class Batches {
       const batch = this.#waiting.splice(0, this.#entriesMax)
       void this.#sendThrough(connection, batch).then(() => {
         this.#idle.push(connection)
-        this.#plan()
+        this.#scheduleSend()
       })
     }
   }

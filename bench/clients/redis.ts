@@ -1,10 +1,10 @@
 /** Uses Redis: a stream with consumer groups for messages that are stored, and channels for requests. */
 import { Redis } from 'ioredis'
 import type { BrokerClient, Source } from './client.ts'
-import { Batches, LANES, received, waitsForReplicas } from './redis-batches.ts'
+import { Batches, CONNECTIONS, received, waitsForReplicas } from './redis-batches.ts'
 
 /** If fewer publishes are in flight, one connection sends them. */
-const LANES_FROM = 100
+const CONNECTIONS_FROM = 100
 const READ_MS = 1_000
 /** A request begins with the number of the process that sent it, and with its own number. */
 const HEADER_BYTES = 8
@@ -13,9 +13,12 @@ export async function openRedis(url: string, inFlight: number): Promise<BrokerCl
   const options = { enableAutoPipelining: inFlight > 1 }
   const reader = new Redis(url, options)
   const [role, host, port] = (await reader.role()) as [string, string, number]
-  // Only the master takes what a client writes.
+  // Only the master accepts writes.
   const master = role === 'master' ? url : `redis://${host}:${port}`
-  const writers = Array.from({ length: inFlight < LANES_FROM ? 1 : LANES }, () => new Redis(master, options))
+  const writers = Array.from(
+    { length: inFlight < CONNECTIONS_FROM ? 1 : CONNECTIONS },
+    () => new Redis(master, options),
+  )
   await Promise.all(writers.map((writer) => writer.ping()))
   return new RedisClient(reader, writers, new Batches(writers, inFlight, await waitsForReplicas(writers[0]!)))
 }
@@ -42,9 +45,9 @@ class RedisClient implements BrokerClient {
     return this.#batches.add(topic, body)
   }
 
-  async consume(source: Source, take: (body: Uint8Array) => void): Promise<void> {
+  async consume(source: Source, onMessage: (body: Uint8Array) => void): Promise<void> {
     await this.#writer.xgroup('CREATE', source.topic, source.queue, '0', 'MKSTREAM')
-    void this.#read(source, take)
+    void this.#read(source, onMessage)
   }
 
   async settle(): Promise<void> {
@@ -78,7 +81,7 @@ class RedisClient implements BrokerClient {
     for (const connection of [this.#reader, ...this.#writers]) connection.disconnect()
   }
 
-  async #read({ topic, queue, prefetch }: Source, take: (body: Uint8Array) => void): Promise<void> {
+  async #read({ topic, queue, prefetch }: Source, onMessage: (body: Uint8Array) => void): Promise<void> {
     const group = ['GROUP', queue, 'bench'] as const
     while (!this.#isClosed) {
       const streams = await this.#reader
@@ -89,7 +92,7 @@ class RedisClient implements BrokerClient {
         })
       const entries = streams?.[0]?.[1] ?? []
       if (entries.length === 0) continue
-      for (const [, fields] of entries) take(fields![1]!)
+      for (const [, fields] of entries) onMessage(fields![1]!)
       this.#acked = this.#writer.xack(topic, queue, ...entries.map(([id]) => id))
     }
   }

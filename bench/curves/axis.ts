@@ -2,8 +2,8 @@
 
 export interface Axis {
   readonly ticks: readonly number[]
-  /** Where a value is, in whole pixels. */
-  readonly place: (value: number) => number
+  /** The position of a value, in whole pixels. */
+  readonly position: (value: number) => number
 }
 
 const LINEAR_RATIO_MAX = 20
@@ -12,8 +12,8 @@ const LINEAR_TICKS = 4
 const DECADES_MAX = 5
 
 /**
- * An axis from pixel `from` to pixel `to`, on which all of the values have a place. A `tight` axis ends
- * at the last value, and not at the next tick.
+ * An axis from pixel `from` to pixel `to` that covers all values. A `tight` axis ends at the last value, and not at the
+ * next tick.
  */
 export function axisFor(values: readonly number[], from: number, to: number, tight = false): Axis {
   const positive = values.filter((value) => value > 0)
@@ -21,16 +21,16 @@ export function axisFor(values: readonly number[], from: number, to: number, tig
   if (most / least <= LINEAR_RATIO_MAX) return linear(most, from, to)
   const first = tight ? Math.log10(least) : Math.floor(Math.log10(least))
   const last = tight ? Math.log10(most) : Math.ceil(Math.log10(most))
-  // A logarithmic axis has no 0, so 0 stands one decade before the others.
+  // A logarithmic axis has no 0, so 0 is drawn one decade before the other values.
   const start = values.includes(0) ? first - 1 : first
   const every = last - first > DECADES_MAX ? 2 : 1
   const ticks: number[] = []
   for (let decade = first; decade <= last; decade += every) ticks.push(10 ** decade)
-  const place = (value: number) => {
+  const position = (value: number) => {
     const decade = value === 0 ? start : Math.log10(value)
     return Math.round(from + ((decade - start) / (last - start)) * (to - from))
   }
-  return { ticks, place }
+  return { ticks, position }
 }
 
 /** From 0 to a round number. */
@@ -40,5 +40,5 @@ function linear(most: number, from: number, to: number): Axis {
   const step = [1, 2, 2.5, 5, 10].map((factor) => factor * magnitude).find((each) => each >= rough)!
   const count = Math.ceil(most / step)
   const ticks = Array.from({ length: count + 1 }, (_, i) => i * step)
-  return { ticks, place: (value) => Math.round(from + (value / (count * step)) * (to - from)) }
+  return { ticks, position: (value) => Math.round(from + (value / (count * step)) * (to - from)) }
 }

@@ -1,10 +1,10 @@
-/** The curves: what each of them changes from point to point, while all else stays the same. */
-import type { CirculationParams } from '../roles/circulation.ts'
+/** The curves. Each varies one parameter of the load, and keeps the others fixed. */
+import type { ClosedLoopParams } from '../roles/closed-loop.ts'
 
 /** The load of one point. */
-export interface Load extends Omit<CirculationParams, 'name' | 'seconds' | 'server'> {
+export interface Load extends Omit<ClosedLoopParams, 'name' | 'seconds' | 'server'> {
   readonly nodes: number
-  /** Binding `i` leads from topic `i` to queue `i`. Each number begins again at 0 when there are no more. */
+  /** Binding `i` connects topic `i % topics` to queue `i % queues`. */
   readonly bindings: number
   /** Messages that wait in the queue before the others are published. */
   readonly backlog: number
@@ -12,16 +12,16 @@ export interface Load extends Omit<CirculationParams, 'name' | 'seconds' | 'serv
 
 export interface Curve {
   readonly title: string
-  /** What the numbers on the horizontal axis count. */
+  /** The unit of the horizontal axis. */
   readonly unit: string
   readonly points: readonly number[]
-  /** Whether they are bytes. */
+  /** True if the points are sizes in bytes. */
   readonly areBytes?: boolean
   readonly load: (x: number) => Partial<Load>
 }
 
-/** What a curve does not change. */
-export const usualLoad: Load = {
+/** The values of the parameters that a curve does not vary. */
+export const defaultLoad: Load = {
   nodes: 3,
   connections: 1,
   topics: 1,
@@ -61,7 +61,7 @@ export const curves = {
     unit: 'size of the body',
     areBytes: true,
     points: [16, 128, 1_024, 8_192, 65_536, 1_048_576],
-    load: (x) => ({ size: x, inFlight: Math.min(usualLoad.inFlight, IN_FLIGHT_BYTES_MAX / x) }),
+    load: (x) => ({ size: x, inFlight: Math.min(defaultLoad.inFlight, IN_FLIGHT_BYTES_MAX / x) }),
   },
   fanout: {
     title: 'Fan-out: queues of one topic, 100 messages in flight',
@@ -87,5 +87,5 @@ export type CurveName = keyof typeof curves
 export const curveNames = Object.keys(curves) as CurveName[]
 
 export function loadAt(curve: Curve, x: number): Load {
-  return { ...usualLoad, ...curve.load(x) }
+  return { ...defaultLoad, ...curve.load(x) }
 }

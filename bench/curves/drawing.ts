@@ -40,8 +40,8 @@ export function drawPage(rows: readonly (readonly [title: string, diagrams: read
   const height = rowHeight * rows.length
   const body = rows.map(([title, diagrams], row) => {
     const panels = diagrams.map((diagram, column) => {
-      const place = `translate(${column * PANEL.width} ${ROW_TITLE_HEIGHT})`
-      return `<g transform="${place}">${drawDiagram(diagram, column % 2 === 0 ? 'even' : 'odd')}</g>`
+      const position = `translate(${column * PANEL.width} ${ROW_TITLE_HEIGHT})`
+      return `<g transform="${position}">${drawDiagram(diagram, column % 2 === 0 ? 'even' : 'odd')}</g>`
     })
     return `<g transform="translate(0 ${row * rowHeight})">${text(12, 20, title, 'row', 'start')}${panels.join('\n')}</g>`
   })
@@ -65,13 +65,13 @@ function drawDiagram({ title, xLabel, points, textOf }: Diagram, colour: string)
   )
   const parts = [text(12, 16, title, 'label', 'start')]
   for (const tick of y.ticks) {
-    const at = y.place(tick)
+    const at = y.position(tick)
     parts.push(`<path class="grid" d="M${PLOT.left} ${at}H${right}"/>`)
     parts.push(text(PLOT.left - TICK_GAP, at + 4, short(tick), 'tick', 'end'))
   }
-  const places = points.map(([px, py]) => [x.place(px), y.place(py)] as const)
-  parts.push(`<polyline class="line ${colour}" points="${places.map((place) => place.join(',')).join(' ')}"/>`)
-  for (const [i, [px, py]] of places.entries()) {
+  const positions = points.map(([px, py]) => [x.position(px), y.position(py)] as const)
+  parts.push(`<polyline class="line ${colour}" points="${positions.map((position) => position.join(',')).join(' ')}"/>`)
+  for (const [i, [px, py]] of positions.entries()) {
     const [value, result] = points[i]!
     parts.push(`<circle class="${colour}" fill="var(--${colour})" cx="${px}" cy="${py}" r="3"/>`)
     parts.push(text(px, py - 8, short(result), 'value'))

@@ -2,9 +2,9 @@
  * `npm run bench:curves`: measures how the rate and the CPU time of a message change with the number of queues,
  * connections, bindings and so on.
  */
-import { builtProgram } from '../cluster.ts'
-import { formatFigure } from '../figures.ts'
-import { describeMachine, requireRealDisk } from '../system.ts'
+import { builtProgram } from '../brokers/cluster.ts'
+import { formatFigure } from '../stats/figures.ts'
+import { describeMachine, requireRealDisk } from '../stats/system.ts'
 import { type CurveName, curves } from './curves.ts'
 import { measureCurve, type Point } from './measure.ts'
 import { type CurveOptions, parseCurveOptions } from './options.ts'
@@ -37,7 +37,7 @@ async function main(): Promise<void> {
       results[name] = { machine: describeMachine(), seconds: options.seconds, points }
       writeResults(options.out, results)
     } catch (error) {
-      // The other curves are still worth their time.
+      // Continue with the other curves.
       process.stderr.write(`${name}: ${error instanceof Error ? error.message : String(error)}\n`)
       process.exitCode = 1
     }

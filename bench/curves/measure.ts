@@ -1,12 +1,12 @@
 /** Measures the points of a curve, one after another, in one cluster. */
 import { rmSync } from 'node:fs'
 import { MeshmqBroker } from '../brokers/meshmq.ts'
-import { median, sleep } from '../figures.ts'
 import { inGroups } from '../in-groups.ts'
-import { RoleProcess, timeoutFor } from '../role-process.ts'
 import { WARM_UP_MS } from '../roles/role.ts'
-import { cpuSeconds } from '../system.ts'
-import { type Curve, type Load, loadAt, usualLoad } from './curves.ts'
+import { RoleProcess, timeoutFor } from '../roles/role-process.ts'
+import { median, sleep } from '../stats/figures.ts'
+import { cpuSeconds } from '../stats/system.ts'
+import { type Curve, defaultLoad, type Load, loadAt } from './curves.ts'
 import type { CurveOptions } from './options.ts'
 
 /** CPU times are for a million deliveries. */
@@ -33,34 +33,34 @@ const BACKLOG_WINDOW = 2_000
 /** The cluster is replaced only when the next point needs another number of nodes. */
 export async function* measureCurve(curve: Curve, options: CurveOptions): AsyncGenerator<Point> {
   const wanted = options.points.length === 0 ? curve.points : options.points
-  let stage: Stage | undefined
+  let cluster: WarmCluster | undefined
   try {
     for (const x of wanted) {
       const load = loadAt(curve, x)
-      if (stage?.nodes !== load.nodes) {
-        await stage?.close()
-        stage = await Stage.open(options, load.nodes)
+      if (cluster?.nodes !== load.nodes) {
+        await cluster?.close()
+        cluster = await WarmCluster.open(options, load.nodes)
       }
-      yield { x, ...(await stage.measure(load, options.seconds, options.reps)) }
+      yield { x, ...(await cluster.measure(load, options.seconds, options.reps)) }
     }
   } finally {
-    await stage?.close()
+    await cluster?.close()
   }
 }
 
-/** A cluster that is warm. */
-class Stage {
+/** A cluster that has been warmed up. */
+class WarmCluster {
   readonly #options: CurveOptions
   readonly #broker: MeshmqBroker
   #names = 0
 
-  static async open(options: CurveOptions, nodes: number): Promise<Stage> {
-    const stage = new Stage(options, await MeshmqBroker.start(options, nodes))
+  static async open(options: CurveOptions, nodes: number): Promise<WarmCluster> {
+    const cluster = new WarmCluster(options, await MeshmqBroker.start(options, nodes))
     try {
-      await stage.measure(usualLoad, FIRST_RUN_SECONDS, 1)
-      return stage
+      await cluster.measure(defaultLoad, FIRST_RUN_SECONDS, 1)
+      return cluster
     } catch (error) {
-      await stage.close()
+      await cluster.close()
       throw error
     }
   }
@@ -79,7 +79,7 @@ class Stage {
     rmSync(this.#broker.directory, { recursive: true, force: true })
   }
 
-  /** Makes the queues of this load, and runs it some times. Returns the medians. */
+  /** Declares the queues of this load, and runs it `reps` times. Returns the medians. */
   async measure(load: Load, seconds: number, reps: number): Promise<Figures> {
     const name = `curve${++this.#names}`
     const queue = (i: number) => this.#broker.client.queue(`${name}.${i % load.queues}`)
@@ -119,7 +119,7 @@ class Stage {
   async #run(name: string, load: Load, seconds: number): Promise<Figures> {
     const { nodes, bindings, backlog, ...traffic } = load
     const server = await this.#broker.clientUrl()
-    const clients = new RoleProcess('circulation', { ...traffic, name, seconds, server }, this.#options)
+    const clients = new RoleProcess('closedLoop', { ...traffic, name, seconds, server }, this.#options)
     try {
       await clients.ready(SET_UP_TIMEOUT_MS)
       clients.go()

@@ -1,7 +1,7 @@
 /** The command line of `npm run bench:curves`. */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import type { ClusterOptions } from '../cluster.ts'
+import type { ClusterOptions } from '../brokers/cluster.ts'
 import { integer, split } from '../option-values.ts'
 import { type CurveName, curveNames } from './curves.ts'
 
@@ -22,7 +22,7 @@ const usage = `npm run bench:curves [-- queues,size,… [options]]    (default: 
   --points=1,1000   only these                --port=17101  first of ten
   --dir=data/bench  on a real disk            --on=leader   or follower: where clients connect
   --out=bench/curves   where figures.json and curves.svg go. Curves that are not measured stay in them
-  --profile=n1,circulation   nodes and roles to run under --cpu-prof (files in DIR/profiles)`
+  --profile=n1,closedLoop    nodes and roles to run under --cpu-prof (files in DIR/profiles)`
 
 const definitions = {
   secs: { type: 'string', default: '3' },

@@ -1,7 +1,7 @@
 /** The figures of all curves: kept in figures.json, and drawn as curves.svg for bench/README.md. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import type { describeMachine } from '../system.ts'
+import type { describeMachine } from '../stats/system.ts'
 import { type Curve, type CurveName, curveNames, curves } from './curves.ts'
 import { drawPage, short } from './drawing.ts'
 import type { Point } from './measure.ts'

@@ -1,13 +1,13 @@
 /**
- * `npm run bench:floor`: measures the time of a confirmation by a majority without any broker. Three Node processes
- * only pass bytes on and sync them. So the figures tell which part of a latency or of a stall belongs to the machine.
+ * `npm run bench:floor`: measures the lower bound for a confirmation by a majority, without any broker. Three Node
+ * processes only forward bytes and sync them. This shows which part of a latency or a stall is due to the machine.
  */
 import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { formatFigure } from '../figures.ts'
 import { integer } from '../option-values.ts'
-import { requireRealDisk } from '../system.ts'
+import { formatFigure } from '../stats/figures.ts'
+import { requireRealDisk } from '../stats/system.ts'
 import { measureFloor } from './measure.ts'
 
 const SIZE_MAX = 1024 * 1024

@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Latencies, type LatencySummary } from '../figures.ts'
-import { cpuSeconds } from '../system.ts'
+import { Latencies, type LatencySummary } from '../stats/figures.ts'
+import { cpuSeconds } from '../stats/system.ts'
 import { STALL_MS } from '../workloads/stalls.ts'
 import type { ReplicaOptions } from './replica.ts'
 
@@ -35,7 +35,7 @@ export async function measureFloor(options: FloorOptions): Promise<FloorFigures>
     const replica = fork(program, [argument], { execArgv: ['--import', 'tsx'] })
     replicas.push(replica)
     return new Promise<number>((resolve, reject) => {
-      replica.once('message', resolve).once('exit', () => reject(new Error('a replica has ended at its start')))
+      replica.once('message', resolve).once('exit', () => reject(new Error('a replica exited during startup')))
     })
   }
   try {
@@ -58,7 +58,7 @@ function send(port: number, size: number, seconds: number): Promise<Omit<FloorFi
   const endMs = sentMs + 1000 * seconds
   socket.write(message)
   return new Promise((resolve, reject) => {
-    socket.on('error', reject).on('close', () => reject(new Error('the leading replica has ended')))
+    socket.on('error', reject).on('close', () => reject(new Error('the leader has exited')))
     socket.on('data', () => {
       const nowMs = performance.now()
       latencies.add(nowMs - sentMs)

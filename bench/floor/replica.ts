@@ -29,13 +29,13 @@ let answered = 0
 let isWriting = false
 let sender: Socket | undefined
 
-/** The fastest way to a synced write (ADR 1). */
+/** O_DSYNC on a preallocated file gives the fastest synced write (ADR 1). */
 function openZeroed(path: string): number {
   writeFileSync(path, Buffer.alloc(FILE_BYTES), { flush: true })
   return openSync(path, constants.O_RDWR | constants.O_DSYNC)
 }
 
-/** Writes one block for all messages that came during the last write. So a process that lags behind writes fewer bytes. */
+/** Group commit: writes one block for all messages that arrived during the last write. A lagging process writes less. */
 function writeNext(): void {
   const received = Math.floor(receivedBytes / size)
   if (isWriting || received === written[0]) return
@@ -44,8 +44,8 @@ function writeNext(): void {
     return
   }
   isWriting = true
-  const place = written[0]! % Math.floor(FILE_BYTES / block.length)
-  write(descriptor, block, 0, block.length, place * block.length, (error) => {
+  const slot = written[0]! % Math.floor(FILE_BYTES / block.length)
+  write(descriptor, block, 0, block.length, slot * block.length, (error) => {
     if (error) throw error
     isWriting = false
     count(0, received)

@@ -7,7 +7,7 @@ import { Session } from 'node:inspector/promises'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** What ran of one function, without the functions inside. */
+/** The executed code of one function, without its nested functions. */
 export interface FunctionRun {
   readonly name: string
   readonly file: string
@@ -25,12 +25,12 @@ export class CodeRun {
     await this.#session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true })
   }
 
-  /** Forgets what ran so far. */
+  /** Resets the counters. */
   async reset(): Promise<void> {
     await this.#session.post('Profiler.takePreciseCoverage')
   }
 
-  /** What ran since the last reset. Node's own functions are left out. */
+  /** The code that ran since the last reset. Node's own functions are left out. */
   async take(): Promise<FunctionRun[]> {
     const { result } = await this.#session.post('Profiler.takePreciseCoverage')
     return result.flatMap(({ url, functions }) => {
@@ -47,7 +47,7 @@ export class CodeRun {
   }
 }
 
-/** Tells which source a place of the file comes from. esbuild writes its path above each source. */
+/** Maps an offset in the bundle to its source file. esbuild writes the path above each source. */
 function filesOf(url: string): (offset: number) => string {
   const file = fileURLToPath(url)
   const heads = [...readFileSync(file, 'utf8').matchAll(/^ *\/\/ ([\w./-]+\.ts)$/gm)]
@@ -61,8 +61,8 @@ interface Range {
 }
 
 /**
- * Returns how many characters ran of each function in a file. The ranges of all functions are nested, and the innermost one
- * around a character says how often it ran.
+ * Returns the executed characters of each function in a file. The ranges of all functions are nested, and the innermost
+ * range around a character has its execution count.
  */
 export function charactersRun(functions: readonly (readonly Range[])[]): number[] {
   const characters = functions.map(() => 0)

@@ -1,4 +1,4 @@
-/** Compares what the workloads take now with the baseline. */
+/** Compares the present costs of the workloads with the baseline. */
 import type { Counts } from './workloads/workload.ts'
 
 export const CODE = 'characters of code run'
@@ -7,17 +7,17 @@ export const MEMORY = 'bytes of memory'
 const unitsOfNode = [CODE, MEMORY]
 
 /**
- * How far a figure may be from the baseline. All but memory are the same in each run. Memory differs by up to 1 %, and by
- * 2 % if V8 decides otherwise which code to compile together.
+ * How far a figure may be from the baseline. All but memory are the same in each run. Memory differs by up to 1 %, and
+ * by 2 % if V8 makes different inlining decisions.
  */
 const TOLERANCE = 0.03
 const MEMORY_TOLERANCE = 0.05
 
-/** What was counted, in total or for each message. */
+/** The costs of all workloads. */
 export interface Figures {
   /** The major version of Node. */
   readonly node: number
-  /** Workload → what it takes for each message. */
+  /** Workload → its costs per message. */
   readonly workloads: Readonly<Record<string, Counts>>
 }
 
@@ -27,7 +27,7 @@ export interface Row {
   readonly now: number
   /** Undefined: the baseline does not have this figure, or has it for another version of Node. */
   readonly before: number | undefined
-  /** `unknown`: there is nothing to compare with, though there should be. */
+  /** `unknown`: the figure is missing from the baseline. */
   readonly verdict: 'same' | 'more' | 'less' | 'unknown' | 'other node'
 }
 

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:guard`: counts what fixed workloads take for each message, and compares this with the recorded baseline.
+ * `npm run bench:guard`: counts the costs per message of fixed workloads, and compares them with the recorded baseline.
  * Time is not measured, so the figures are the same on a slow or busy machine.
  */
 import { execFile } from 'node:child_process'
@@ -16,7 +16,7 @@ import type { Counts } from './workloads/workload.ts'
 const node = Number.parseInt(process.versions.node, 10)
 const baselineFile = new URL('baseline.json', import.meta.url)
 
-/** V8 compiles at the same places in each run, and has so much memory that it never collects garbage. */
+/** V8 compiles deterministically, and has so much memory that it never collects garbage. */
 const v8Options = [
   '--predictable',
   '--hash-seed=1',
@@ -26,7 +26,7 @@ const v8Options = [
   '--initial-old-space-size=2048',
 ]
 
-/** The list of functions of a workload takes less. */
+/** An upper bound on a workload's list of functions. */
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
 /** Functions that run less than this for a message are not listed. */
 const CHARACTERS_SHOWN = 1
@@ -107,8 +107,8 @@ function printTable(rows: readonly Row[]): void {
   }
 }
 
-/** Says what follows from the rows. Returns whether the guard passes. */
-function judge(rows: readonly Row[], baseline: Figures): boolean {
+/** Prints advice on the rows. Returns whether the guard passes. */
+function summarize(rows: readonly Row[], baseline: Figures): boolean {
   const has = (verdict: Row['verdict']) => rows.some((row) => row.verdict === verdict)
   console.log()
   if (has('other node'))
@@ -150,7 +150,7 @@ async function main(): Promise<void> {
   const rows = compare(baseline, now)
   printTable(rows)
   if (!values.record) {
-    if (!judge(rows, baseline)) process.exitCode = 1
+    if (!summarize(rows, baseline)) process.exitCode = 1
     return
   }
   const kept = names.length === Object.keys(workloads).length ? {} : baseline.workloads
@@ -159,7 +159,7 @@ async function main(): Promise<void> {
   console.log('\nThis is the baseline now: bench/guard/baseline.json')
 }
 
-// `head` reads a part of the output, and closes the pipe.
+// `head` closes the pipe before the output ends.
 process.stdout.on('error', () => process.exit())
 main().catch((error: unknown) => {
   console.error(`bench:guard: ${error instanceof Error ? error.message : String(error)}`)

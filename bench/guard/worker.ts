@@ -1,6 +1,6 @@
 /**
- * Runs one workload in a process of its own, and prints what it took for each message, as JSON. The second argument says
- * what is counted: `code`, or `memory` and the rest. Counting code changes how much memory is used, so each has a process.
+ * Runs one workload in its own process, and prints its costs per message as JSON. The second argument selects `code`,
+ * or `memory` and the other counters. Counting code changes the memory use, so the two need separate processes.
  */
 import { PerformanceObserver } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers/promises'
@@ -36,7 +36,7 @@ async function countMemory(name: string): Promise<Counts> {
   await run()
   const bytes = memoryBytes() - bytesBefore
   const countsAfter = work.counts?.() ?? {}
-  // Node reports a collection in a later turn.
+  // Node reports a collection in a later event-loop turn.
   await setImmediate()
   const collected = collections.takeRecords().length
   if (collected > 0) throw new Error(`V8 collected garbage ${collected} times, so that memory cannot be counted`)

@@ -1,9 +1,9 @@
-/** Counts the messages that come out of one queue. Each body begins with the number of its message (role.ts). */
+/** Counts the deliveries from one queue. Each body begins with the number of its message (role.ts). */
 export class Arrivals {
-  /** Resolves when each message has come once. */
+  /** Resolves when each message has been delivered at least once. */
   readonly complete: Promise<void>
   duplicates = 0
-  /** The number of messages that came after a message that was published later. */
+  /** The number of messages that were delivered after a message that was published later. */
   outOfOrder = 0
   readonly #seen: Uint8Array
   #distinct = 0

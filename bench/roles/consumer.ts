@@ -3,7 +3,7 @@
  * every message.
  */
 import { openClient } from '../clients/open.ts'
-import { wallMs } from '../figures.ts'
+import { wallMs } from '../stats/figures.ts'
 import { Arrivals } from './arrivals.ts'
 import { bodyId, cpuSince, type RoleControl } from './role.ts'
 
@@ -22,7 +22,7 @@ export interface ConsumerResult {
   /** When the cluster had confirmed the acknowledgements of all messages. */
   readonly endedMs: number
   readonly duplicates: number
-  /** The number of messages that came after a message that was published later. */
+  /** The number of messages that were delivered after a message that was published later. */
   readonly outOfOrder: number
   /** The time before the first subscription, since a queue that is not empty delivers from then on. */
   readonly startedMs: number

@@ -1,10 +1,10 @@
 /**
- * Publishes while the leader is killed, and repeats every message until it is confirmed. Reports the confirmed messages
+ * Publishes while the leader is killed, and retries every message until it is confirmed. Reports the confirmed messages
  * and every gap between confirmations.
  */
 import { writeFileSync } from 'node:fs'
 import { loadSdk } from '../clients/meshmq.ts'
-import { sleep, wallMs } from '../figures.ts'
+import { sleep, wallMs } from '../stats/figures.ts'
 import { bodyMaker, type RoleControl } from './role.ts'
 
 export interface FailoverParams {
@@ -27,7 +27,7 @@ export interface FailoverResult {
 
 const GAP_MS_MIN = 5
 
-const RETRY_PAUSE_MS = 50
+const BACKOFF_MS = 50
 
 export async function failoverPublisher(params: FailoverParams, control: RoleControl): Promise<FailoverResult> {
   const { connect } = await loadSdk()
@@ -49,11 +49,11 @@ export async function failoverPublisher(params: FailoverParams, control: RoleCon
       } catch (error) {
         retries += 1
         lastError = String(error)
-        await sleep(RETRY_PAUSE_MS)
+        await sleep(BACKOFF_MS)
       }
     }
   }
-  const publishInTurn = async () => {
+  const publishSequentially = async () => {
     while (!stopped) {
       const id = nextId++
       await publishOne(id)
@@ -63,7 +63,7 @@ export async function failoverPublisher(params: FailoverParams, control: RoleCon
       acked.push(id)
     }
   }
-  await Promise.all(Array.from({ length: params.inFlight }, publishInTurn))
+  await Promise.all(Array.from({ length: params.inFlight }, publishSequentially))
   writeFileSync(params.ackedFile, JSON.stringify(acked))
   await client.close()
   return { acked: acked.length, retries, lastError, gaps }

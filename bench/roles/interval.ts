@@ -1,9 +1,9 @@
 /** The latencies of a client, for each interval and for all of them together, in a fixed amount of memory. */
 import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
-import { waitedForCoreMs } from '../system.ts'
+import { waitedForCoreMs } from '../stats/system.ts'
 
 export interface ClientSample {
-  /** The number of messages that were confirmed, or came. */
+  /** The number of messages that were confirmed or delivered. */
   readonly count: number
   readonly p50Ms: number
   readonly p99Ms: number
@@ -11,10 +11,10 @@ export interface ClientSample {
   readonly maxMs: number
   /** The longest time between two messages. */
   readonly stallMs: number
-  /** How many times between two messages were longer than STALL_MS. */
+  /** The number of gaps between two messages that were longer than STALL_MS. */
   readonly stalls: number
   readonly residentBytes: number
-  /** The longest time that the event loop of the client stood still. */
+  /** The longest time that the client's event loop was blocked. */
   readonly loopStallMs: number
   /** How long the client's main thread has waited for a core since the start of the process. */
   readonly waitedForCoreMs: number
@@ -40,7 +40,7 @@ class Span {
     this.wait(gapMs)
   }
 
-  /** No message has come for this long. */
+  /** Records a gap without messages. */
   wait(gapMs: number): void {
     this.#stallMs = Math.max(this.#stallMs, gapMs)
   }
@@ -92,13 +92,13 @@ export class IntervalLatencies {
 
   /** The figures since the last call. The first call ends the warm-up. */
   take(): ClientSample {
-    // A stall that still lasts counts with its length so far.
+    // An ongoing stall counts with its length so far.
     this.#interval.wait(performance.now() - this.#lastAt)
     const figures = this.#interval.figures()
     if (this.#isWarm) this.#whole.include(this.#interval)
     this.#isWarm = true
     this.#interval.reset()
-    // The measured time reaches from one look to the next.
+    // The monitor's values include its own timer interval.
     const loopStallMs = Math.max(0, this.#loopDelays.max / 1e6 - RESOLUTION_MS)
     this.#loopDelays.reset()
     const residentBytes = process.memoryUsage.rss()

@@ -1,6 +1,6 @@
 /** The process of one role: `main.ts ROLE PARAMS-AS-JSON`. The benchmark controls it over the IPC channel. */
 import { backlogReader } from './backlog-reader.ts'
-import { circulation } from './circulation.ts'
+import { closedLoop } from './closed-loop.ts'
 import { consumer } from './consumer.ts'
 import { failingConsumer } from './failing-consumer.ts'
 import { failoverPublisher } from './failover-publisher.ts'
@@ -13,16 +13,16 @@ import { requester } from './requester.ts'
 import { responder } from './responder.ts'
 import type { RoleControl } from './role.ts'
 import type { Role, RoleName } from './roles.ts'
-import { turnTaker } from './turn-taker.ts'
+import { sliceRunner } from './slice-runner.ts'
 
 const roles: { readonly [K in RoleName]: Role<K> } = {
   publisher,
   consumer,
   failingConsumer,
-  circulation,
+  closedLoop,
   requester,
   responder,
-  turnTaker,
+  sliceRunner,
   failoverPublisher,
   pacedPublisher,
   pacedConsumer,
@@ -33,17 +33,17 @@ const roles: { readonly [K in RoleName]: Role<K> } = {
 export type FromRole =
   | { readonly ready: true }
   | { readonly sample: ClientSample }
-  | { readonly turn: PublishFigures }
+  | { readonly slice: PublishFigures }
   | { readonly result: unknown }
   | { readonly error: string }
-export type ToRole = 'go' | 'stop' | 'sample' | 'turn'
+export type ToRole = 'go' | 'stop' | 'sample' | 'slice'
 
-function tell(message: FromRole): Promise<void> {
+function send(message: FromRole): Promise<void> {
   return new Promise((resolve) => process.send!(message, () => resolve()))
 }
 
 function roleControl(): RoleControl {
-  const heard = (wanted: ToRole) =>
+  const received = (wanted: ToRole) =>
     new Promise<void>((resolve) => {
       process.on('message', (message) => {
         if (message === wanted) resolve()
@@ -51,27 +51,27 @@ function roleControl(): RoleControl {
     })
   const sampled = (take: () => ClientSample) => {
     process.on('message', (message) => {
-      if (message === 'sample') void tell({ sample: take() })
+      if (message === 'sample') void send({ sample: take() })
     })
   }
-  const onTurn = (take: () => Promise<PublishFigures>) => {
+  const onSlice = (take: () => Promise<PublishFigures>) => {
     process.on('message', (message) => {
-      if (message === 'turn') void take().then((turn) => tell({ turn }))
+      if (message === 'slice') void take().then((slice) => send({ slice }))
     })
   }
-  return { ready: () => void tell({ ready: true }), go: heard('go'), stop: heard('stop'), sampled, onTurn }
+  return { ready: () => void send({ ready: true }), go: received('go'), stop: received('stop'), sampled, onSlice }
 }
 
 async function main(): Promise<void> {
   const [name, params] = process.argv.slice(2)
-  // If the benchmark is gone, nobody reads the result.
+  // Exit when the benchmark's main process is gone.
   process.once('disconnect', () => process.exit(1))
   try {
     const role = roles[name as RoleName] as Role<RoleName>
-    await tell({ result: await role(JSON.parse(params!), roleControl()) })
+    await send({ result: await role(JSON.parse(params!), roleControl()) })
     process.exit(0)
   } catch (error) {
-    await tell({ error: String((error as Error).stack ?? error) })
+    await send({ error: String((error as Error).stack ?? error) })
     process.exit(1)
   }
 }

@@ -1,8 +1,8 @@
 /** Consumes and acknowledges the messages of a paced publisher until it is stopped. */
 
 import { loadSdk } from '../clients/meshmq.ts'
-import { wallMs } from '../figures.ts'
-import { type Range, Tally } from '../tally.ts'
+import { wallMs } from '../stats/figures.ts'
+import { type Range, Tally } from '../stats/tally.ts'
 import { IntervalLatencies, type LatencyFigures } from './interval.ts'
 import { bodyDueMs } from './paced-publisher.ts'
 import { bodyId, cpuSince, type RoleControl } from './role.ts'
@@ -16,10 +16,10 @@ export interface PacedConsumerParams {
 }
 
 export interface PacedConsumerResult {
-  /** The numbers of the messages that came. */
+  /** The numbers of the delivered messages. */
   readonly consumed: readonly Range[]
   readonly duplicates: number
-  /** The first ones of those that came again. */
+  /** The numbers of the first few duplicates. */
   readonly duplicateIds: readonly number[]
   readonly cpuSeconds: number
   /** The figures of all samples but the first. */

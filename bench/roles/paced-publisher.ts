@@ -1,9 +1,9 @@
 /** Publishes at a given rate until it is stopped, whether or not the earlier messages are confirmed. */
 import { setImmediate } from 'node:timers'
 import { loadSdk } from '../clients/meshmq.ts'
-import { Pace } from '../pacing.ts'
-import { type Range, Tally } from '../tally.ts'
+import { type Range, Tally } from '../stats/tally.ts'
 import { IntervalLatencies, type LatencyFigures } from './interval.ts'
+import { PublishSchedule } from './publish-schedule.ts'
 import { bodyMaker, cpuSince, type RoleControl } from './role.ts'
 
 export interface PacedPublisherParams {
@@ -29,9 +29,9 @@ export interface PacedPublisherResult {
 const DUE_OFFSET = 8
 export const PACED_BYTES_MIN = 16
 
-const TURN_MS = 1
-/** After a stall, the messages that are late are published in several turns, so that confirmations are read between. */
-const TURN_MESSAGES_MAX = 1_000
+const TICK_MS = 1
+/** After a stall, overdue messages are spread over several event-loop turns, so that confirmations are read between. */
+const TICK_MESSAGES_MAX = 1_000
 const IN_FLIGHT_MAX = 16_384
 const IN_FLIGHT_BYTES_MAX = 32 * 2 ** 20
 
@@ -56,7 +56,7 @@ export async function pacedPublisher(
   const cpu = process.cpuUsage()
   const latencies = new IntervalLatencies()
   control.sampled(() => latencies.take())
-  const pace = new Pace(perSecond, performance.now())
+  const schedule = new PublishSchedule(perSecond, performance.now())
   let [sent, inFlight, errors, lastError, stopped] = [0, 0, 0, '', false]
   void control.stop.then(() => {
     stopped = true
@@ -64,7 +64,7 @@ export async function pacedPublisher(
   await new Promise<void>((finish) => {
     const publishNext = () => {
       const id = sent++
-      const dueAt = pace.dueAt(id)
+      const dueAt = schedule.dueAt(id)
       const body = makeBody(id)
       body.writeDoubleLE(performance.timeOrigin + dueAt, DUE_OFFSET)
       inFlight += 1
@@ -81,18 +81,18 @@ export async function pacedPublisher(
         },
       )
     }
-    const turn = () => {
+    const tick = () => {
       if (stopped && inFlight === 0) return finish()
-      const due = stopped ? sent : pace.dueBy(performance.now())
-      const until = Math.min(due, sent + TURN_MESSAGES_MAX, sent + inFlightMax - inFlight)
+      const due = stopped ? sent : schedule.dueBy(performance.now())
+      const until = Math.min(due, sent + TICK_MESSAGES_MAX, sent + inFlightMax - inFlight)
       while (sent < until) publishNext()
-      if (sent < due && inFlight < inFlightMax) setImmediate(turn)
-      else setTimeout(turn, TURN_MS)
+      if (sent < due && inFlight < inFlightMax) setImmediate(tick)
+      else setTimeout(tick, TICK_MS)
     }
-    turn()
+    tick()
   })
   const cpuSeconds = cpuSince(cpu)
-  // Messages that were still under way at the last sample count, too. They may have waited longest.
+  // Include the messages that were still in flight at the last sample. They may have the longest latencies.
   latencies.take()
   await client.close()
   return { confirmed: confirmed.ranges(), errors, lastError, cpuSeconds, whole: latencies.whole() }

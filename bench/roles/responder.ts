@@ -5,7 +5,7 @@ import { cpuSince, type RoleControl } from './role.ts'
 export interface ResponderParams {
   readonly server: string
   readonly topic: string
-  /** How many requests wait for their replies together. */
+  /** The number of concurrent requests. */
   readonly inFlight: number
 }
 

@@ -7,10 +7,10 @@ export interface RoleControl {
   ready(): void
   readonly go: Promise<void>
   readonly stop: Promise<void>
-  /** Calls `take` whenever the benchmark asks for the figures since its last question. */
+  /** Calls `take` whenever the benchmark requests the figures since the previous sample. */
   sampled(take: () => ClientSample): void
-  /** Calls `take` whenever the benchmark gives the role a turn. */
-  onTurn(take: () => Promise<PublishFigures>): void
+  /** Calls `take` whenever the benchmark gives the role a time slice. */
+  onSlice(take: () => Promise<PublishFigures>): void
 }
 
 /** The time before anything is counted. Meanwhile code is compiled, and connections reach their full speed. */

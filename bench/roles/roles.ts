@@ -1,6 +1,6 @@
 /** The roles by name, with their parameters and results. */
 import type { BacklogReaderParams, BacklogReaderResult } from './backlog-reader.ts'
-import type { CirculationParams, CirculationResult } from './circulation.ts'
+import type { ClosedLoopParams, ClosedLoopResult } from './closed-loop.ts'
 import type { ConsumerParams, ConsumerResult } from './consumer.ts'
 import type { FailingConsumerParams, FailingConsumerResult } from './failing-consumer.ts'
 import type { FailoverParams, FailoverResult } from './failover-publisher.ts'
@@ -10,17 +10,17 @@ import type { PublisherParams, PublisherResult } from './publisher.ts'
 import type { RequesterParams } from './requester.ts'
 import type { ResponderParams, ResponderResult } from './responder.ts'
 import type { RoleControl } from './role.ts'
-import type { TurnTakerParams } from './turn-taker.ts'
+import type { SliceRunnerParams } from './slice-runner.ts'
 
 /** The parameters and the result of each role. Both are sent as JSON. */
 export interface Roles {
   readonly publisher: { params: PublisherParams; result: PublisherResult }
   readonly consumer: { params: ConsumerParams; result: ConsumerResult }
   readonly failingConsumer: { params: FailingConsumerParams; result: FailingConsumerResult }
-  readonly circulation: { params: CirculationParams; result: CirculationResult }
+  readonly closedLoop: { params: ClosedLoopParams; result: ClosedLoopResult }
   readonly requester: { params: RequesterParams; result: PublisherResult }
   readonly responder: { params: ResponderParams; result: ResponderResult }
-  readonly turnTaker: { params: TurnTakerParams; result: null }
+  readonly sliceRunner: { params: SliceRunnerParams; result: null }
   readonly failoverPublisher: { params: FailoverParams; result: FailoverResult }
   readonly pacedPublisher: { params: PacedPublisherParams; result: PacedPublisherResult }
   readonly pacedConsumer: { params: PacedConsumerParams; result: PacedConsumerResult }

@@ -1,38 +1,39 @@
 /**
- * W7: a queue that nobody consumes. Measures how much memory it needs, whether it slows another queue down, how soon
- * the cluster serves again after all nodes were killed, and how fast the backlog is then consumed, in order.
+ * `backlog`: a long queue without a consumer. Measures its memory, its effect on the throughput of another queue, the
+ * recovery time after all nodes were killed, and how fast the backlog is then consumed, in order.
  */
-import { sleep, wallMs } from '../figures.ts'
-import { timeoutFor } from '../role-process.ts'
-import { residentBytes } from '../system.ts'
+
+import { timeoutFor } from '../roles/role-process.ts'
+import { sleep, wallMs } from '../stats/figures.ts'
+import { residentBytes } from '../stats/system.ts'
 import { consumeOnce } from './consume.ts'
 import type { Bench, Row } from './workload.ts'
 
-/** The number of messages of a W2 run on another queue, which is done without the backlog and beside it. */
-const HEAD_MESSAGES = 500_000
+/** The messages of a `publish-consume` run on another queue, which is measured without and with the backlog. */
+const OTHER_QUEUE_MESSAGES = 500_000
 /** Time for garbage collection, and for the last batch to be applied. */
 const SETTLING_MS = 5_000
 const SAMPLE_MS = 250
 
 export async function backlogWorkload(bench: Bench, size: number): Promise<Row> {
   const runs: Record<string, number>[] = []
-  // This run is the warm-up. Without it, W2 would be slower alone than beside the backlog.
-  await consumeOnce(bench, size, 1, HEAD_MESSAGES)
+  // The warm-up. Without it, the run without the backlog would be the slower one.
+  await consumeOnce(bench, size, 1, OTHER_QUEUE_MESSAGES)
   for (let i = 0; i < bench.options.reps; i++) runs.push(await backlogOnce(bench, size))
-  return { name: `W7 ${size} B, ${bench.options.backlog} queued`, runs, problems: bench.problems.splice(0) }
+  return { name: `backlog ${size} B, ${bench.options.backlog} queued`, runs, problems: bench.problems.splice(0) }
 }
 
 async function backlogOnce(bench: Bench, size: number): Promise<Record<string, number>> {
   const { backlog, prefetch, ackEvery } = bench.options
-  const head = await consumeOnce(bench, size, 1, HEAD_MESSAGES)
+  const withoutBacklog = await consumeOnce(bench, size, 1, OTHER_QUEUE_MESSAGES)
   const { topic, queues } = await bench.declareQueues(1)
   await sleep(SETTLING_MS)
-  const memory = new MemoryWatch(bench)
+  const memory = new MemorySampler(bench)
   const emptyBytes = memory.now()
   const published = await publishBacklog(bench, topic, size)
   await sleep(SETTLING_MS)
   const fullBytes = memory.now()
-  const headBeside = await consumeOnce(bench, size, 1, HEAD_MESSAGES)
+  const withBacklog = await consumeOnce(bench, size, 1, OTHER_QUEUE_MESSAGES)
   const peakBytes = memory.stop()
   const readyMs = await restart(bench)
   const server = await bench.cluster.clientUrl()
@@ -49,9 +50,9 @@ async function backlogOnce(bench: Bench, size: number): Promise<Record<string, n
     'RSS MB': fullBytes / 1e6,
     'peak RSS MB': peakBytes / 1e6,
     'bytes/msg': (fullBytes - emptyBytes) / backlog,
-    'W2 alone/s': head.rate,
-    'W2 beside/s': headBeside.rate,
-    'all killed, ready again ms': readyMs,
+    'other queue before, msgs/s': withoutBacklog.rate,
+    'other queue meanwhile, msgs/s': withBacklog.rate,
+    'recovery ms': readyMs,
     'consumed/s': (backlog / (consumed.endedMs - consumed.startedMs)) * 1000,
   }
 }
@@ -76,15 +77,15 @@ async function restart({ cluster }: Bench): Promise<number> {
   return wallMs() - startedMs
 }
 
-/** Watches the memory of the node that uses most. */
-class MemoryWatch {
+/** Samples the resident memory of the largest node. */
+class MemorySampler {
   readonly #bench: Bench
   readonly #timer: NodeJS.Timeout
   #peakBytes = 0
 
   constructor(bench: Bench) {
     this.#bench = bench
-    // The watch of a run that has failed does not keep the benchmark from ending.
+    // A failed run does not stop the timer, which must not keep the benchmark alive.
     this.#timer = setInterval(() => this.now(), SAMPLE_MS).unref()
   }
 
@@ -94,7 +95,7 @@ class MemoryWatch {
     return bytes
   }
 
-  /** Ends the watch and returns the highest value seen. */
+  /** Stops sampling and returns the peak. */
   stop(): number {
     clearInterval(this.#timer)
     return this.#peakBytes

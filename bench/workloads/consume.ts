@@ -1,10 +1,10 @@
 /**
- * W2 and W3: a publisher, and a consumer process that acknowledges every message, from one queue or from five queues
- * that are bound to the same topic. The time runs from the first publish to the last confirmed acknowledgement.
+ * `publish-consume` and `fan-out`: a publisher, and a consumer process that acknowledges every message, from one queue
+ * or from five queues with the same topic. The time runs from the first publish to the last confirmed acknowledgement.
  */
 import { type FeatureName, featureOf } from '../features.ts'
 import type { BenchOptions } from '../options.ts'
-import { timeoutFor } from '../role-process.ts'
+import { timeoutFor } from '../roles/role-process.ts'
 import type { BrokerBench, Workload } from './workload.ts'
 
 /** The number of messages of the first run. This run and the warm-ups after it are not counted. */
@@ -15,13 +15,13 @@ const WARM_UP_SHARE = 0.75
 const MESSAGES_MIN = 2_000
 
 export function consumeWorkload(
-  name: 'W2' | 'W3',
+  name: 'publish-consume' | 'fan-out',
   size: number,
   { window, warmUpSeconds, seconds, messages }: BenchOptions,
   feature: FeatureName = 'plain',
 ): Workload {
   const kind = feature === 'plain' ? '' : `, ${feature}`
-  const queueCount = name === 'W3' ? 5 : 1
+  const queueCount = name === 'fan-out' ? 5 : 1
   /** Messages per second of the last run on each cluster, which determine how many messages the next run has. */
   const rates = new WeakMap<BrokerBench, number>()
   return {

@@ -1,25 +1,25 @@
 /**
- * W6: `kill -9` of the leader under load. The publisher is connected to a survivor. The stall is the longest time
- * between two confirmations after the kill. Then the dead node comes back, and the run checks that every confirmed
- * message is there.
+ * `failover`: `kill -9` of the leader under load. The publisher is connected to a survivor. The stall is the longest
+ * time between two confirmations after the kill. Then the killed node restarts, and the run checks that every confirmed
+ * message is in the queue.
  */
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
-import { nodeId } from '../cluster.ts'
-import { sleep, wallMs } from '../figures.ts'
+import { nodeId } from '../brokers/cluster.ts'
 import { bodyId } from '../roles/role.ts'
+import { sleep, wallMs } from '../stats/figures.ts'
 import type { Bench, Row } from './workload.ts'
 
 const SIZE = 128
 const IN_FLIGHT = 100
 const BEFORE_KILL_MS = 4_000
-/** If no message arrives for this long, reading the queue ends. */
-const SILENCE_MS = 10_000
+/** Reading the queue ends if no message arrives for this long. */
+const IDLE_TIMEOUT_MS = 10_000
 
 export async function failoverWorkload(bench: Bench): Promise<Row> {
   const runs: Record<string, number>[] = []
   for (let i = 0; i < bench.options.reps; i++) runs.push(await failOnce(bench))
-  return { name: `W6 ${SIZE} B, ${IN_FLIGHT} in flight`, runs, problems: bench.problems.splice(0) }
+  return { name: `failover ${SIZE} B, ${IN_FLIGHT} in flight`, runs, problems: bench.problems.splice(0) }
 }
 
 async function failOnce(bench: Bench): Promise<Record<string, number>> {
@@ -45,7 +45,7 @@ async function failOnce(bench: Bench): Promise<Record<string, number>> {
   const missing = acked.filter((id) => !stored.ids.has(id)).length
   if (missing > 0) bench.problem(`${missing} confirmed messages are missing after ${nodeId(leader)} died`)
   if (published.retries > 0)
-    bench.problem(`${published.retries} publishes failed and were repeated: ${published.lastError}`)
+    bench.problem(`${published.retries} publishes failed and were retried: ${published.lastError}`)
   await bench.deleteQueues(queues)
   return {
     'stall ms': stall.lengthMs,
@@ -79,7 +79,7 @@ async function readOut(bench: Bench, topic: string, queue: string) {
     },
     options,
   )
-  while ((await bench.messagesIn(queue)) > 0 && performance.now() - lastAt < SILENCE_MS) await sleep(100)
+  while ((await bench.messagesIn(queue)) > 0 && performance.now() - lastAt < IDLE_TIMEOUT_MS) await sleep(100)
   await subscription.close()
   return { ids, received }
 }

@@ -1,16 +1,16 @@
 /**
- * W10: latency under load. A publisher keeps to a share of the peak, with a consumer (as W2) or without one (as W1).
- * Meanwhile another program reads a backlog from the disk, and the nodes make checkpoints and compact their logs.
+ * `under-load`: latency at a fixed percentage of the peak throughput, with a consumer or without one. Meanwhile another
+ * client reads a backlog from the disk, and the nodes make checkpoints and compact their logs.
  */
 import path from 'node:path'
 import { limits } from '../../wire/limits.ts'
 import type { LoadPath } from '../options.ts'
 import { PACED_BYTES_MIN } from '../roles/paced-publisher.ts'
-import { Sampler, WARM_UP_SECONDS } from '../sampling.ts'
+import { backgroundWorkOf } from './background-work.ts'
 import { publishBacklog } from './backlog.ts'
 import { peakOf } from './peak.ts'
+import { Sampler, WARM_UP_SECONDS } from './sampling.ts'
 import { explainStalls } from './stalls.ts'
-import { upkeepOf } from './upkeep.ts'
 import type { Bench, Row } from './workload.ts'
 
 const MINUTES = 2
@@ -20,7 +20,7 @@ const RESULT_TIMEOUT_MS = 120_000
 
 export async function loadWorkload(bench: Bench, size: number, like: LoadPath): Promise<Row[]> {
   const { loads, rate } = bench.options
-  if (size < PACED_BYTES_MIN) throw new Error(`W10 needs a --size of at least ${PACED_BYTES_MIN}`)
+  if (size < PACED_BYTES_MIN) throw new Error(`under-load needs a --size of at least ${PACED_BYTES_MIN}`)
   if (rate !== undefined) return [await loadOnce(bench, size, like, rate)]
   const peak = await peakOf(bench, like, size)
   const rows: Row[] = []
@@ -31,18 +31,18 @@ export async function loadWorkload(bench: Bench, size: number, like: LoadPath): 
   return rows
 }
 
-/** W1 keeps all its messages in one queue. A full queue would look like a stall. */
-export function checkRoom(perSecond: number, minutes: number): void {
+/** Without a consumer, all messages stay in one queue. A full queue would look like a stall. */
+export function checkCapacity(perSecond: number, minutes: number): void {
   const minutesMax = (limits.queueMessagesMax / perSecond - WARM_UP_SECONDS) / 60
   if (minutes <= minutesMax) return
-  const full = `at ${perSecond} messages a second, the queue of W1 is full after ${minutesMax.toFixed(1)} minutes`
+  const full = `at ${perSecond} messages a second without a consumer, the queue is full after ${minutesMax.toFixed(1)} minutes`
   throw new Error(`${full}: choose fewer --minutes or a lower --load`)
 }
 
 async function loadOnce(bench: Bench, size: number, like: LoadPath, perSecond: number): Promise<Row> {
   const { cluster, options } = bench
   const { minutes = MINUTES, prefetch, backlog } = options
-  if (like === 'W1') checkRoom(perSecond, minutes)
+  if (like === 'publish') checkCapacity(perSecond, minutes)
   const old = await bench.declareQueues(1)
   await publishBacklog(bench, old.topic, size)
   const { topic, queues } = await bench.declareQueues(1)
@@ -51,12 +51,12 @@ async function loadOnce(bench: Bench, size: number, like: LoadPath, perSecond: n
   const readPerSecond = backlog / (WARM_UP_SECONDS + seconds)
   const reader = await bench.role('backlogReader', { server, queue: old.queues[0]!, perSecond: readPerSecond })
   const consumer =
-    like === 'W1'
+    like === 'publish'
       ? undefined
       : await bench.role('pacedConsumer', { servers: [server], topic, queue: queues[0]!, prefetch })
   const publisher = await bench.role('pacedPublisher', { servers: [server], topic, size, perSecond })
-  const name = `W10 like ${like}, ${size} B, ${perSecond.toLocaleString('en-US')}/s`
-  const file = path.join(options.directory, `W10-${like}-${size}-${perSecond}.jsonl`)
+  const name = `${like} ${size} B at ${perSecond.toLocaleString('en-US')}/s`
+  const file = path.join(options.directory, `under-load-${like}-${size}-${perSecond}.jsonl`)
   reader.go()
   const sampler = await Sampler.start(cluster, { publisher, consumer }, file, { name, minutes })
   const samples = await sampler.run(SAMPLE_SECONDS, seconds)
@@ -69,8 +69,8 @@ async function loadOnce(bench: Bench, size: number, like: LoadPath, perSecond: n
   consumer?.stop()
   const consumed = await consumer?.result(RESULT_TIMEOUT_MS)
   await bench.deleteQueues([...queues, ...old.queues])
-  const upkeep = upkeepOf(samples)
-  if (upkeep.checkpoints === 0 || upkeep.compactions === 0)
+  const background = backgroundWorkOf(samples)
+  if (background.checkpoints === 0 || background.compactions === 0)
     bench.problem('there was no checkpoint or no compaction: choose more --minutes')
   const { whole } = published
   const figures: Record<string, number> = {
@@ -87,9 +87,9 @@ async function loadOnce(bench: Bench, size: number, like: LoadPath, perSecond: n
     figures['longest delivery stall ms'] = consumed.whole.stallMs
   }
   figures['loop stall ms'] = Math.max(...samples.flatMap(({ nodes }) => nodes.map(({ loopStallMs }) => loopStallMs)))
-  figures['waited for a core'] = upkeep.waitedShare
-  figures.checkpoints = upkeep.checkpoints
-  figures.compactions = upkeep.compactions
+  figures['waited for a core'] = background.waitedShare
+  figures.checkpoints = background.checkpoints
+  figures.compactions = background.compactions
   figures['backlog read/s'] = read.rate
   return { name, runs: [figures], problems: bench.problems.splice(0), notes: explainStalls(samples) }
 }

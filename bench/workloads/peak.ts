@@ -1,10 +1,11 @@
-/** The peak of a workload, of which the paced workloads (W9, W10) take a share. */
-import { median } from '../figures.ts'
+/** The peak throughput of a workload. `soak` and `under-load` run at a percentage of it. */
+
 import type { LoadPath } from '../options.ts'
+import { median } from '../stats/figures.ts'
 import { sharedWorkloads } from './shared.ts'
 import type { BrokerBench } from './workload.ts'
 
-/** Messages per second: what the table shows for W1 or W2. */
+/** The median throughput of `--reps` runs, in messages per second. */
 export async function peakOf(bench: BrokerBench, like: LoadPath, size: number): Promise<number> {
   const [workload] = sharedWorkloads(like, { ...bench.options, sizes: [size], features: ['plain'] })
   const rates: number[] = []

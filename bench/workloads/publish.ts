@@ -1,16 +1,16 @@
-/** W1 and W5: one publisher into one durable queue, with many publishes in flight or one at a time. */
-import { BrokerTurns } from './turns.ts'
+/** `publish` and `publish-latency`: one publisher and one durable queue, with many publishes in flight or one. */
+import { BrokerSlices } from './slices.ts'
 import type { BrokerBench, Figures, Workload } from './workload.ts'
 
-export function publishWorkload(name: 'W1' | 'W5', size: number, window: number): Workload {
+export function publishWorkload(name: 'publish' | 'publish-latency', size: number, window: number): Workload {
   return {
     name: `${name} ${size} B, ${window} in flight`,
-    compared: name === 'W1' ? 'msgs/s' : 'p50 ms',
+    compared: name === 'publish' ? 'msgs/s' : 'p50 ms',
     run: (bench) => publishOnce(bench, size, window),
-    async inTurns(bench) {
+    async inSlices(bench) {
       const { topic, queues } = await bench.declareQueues(1)
       const server = await bench.broker.clientUrl(topic)
-      return BrokerTurns.open(bench, { server, topic, size, window, call: 'publish' }, queues[0])
+      return BrokerSlices.open(bench, { server, topic, size, window, call: 'publish' }, queues[0])
     },
   }
 }

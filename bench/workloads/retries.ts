@@ -1,11 +1,11 @@
 /**
- * W12: messages flow at full rate, and a few of them fail and wait for hours. Nearly each entry of the log holds such a
- * message. Measures whether the disk keeps only those messages, or their neighbours too.
+ * `retries`: messages flow at full rate, and a few of them fail and are delayed for hours. Nearly every log entry holds
+ * such a message. Measures whether the disk retains only those messages, or the rest of their entries too.
  */
 import path from 'node:path'
-import { nodeId } from '../cluster.ts'
-import { sleep } from '../figures.ts'
-import { bytesIn } from '../system.ts'
+import { nodeId } from '../brokers/cluster.ts'
+import { sleep } from '../stats/figures.ts'
+import { bytesIn } from '../stats/system.ts'
 import type { Bench, Row } from './workload.ts'
 
 const MINUTES = 10
@@ -33,17 +33,17 @@ export async function retriesWorkload(bench: Bench, size: number): Promise<Row> 
   const { failed } = await consumer.result(END_MS)
   const { delayed, ready } = await bench.client.queue(queue).stats({ consistent: true })
   if (published.errors > 0) bench.problem(`${published.errors} publishes failed: ${published.lastError}`)
-  if (delayed !== failed) bench.problem(`${failed} messages failed, but ${delayed} wait for their retry`)
+  if (delayed !== failed) bench.problem(`${failed} messages failed, but ${delayed} are delayed`)
   const figures = {
     'msgs/s': published.rate,
     'published MB': (published.acked * size) / 1e6,
-    'wait for a retry': delayed,
-    'not consumed yet': ready,
+    delayed,
+    ready,
     'their bodies MB': ((delayed + ready) * size) / 1e6,
     'disk of a node MB': samples.at(-1)! / 1e6,
     'peak MB': Math.max(...samples) / 1e6,
   }
-  return { name: `W12 ${size} B, ${minutes} min`, runs: [figures], problems: bench.problems }
+  return { name: `retries ${size} B, ${minutes} min`, runs: [figures], problems: bench.problems }
 }
 
 async function largestDirectory({ cluster }: Bench): Promise<number> {

@@ -12,17 +12,17 @@ export function isShared(name: WorkloadName): name is SharedName {
 export function sharedWorkloads(name: SharedName, options: BenchOptions): Workload[] {
   const { sizes, window, features } = options
   switch (name) {
-    case 'W1':
+    case 'publish':
       return sizes.map((size) => publishWorkload(name, size, window))
-    case 'W2':
+    case 'publish-consume':
       return sizes.flatMap((size) => features.map((feature) => consumeWorkload(name, size, options, feature)))
-    case 'W3':
+    case 'fan-out':
       return sizes.map((size) => consumeWorkload(name, size, options))
-    case 'W4':
+    case 'request-reply':
       return (['same node', 'two nodes'] as const).flatMap((distance) =>
         [1, 64].map((inFlight) => requestWorkload(inFlight, distance)),
       )
-    case 'W5':
+    case 'publish-latency':
       return sizes.map((size) => publishWorkload(name, size, 1))
   }
 }

@@ -1,9 +1,9 @@
-/** The result of a soak: a table of its spans, and a verdict on each figure that has to stay flat. */
+/** The report of a soak: a table of its intervals, and the trend of each figure that has to stay flat. */
 import { readFileSync } from 'node:fs'
-import { median } from '../figures.ts'
-import type { NodeSample, Sample } from '../sampling.ts'
-import { type Trend, trendOf } from '../trend.ts'
-import { upkeepOf } from './upkeep.ts'
+import { median } from '../stats/figures.ts'
+import { type Trend, trendOf } from '../stats/trend.ts'
+import { backgroundWorkOf } from './background-work.ts'
+import type { NodeSample, Sample } from './sampling.ts'
 import type { Row } from './workload.ts'
 
 export interface SoakPlan {
@@ -18,17 +18,17 @@ export interface SoakPlan {
 const ROW_SECONDS_MAX = 300
 
 export function reportSoak({ size, perSecond, killEverySeconds }: SoakPlan, samples: readonly Sample[]): Row[] {
-  const title = `W9 ${size} B at ${perSecond.toLocaleString('en-US')}/s`
-  return [...tableOf(title, samples, Math.min(killEverySeconds, ROW_SECONDS_MAX)), ...judge(title, samples)]
+  const title = `soak ${size} B at ${perSecond.toLocaleString('en-US')}/s`
+  return [...tableOf(title, samples, Math.min(killEverySeconds, ROW_SECONDS_MAX)), ...trendRows(title, samples)]
 }
 
 /** Makes the report from the file of a run, which may have been interrupted. */
 export function readSoak(file: string): Row[] {
   const [first, ...others] = readFileSync(file, 'utf8').trimEnd().split('\n')
   const plan = parse<Partial<SoakPlan>>(first!)
-  // The files of W10 look alike.
-  if (plan?.killEverySeconds === undefined) throw new Error(`${file} is not from a run of W9`)
-  // The last line may have been cut.
+  // The files of `under-load` have the same format, but another first line.
+  if (plan?.killEverySeconds === undefined) throw new Error(`${file} is not from a soak`)
+  // The last line may be truncated.
   const samples = others.map((line) => parse<Sample>(line)).filter((sample) => sample !== undefined)
   return reportSoak(plan as SoakPlan, samples)
 }
@@ -43,7 +43,7 @@ function parse<T>(text: string): T | undefined {
   }
 }
 
-/** One row for each span of this many seconds. Samples around a kill are in columns of their own. */
+/** One row for each interval of `rowSeconds`. Samples around a kill have their own column. */
 function tableOf(title: string, samples: readonly Sample[], rowSeconds: number): Row[] {
   const rows = grouped(samples, ({ atSeconds, seconds }) => Math.floor((atSeconds - seconds / 2) / rowSeconds))
   return [...rows].map(([index, all]) => {
@@ -59,7 +59,7 @@ function tableOf(title: string, samples: readonly Sample[], rowSeconds: number):
       'stall ms': worst(quiet.map(({ publisher }) => publisher.stallMs)),
       'stall after a kill ms': worst(disturbed.map(({ publisher }) => publisher.stallMs)),
       'loop stall ms': worst(quiet.flatMap(({ nodes }) => nodes.map(({ loopStallMs }) => loopStallMs))),
-      'waited for a core': upkeepOf(all).waitedShare,
+      'waited for a core': backgroundWorkOf(all).waitedShare,
       'memory MB': typical(largest(({ residentBytes }) => residentBytes)) / 1e6,
       'heap MB': typical(largest(({ heapBytes }) => heapBytes)) / 1e6,
       'open files': typical(largest(({ openFiles }) => openFiles)),
@@ -71,10 +71,10 @@ function tableOf(title: string, samples: readonly Sample[], rowSeconds: number):
 }
 
 /** One row for each figure that has to stay flat. */
-function judge(title: string, samples: readonly Sample[]): Row[] {
+function trendRows(title: string, samples: readonly Sample[]): Row[] {
   const quiet = samples.filter(({ disturbedBy }) => disturbedBy === undefined)
   const whole = (of: (sample: Sample) => number) => [trendOf(known(quiet.map(of)))]
-  // The memory of a process begins anew when it is killed. So each process is judged on its own, too.
+  // A restart resets a node's memory and can hide a leak. So the trend of each process is checked, too.
   const processes = [
     ...grouped(
       quiet.flatMap(({ nodes }) => nodes),
@@ -97,17 +97,17 @@ function judge(title: string, samples: readonly Sample[]): Row[] {
     ['memory of the consumer, MB', 1e6, whole(({ consumer }) => consumer!.residentBytes)],
   ]
   return figures.map(([figure, unit, trends]) => {
-    const judged = trends.filter((trend) => trend !== undefined)
-    const growing = judged.filter(({ grows }) => grows)
-    const typical = (of: (trend: Trend) => number) => medianOf(judged.map(of)) / unit
+    const checked = trends.filter((trend) => trend !== undefined)
+    const growing = checked.filter(({ grows }) => grows)
+    const typical = (of: (trend: Trend) => number) => medianOf(checked.map(of)) / unit
     const row = {
       level: typical(({ level }) => level),
       growth: typical(({ growth }) => growth),
       noise: typical(({ noise }) => noise),
     }
     // One process of several may grow by chance.
-    const grows = growing.length > judged.length / 2
-    const verdict = judged.length === 0 ? 'too few samples' : grows ? 'GROWS' : 'flat'
+    const grows = growing.length > checked.length / 2
+    const verdict = checked.length === 0 ? 'too few samples' : grows ? 'GROWS' : 'flat'
     return { name: `${figure}: ${verdict}`, runs: [row], problems: grows ? [`${title}: ${figure} grows`] : [] }
   })
 }
@@ -127,7 +127,7 @@ function largest(of: (node: NodeSample) => number): (sample: Sample) => number {
   return ({ nodes }) => Math.max(...nodes.map(of))
 }
 
-/** Nothing is known of an interval without a message, or without a node that answered. */
+/** Drops the values of intervals in which no message arrived or no node responded. */
 function known(values: readonly number[]): number[] {
   return values.filter(Number.isFinite)
 }

@@ -1,14 +1,14 @@
 /**
- * W9: a publisher and a consumer at a steady rate for an hour, while one node after the other is killed and comes back.
+ * `soak`: a publisher and a consumer at a steady rate for an hour, while the nodes are killed and restarted one by one.
  * Shows whether memory, open files, disk and delays stay flat, and checks that each confirmed message was consumed once.
  */
 import path from 'node:path'
-import { nodeId } from '../cluster.ts'
-import { sleep, wallMs } from '../figures.ts'
+import { nodeId } from '../brokers/cluster.ts'
 import { PACED_BYTES_MIN } from '../roles/paced-publisher.ts'
-import { Sampler } from '../sampling.ts'
-import { countOf, type Range, subtract } from '../tally.ts'
+import { sleep, wallMs } from '../stats/figures.ts'
+import { countOf, type Range, subtract } from '../stats/tally.ts'
 import { peakOf } from './peak.ts'
+import { Sampler } from './sampling.ts'
 import { reportSoak } from './soak-report.ts'
 import type { Bench, Row } from './workload.ts'
 
@@ -16,24 +16,24 @@ const MINUTES = 60
 const LOAD_PERCENT = 50
 const SAMPLE_SECONDS = 5
 const RESULT_TIMEOUT_MS = 120_000
-/** If the queue gets no shorter for this long, waiting for the last messages ends. */
-const SILENCE_MS = 30_000
+/** The wait for the last messages ends if the queue gets no shorter for this long. */
+const IDLE_TIMEOUT_MS = 30_000
 const RANGES_NAMED = 10
 
 export async function soakWorkload(bench: Bench, size: number): Promise<Row[]> {
   const { cluster, options } = bench
   const { killEverySeconds, minutes = MINUTES, loads, prefetch } = options
-  if (size < PACED_BYTES_MIN) throw new Error(`W9 needs a --size of at least ${PACED_BYTES_MIN}`)
+  if (size < PACED_BYTES_MIN) throw new Error(`soak needs a --size of at least ${PACED_BYTES_MIN}`)
   const load = (loads[0] ?? LOAD_PERCENT) / 100
-  const perSecond = options.rate ?? Math.round((await peakOf(bench, 'W2', size)) * load)
+  const perSecond = options.rate ?? Math.round((await peakOf(bench, 'publish-consume', size)) * load)
   const { topic, queues } = await bench.declareQueues(1)
   const queue = queues[0]!
   const leader = await cluster.leader()
   const servers = cluster.urls.map((_, step) => cluster.urls[(leader + step) % cluster.urls.length]!)
   const consumer = await bench.role('pacedConsumer', { servers, topic, queue, prefetch })
   const publisher = await bench.role('pacedPublisher', { servers, topic, size, perSecond })
-  const file = path.join(options.directory, `W9-${size}.jsonl`)
-  process.stderr.write(`W9: ${perSecond} messages a second for ${minutes} minutes. Samples go to ${file}\n`)
+  const file = path.join(options.directory, `soak-${size}.jsonl`)
+  process.stderr.write(`soak: ${perSecond} messages a second for ${minutes} minutes. Samples go to ${file}\n`)
   const plan = { size, perSecond, minutes, killEverySeconds }
   const sampler = await Sampler.start(cluster, { publisher, consumer }, file, plan)
   const killer = new Killer(bench)
@@ -56,7 +56,7 @@ export async function soakWorkload(bench: Bench, size: number): Promise<Row[]> {
   return [...rows, { ...last, problems: [...last.problems, ...bench.problems.splice(0)] }]
 }
 
-/** Kills a node once in each `--kill-every` seconds, the leader and a follower in turns. */
+/** Kills a node every `--kill-every` seconds, alternating between the leader and a follower. */
 class Killer {
   readonly #bench: Bench
   /** When each node was last killed. */
@@ -64,43 +64,41 @@ class Killer {
   #kills = 0
   #isDown = false
   /** The node that was killed, until it is ready again. */
-  #away: number | undefined
+  #unavailable: number | undefined
 
   constructor(bench: Bench) {
     this.#bench = bench
     this.#killedAt = bench.cluster.urls.map(() => 0)
   }
 
-  /** Does what is due. Returns the node that is away. */
+  /** Kills or restarts a node if that is due. Returns the node that is unavailable. */
   async step(elapsedSeconds: number): Promise<string | undefined> {
     const { cluster, options } = this.#bench
-    const crashed = cluster.urls.findIndex((_, i) => i !== this.#away && cluster.pid(i) === undefined)
+    const crashed = cluster.urls.findIndex((_, i) => i !== this.#unavailable && cluster.pid(i) === undefined)
     if (crashed >= 0) {
-      this.#bench.problem(
-        `${nodeId(crashed)} ended by itself after ${elapsedSeconds} s: ${cluster.lastLogLine(crashed)}`,
-      )
+      this.#bench.problem(`${nodeId(crashed)} crashed after ${elapsedSeconds} s: ${cluster.lastLogLine(crashed)}`)
       cluster.startNode(crashed)
     }
-    if (this.#away === undefined) {
+    if (this.#unavailable === undefined) {
       // The kill is in the middle of its row, so that the row shows the time before it and the time after it.
       if (elapsedSeconds >= (this.#kills + 0.5) * options.killEverySeconds) await this.#kill(elapsedSeconds)
     } else if (this.#isDown) {
-      cluster.startNode(this.#away)
+      cluster.startNode(this.#unavailable)
       this.#isDown = false
-    } else if (await cluster.isReady(this.#away)) this.#away = undefined
-    return this.#away === undefined ? undefined : nodeId(this.#away)
+    } else if (await cluster.isReady(this.#unavailable)) this.#unavailable = undefined
+    return this.#unavailable === undefined ? undefined : nodeId(this.#unavailable)
   }
 
   async #kill(elapsedSeconds: number): Promise<void> {
     const { cluster } = this.#bench
     const leader = await cluster.leader().catch(() => undefined)
-    if (leader === undefined) return this.#bench.problem(`no node led the cluster after ${elapsedSeconds} s`)
+    if (leader === undefined) return this.#bench.problem(`the cluster had no leader after ${elapsedSeconds} s`)
     const followers = cluster.urls.map((_, i) => i).filter((i) => i !== leader)
     const oldest = followers.reduce((a, b) => (this.#killedAt[b]! < this.#killedAt[a]! ? b : a))
     const victim = this.#kills % 2 === 0 ? leader : oldest
     this.#kills += 1
     this.#killedAt[victim] = elapsedSeconds
-    this.#away = victim
+    this.#unavailable = victim
     this.#isDown = true
     await cluster.kill(victim)
   }
@@ -110,13 +108,13 @@ class Killer {
 async function emptied(bench: Bench, queue: string): Promise<void> {
   let [least, lessAtMs] = [Number.POSITIVE_INFINITY, wallMs()]
   for (;;) {
-    // A busy cluster may be late with the answer.
+    // The query may time out on a busy cluster.
     const left = await bench.messagesIn(queue).catch(() => least)
     if (left === 0) return
     if (left < least) {
       least = left
       lessAtMs = wallMs()
-    } else if (wallMs() - lessAtMs > SILENCE_MS) return bench.problem(`${queue} still holds ${left} messages`)
+    } else if (wallMs() - lessAtMs > IDLE_TIMEOUT_MS) return bench.problem(`${queue} still holds ${left} messages`)
     await sleep(100)
   }
 }

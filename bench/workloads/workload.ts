@@ -2,13 +2,13 @@
 import { rmSync } from 'node:fs'
 import type { Client, QueueOptions } from '../../client/index.ts'
 import { type Broker, queueName } from '../brokers/broker.ts'
+import type { BenchCluster } from '../brokers/cluster.ts'
 import type { MeshmqBroker } from '../brokers/meshmq.ts'
-import type { BenchCluster } from '../cluster.ts'
-import { sleep } from '../figures.ts'
 import type { BenchOptions } from '../options.ts'
-import { RoleProcess } from '../role-process.ts'
+import { RoleProcess } from '../roles/role-process.ts'
 import type { RoleName, Roles } from '../roles/roles.ts'
-import { cpuSeconds, diskFlushes, machineTime, totalResidentBytes } from '../system.ts'
+import { sleep } from '../stats/figures.ts'
+import { cpuSeconds, diskFlushes, machineTime, totalResidentBytes } from '../stats/system.ts'
 
 export type Figures = Readonly<Record<string, number>>
 
@@ -18,14 +18,14 @@ export interface Workload {
   /** The figure by which brokers are compared. */
   readonly compared: string
   run(bench: BrokerBench): Promise<Figures>
-  /** Sets the workload up for `--turns`. Absent if it cannot pause. */
-  inTurns?(bench: BrokerBench): Promise<Turns>
+  /** Sets the workload up for `--slices`. Absent if it cannot pause. */
+  inSlices?(bench: BrokerBench): Promise<Slices>
 }
 
-/** A workload that runs only during its turns. */
-export interface Turns {
+/** A workload that runs only during its time slices. */
+export interface Slices {
   take(): Promise<Figures>
-  /** Reports a problem if the broker does not hold all that it has confirmed. */
+  /** Reports a problem unless the broker holds every confirmed message. */
   check(): Promise<void>
 }
 
@@ -35,7 +35,7 @@ export interface Row {
   readonly runs: readonly Figures[]
   /** Errors that make a run invalid: duplicates, failed publishes, messages left over or lost. */
   readonly problems: readonly string[]
-  /** What else there is to know about the runs. */
+  /** Further observations, printed on standard error. */
   readonly notes?: readonly string[]
 }
 
@@ -128,7 +128,7 @@ export class BrokerBench {
   }
 }
 
-/** The same for workloads that only meshmq can run. */
+/** Adds the cluster and an SDK client, for workloads that only meshmq can run. */
 export class Bench extends BrokerBench {
   readonly cluster: BenchCluster
   readonly client: Client
@@ -140,7 +140,7 @@ export class Bench extends BrokerBench {
   }
 }
 
-/** Runs something on a broker that has just been started. Then the broker is stopped, and its files are removed. */
+/** Calls `run` on a broker that has just been started. Then stops the broker and removes its files. */
 export async function runOn<B extends BrokerBench, T>(
   bench: B,
   run: (bench: B) => Promise<T>,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { formatComparison } from '../../bench/comparison-table.ts'
+import { formatComparison } from '../../bench/comparison/table.ts'
 import { parseBenchOptions, sharedNames } from '../../bench/options.ts'
 import type { Row } from '../../bench/workloads/workload.ts'
 
@@ -15,9 +15,9 @@ const times = (name: string, ...values: number[]) => broker(name, 'p50 ms', valu
 describe('the table of several brokers', () => {
   it('divides rates by those of the peers, and names the best peer', () => {
     const brokers = [rates('meshmq', 300, 100, 200), rates('nats', 400), rates('redis', 100)]
-    const text = formatComparison([{ name: 'W1', compared: 'msgs/s', brokers }], [], [])
+    const text = formatComparison([{ name: 'publish', compared: 'msgs/s', brokers }], [], [])
     expect(text).toContain(`
-| **W1**, msgs/s | meshmq | 200 (100–300) | 0.50 behind (nats, the best peer) | 2,000 | 200 |
+| **publish**, msgs/s | meshmq | 200 (100–300) | 0.50 behind (nats, the best peer) | 2,000 | 200 |
 |  | nats | 400 | 0.50 behind | 4,000 | 200 |
 |  | redis | 100 | 2.00 ahead | 1,000 | 200 |
 `)
@@ -25,9 +25,9 @@ describe('the table of several brokers', () => {
 
   it('divides the times of the peers, since a lower one is better', () => {
     const brokers = [times('meshmq', 2), times('nats', 1), times('redis', 3)]
-    const text = formatComparison([{ name: 'W5', compared: 'p50 ms', brokers }], [], [])
+    const text = formatComparison([{ name: 'publish-latency', compared: 'p50 ms', brokers }], [], [])
     expect(text).toContain(`
-| **W5**, p50 ms (lower is better) | meshmq | 2.00 | 0.50 behind (nats, the best peer) | 20.0 | 200 |
+| **publish-latency**, p50 ms (lower is better) | meshmq | 2.00 | 0.50 behind (nats, the best peer) | 20.0 | 200 |
 |  | nats | 1.00 | 0.50 behind | 10.0 | 200 |
 |  | redis | 3.00 | 1.50 ahead | 30.0 | 200 |
 `)
@@ -35,16 +35,16 @@ describe('the table of several brokers', () => {
 
   it('leaves a peer without figures out of the ratios', () => {
     const brokers = [rates('meshmq', 200), rates('nats'), rates('redis', 100)]
-    const text = formatComparison([{ name: 'W1', compared: 'msgs/s', brokers }], [], [])
+    const text = formatComparison([{ name: 'publish', compared: 'msgs/s', brokers }], [], [])
     expect(text).toContain('| 2.00 ahead (redis, the best peer) |')
     expect(text).toContain('| nats | - | - | - | - |')
   })
 
-  it('says what a confirmation means, and names the peers that are not installed', () => {
+  it('states the guarantee of a confirmation, and names the peers that are not installed', () => {
     const brokers = [rates('meshmq', 200)]
     const meanings = ['meshmq 1.0.0: a majority has synced the message']
-    const text = formatComparison([{ name: 'W1', compared: 'msgs/s', brokers }], meanings, ['nats'])
-    expect(text).toContain('| **W1**, msgs/s | meshmq | 200 |  | 2,000 | 200 |')
+    const text = formatComparison([{ name: 'publish', compared: 'msgs/s', brokers }], meanings, ['nats'])
+    expect(text).toContain('| **publish**, msgs/s | meshmq | 200 |  | 2,000 | 200 |')
     expect(text).toContain('- meshmq 1.0.0: a majority has synced the message\n')
     expect(text).toContain('nats is not installed, so it is left out.')
   })
@@ -56,15 +56,18 @@ describe('--peers', () => {
     expect(options).toMatchObject({ peers: ['redis', 'nats'], workloads: sharedNames })
   })
 
-  it('measures requests and single publishes in short turns, and only beside a peer', () => {
-    expect(parseBenchOptions(['--peers=nats', '--turns=9'], '/data')).toMatchObject({
-      turns: 9,
-      workloads: ['W4', 'W5'],
-    })
-    expect(() => parseBenchOptions(['--turns=9'], '/data')).toThrow('add --peers')
-  })
+  it.each(['--slices=9', '--turns=9'])(
+    'runs requests and single publishes with %s, and only beside a peer',
+    (option) => {
+      expect(parseBenchOptions(['--peers=nats', option], '/data')).toMatchObject({
+        slices: 9,
+        workloads: ['request-reply', 'publish-latency'],
+      })
+      expect(() => parseBenchOptions([option], '/data')).toThrow('add --peers')
+    },
+  )
 
-  it.each([[['W6', '--peers=nats']], [['--peers=kafka']], [['W2', '--peers=nats', '--turns=9']]])(
+  it.each([[['failover', '--peers=nats']], [['--peers=kafka']], [['publish-consume', '--peers=nats', '--slices=9']]])(
     'refuses %j',
     (args) => {
       expect(() => parseBenchOptions(args, '/data')).toThrow(/choose from/)

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { formatFigure, formatRuns, Latencies, median } from '../../bench/figures.ts'
 import { defaultWorkloads, parseBenchOptions } from '../../bench/options.ts'
+import { formatFigure, formatRuns, Latencies, median } from '../../bench/stats/figures.ts'
 
 describe('Latencies', () => {
-  it('knows the percentiles of everything it was given', () => {
+  it('computes the percentiles from all values', () => {
     const latencies = new Latencies()
     const count = 200_000
     for (let i = count; i > 0; i--) latencies.add(i)
@@ -42,7 +42,7 @@ it('formats runs as median and range', () => {
 })
 
 describe('the options of the benchmark', () => {
-  it('have the defaults of the definitions', () => {
+  it('have defaults', () => {
     expect(parseBenchOptions([], '/data')).toMatchObject({
       workloads: defaultWorkloads,
       sizes: [128, 1024],
@@ -55,14 +55,32 @@ describe('the options of the benchmark', () => {
   })
 
   it('take lists', () => {
-    const options = parseBenchOptions(['w1,W2', 'W6', '--size=64', '--profile=n1,publisher'], '/data')
-    expect(options).toMatchObject({ workloads: ['W1', 'W2', 'W6'], sizes: [64], profile: ['n1', 'publisher'] })
+    const options = parseBenchOptions(['publish,fan-out', 'failover', '--size=64', '--profile=n1,publisher'], '/data')
+    const workloads = ['publish', 'fan-out', 'failover']
+    expect(options).toMatchObject({ workloads, sizes: [64], profile: ['n1', 'publisher'] })
   })
 
-  it.each([['W0'], ['--reps=0'], ['--secs=1.5'], ['--on=n1'], ['--sise=3'], ['--size='], ['--with=,']])(
-    'refuse %s',
-    (argument) => {
-      expect(() => parseBenchOptions([argument], '/data')).toThrow()
-    },
-  )
+  it('accept the aliases of workloads, in upper or lower case', () => {
+    expect(parseBenchOptions(['w1,W2,W3,W4,W5,W6', 'W7,W8,W9,W10,W12', '--like=W2,w1'], '/data')).toMatchObject({
+      workloads: [
+        ...['publish', 'publish-consume', 'fan-out', 'request-reply', 'publish-latency', 'failover'],
+        ...['backlog', 'catch-up', 'soak', 'under-load', 'retries'],
+      ],
+      like: ['publish-consume', 'publish'],
+    })
+  })
+
+  it.each([
+    ['W0'],
+    ['W11'],
+    ['--like=W3'],
+    ['--reps=0'],
+    ['--secs=1.5'],
+    ['--on=n1'],
+    ['--sise=3'],
+    ['--size='],
+    ['--with=,'],
+  ])('refuse %s', (argument) => {
+    expect(() => parseBenchOptions([argument], '/data')).toThrow()
+  })
 })

@@ -9,12 +9,12 @@ function verdicts(counts: Record<string, number>, node = 20, workload = 'publish
   return compare(baseline, { node, workloads: { [workload]: counts } }).map(({ verdict }) => verdict)
 }
 
-describe('the guard of what messages take', () => {
-  it('accepts what differs by no more than runs of the same code', () => {
+describe('the guard on the costs per message', () => {
+  it('accepts differences within the tolerance', () => {
     expect(verdicts({ [CODE]: 102, [MEMORY]: 1049, [WRITES]: 10, timers: 0 })).toEqual(['same', 'same', 'same', 'same'])
   })
 
-  it('reports what is above the baseline, also where that is 0, and what is below it', () => {
+  it('reports figures above the baseline, also above a baseline of 0, and figures below it', () => {
     expect(verdicts({ [CODE]: 104, [MEMORY]: 1051, [WRITES]: 11, timers: 0.001 })).toEqual([
       'more',
       'more',

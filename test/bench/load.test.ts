@@ -1,24 +1,24 @@
 import { describe, expect, it } from 'vitest'
-import { Pace } from '../../bench/pacing.ts'
-import { countOf, subtract, Tally } from '../../bench/tally.ts'
-import { trendOf } from '../../bench/trend.ts'
-import { checkRoom } from '../../bench/workloads/load.ts'
+import { PublishSchedule } from '../../bench/roles/publish-schedule.ts'
+import { countOf, subtract, Tally } from '../../bench/stats/tally.ts'
+import { trendOf } from '../../bench/stats/trend.ts'
+import { backgroundWorkOf } from '../../bench/workloads/background-work.ts'
+import { checkCapacity } from '../../bench/workloads/load.ts'
 import { explainStalls } from '../../bench/workloads/stalls.ts'
-import { upkeepOf } from '../../bench/workloads/upkeep.ts'
 
 describe('Pace', () => {
-  it('has each message due at its own time, whenever it is asked', () => {
-    const pace = new Pace(2_000, 100)
-    expect([99, 100, 100.4, 100.5, 101, 1100].map((now) => pace.dueBy(now))).toEqual([0, 1, 1, 2, 3, 2001])
-    expect([0, 1, 2000].map((id) => pace.dueAt(id))).toEqual([100, 100.5, 1100])
+  it('gives each message a fixed due time', () => {
+    const schedule = new PublishSchedule(2_000, 100)
+    expect([99, 100, 100.4, 100.5, 101, 1100].map((now) => schedule.dueBy(now))).toEqual([0, 1, 1, 2, 3, 2001])
+    expect([0, 1, 2000].map((id) => schedule.dueAt(id))).toEqual([100, 100.5, 1100])
   })
 })
 
-describe('the verdict on a figure', () => {
+describe('the trend of a figure', () => {
   const noisy = (value: (i: number) => number) =>
     Array.from({ length: 200 }, (_, i) => value(i) + [0, 3, -2, 4, -5][i % 5]!)
 
-  it('is flat when the figure rises at first and then only moves up and down', () => {
+  it('is flat when the figure rises at first and then only fluctuates', () => {
     expect(trendOf(noisy((i) => Math.min(100, i)))).toMatchObject({ grows: false })
   })
 
@@ -43,7 +43,7 @@ describe('the verdict on a figure', () => {
 })
 
 describe('Tally', () => {
-  it('knows what was seen, across gaps and repeats', () => {
+  it('tracks the numbers seen, with gaps and duplicates', () => {
     const tally = new Tally()
     for (let id = 0; id < 200_000; id++) if (id !== 70_000 && id !== 150_000) tally.add(id)
     expect([tally.add(5), tally.add(199_999), tally.add(150_000)]).toEqual([false, false, true])
@@ -74,7 +74,7 @@ describe('Tally', () => {
   })
 })
 
-describe('the texts about stalls', () => {
+describe('the explanations of stalls', () => {
   type Samples = Parameters<typeof explainStalls>[0]
   const node = {
     ...{ node: 'n1', startedSeconds: 1, isLeader: true, loopStallMs: 5, waitedForCoreMs: 0 },
@@ -82,7 +82,7 @@ describe('the texts about stalls', () => {
   }
   const client = { stallMs: 4, loopStallMs: 3, waitedForCoreMs: 0 }
 
-  it('name what stood still, the longest stall first', () => {
+  it('name the blocked process, the longest stall first', () => {
     const samples = [
       { atSeconds: 1, nodes: [node], publisher: client },
       { atSeconds: 2, nodes: [{ ...node, loopStallMs: 150 }], publisher: { ...client, stallMs: 170 } },
@@ -91,9 +91,9 @@ describe('the texts about stalls', () => {
       { atSeconds: 5, nodes: [node], publisher: { ...client, stallMs: 101, loopStallMs: 90, waitedForCoreMs: 285 } },
     ]
     expect(explainStalls(samples as unknown as Samples)).toEqual([
-      '3–4 s: nothing was confirmed for 300 ms: the publisher stood still for 290 ms, and waited 280 ms for a core',
-      '1–2 s: nothing was confirmed for 170 ms: n1 (leader) stood still for 150 ms',
-      '4–5 s: nothing was confirmed for 101 ms: the publisher stood still for 90 ms',
+      '3–4 s: nothing was confirmed for 300 ms: the publisher was blocked for 290 ms, and waited 280 ms for a core',
+      '1–2 s: nothing was confirmed for 170 ms: n1 (leader) was blocked for 150 ms',
+      '4–5 s: nothing was confirmed for 101 ms: the publisher was blocked for 90 ms',
     ])
   })
 
@@ -108,7 +108,7 @@ describe('the texts about stalls', () => {
     ])
   })
 
-  it('name what else happened, but only of nodes that ran all the time', () => {
+  it('name coinciding events, but only of nodes that did not restart', () => {
     const busy = { slowSyncs: 2, elections: 1, checkpoints: 1, firstIndex: 9 }
     const nodes = [node, { ...node, node: 'n2' }]
     const later = [
@@ -120,7 +120,7 @@ describe('the texts about stalls', () => {
       { atSeconds: 2, nodes: later, publisher: { ...client, stallMs: 200 } },
     ]
     expect(explainStalls(samples as unknown as Samples)).toEqual([
-      '1–2 s: nothing was confirmed for 200 ms: n1 had 2 slow syncs; n1 started an election; n1 made a checkpoint; n1 shortened its log',
+      '1–2 s: nothing was confirmed for 200 ms: n1 had 2 slow syncs; n1 started an election; n1 made a checkpoint; n1 compacted its log',
     ])
   })
 })
@@ -137,13 +137,13 @@ it('a stall of several seconds is named once, so that it does not hide the other
   ])
 })
 
-it('a run like W1 is refused if its messages do not fit into one queue', () => {
-  expect(() => checkRoom(36_000, 9)).not.toThrow()
-  expect(() => checkRoom(36_000, 10)).toThrow('the queue of W1 is full after 9.2 minutes')
+it('a run without a consumer is rejected if its messages do not fit into one queue', () => {
+  expect(() => checkCapacity(36_000, 9)).not.toThrow()
+  expect(() => checkCapacity(36_000, 10)).toThrow('the queue is full after 9.2 minutes')
 })
 
-describe('the upkeep of a run', () => {
-  it('adds up what the nodes did, without the counters of processes that ended', () => {
+describe('the background work of a run', () => {
+  it('adds up the counters of the nodes, except across a restart', () => {
     const at = (atSeconds: number, ...nodes: object[]) => ({ atSeconds, nodes })
     const n1 = { node: 'n1', startedSeconds: 1, checkpoints: 10, firstIndex: 5, waitedForCoreMs: 100 }
     const n2 = { ...n1, node: 'n2' }
@@ -154,7 +154,7 @@ describe('the upkeep of a run', () => {
       at(10, { ...n1, checkpoints: 13, firstIndex: 7, waitedForCoreMs: 2100 }, restarted),
       at(20, { ...n1, checkpoints: 13, firstIndex: 9, waitedForCoreMs: 2100 }, { ...restarted, checkpoints: 1 }),
     ]
-    expect(upkeepOf(samples as unknown as Parameters<typeof upkeepOf>[0])).toEqual({
+    expect(backgroundWorkOf(samples as unknown as Parameters<typeof backgroundWorkOf>[0])).toEqual({
       checkpoints: 4,
       compactions: 2,
       waitedShare: 0.1,

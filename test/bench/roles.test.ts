@@ -32,13 +32,13 @@ describe('a run of publishes', () => {
     expect([acked, rate]).toEqual([5, expect.closeTo(5 / 0.3)])
   })
 
-  it('counts publishes that failed apart', async () => {
+  it('counts failed publishes separately', async () => {
     const { acked, errors, lastError } = await figuresOf({ messages: 5 }, [1, 3])
     expect([acked, errors, lastError]).toEqual([3, 2, 'Error: refused 3'])
   })
 })
 
-it('the messages of a queue are complete when each has come once, in whatever order', async () => {
+it('the deliveries of a queue are complete when each message has arrived, in any order', async () => {
   const arrivals = new Arrivals(4)
   let isComplete = false
   void arrivals.complete.then(() => {

@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { IntervalLatencies } from '../../bench/roles/interval.ts'
-import type { NodeSample, Sample } from '../../bench/sampling.ts'
+import type { NodeSample, Sample } from '../../bench/workloads/sampling.ts'
 import { readSoak, reportSoak } from '../../bench/workloads/soak-report.ts'
 
 const plan = { size: 128, perSecond: 1000, minutes: 20, killEverySeconds: 300 }
 const MB = 1e6
 
-/** A sample every 5 s for 20 minutes. `change` says how a node differs from one that is idle and never killed. */
+/** A sample every 5 s for 20 minutes. `change` returns the differences from an idle node that is never killed. */
 function samplesOf(
   change: (seconds: number, node: string) => Partial<NodeSample>,
   more: Partial<Sample> = {},
@@ -41,7 +41,7 @@ const verdicts = (samples: readonly Sample[]) =>
   reportSoak(plan, samples).flatMap(({ name }) => (/: (GROWS|too few samples)$/.test(name) ? [name] : []))
 
 describe('the report of a soak', () => {
-  it('calls everything flat if nothing changes', () => {
+  it('reports everything as flat if nothing changes', () => {
     const rows = reportSoak(
       plan,
       samplesOf(() => ({})),
@@ -59,10 +59,12 @@ describe('the report of a soak', () => {
   ] as const)('reports that %s grows on one node', (figure, name, level) => {
     const samples = samplesOf((seconds, node) => (node === 'n2' ? { [figure]: level * (1 + seconds / 1200) } : {}))
     expect(verdicts(samples)[0]).toBe(`${name}: GROWS`)
-    expect(reportSoak(plan, samples).flatMap(({ problems }) => problems)[0]).toBe(`W9 128 B at 1,000/s: ${name} grows`)
+    expect(reportSoak(plan, samples).flatMap(({ problems }) => problems)[0]).toBe(
+      `soak 128 B at 1,000/s: ${name} grows`,
+    )
   })
 
-  it('reports memory that grows in each process, though kills keep it down', () => {
+  it('reports memory that grows in each process, though restarts reset it', () => {
     const samples = samplesOf((seconds) => {
       const startedSeconds = Math.floor((seconds - 5) / 300) * 300
       return { startedSeconds, residentBytes: 200 * MB + (seconds - startedSeconds) * MB }
@@ -70,22 +72,22 @@ describe('the report of a soak', () => {
     expect(verdicts(samples)).toEqual(['memory of a node between its kills, MB: GROWS'])
   })
 
-  it('gives no verdict on a run that was too short', () => {
+  it('reports no trend for a run that was too short', () => {
     expect(verdicts(samplesOf(() => ({})).slice(0, 20))).toHaveLength(12)
   })
 
-  it('shows the time around a kill apart', () => {
+  it('shows the time around a kill separately', () => {
     const samples = samplesOf(() => ({}))
     const slow = { ...samples[0]!.publisher, p99Ms: 900, stallMs: 800 }
     samples[70] = { ...samples[70]!, publisher: slow, disturbedBy: 'n1' }
-    const [quiet, killed, , , ...judged] = reportSoak(plan, samples)
-    expect(quiet).toMatchObject({ name: 'W9 128 B at 1,000/s, minutes 0–5', runs: [{ 'confirmed/s': 1000 }] })
+    const [quiet, killed, , , ...checked] = reportSoak(plan, samples)
+    expect(quiet).toMatchObject({ name: 'soak 128 B at 1,000/s, minutes 0–5', runs: [{ 'confirmed/s': 1000 }] })
     expect(quiet!.runs[0]!['stall after a kill ms']).toBeNaN()
     expect(killed).toMatchObject({
-      name: 'W9 128 B at 1,000/s, minutes 5–10',
+      name: 'soak 128 B at 1,000/s, minutes 5–10',
       runs: [{ 'p99 ms': 4, 'stall ms': 10, 'stall after a kill ms': 800 }],
     })
-    expect(judged).toHaveLength(12)
+    expect(checked).toHaveLength(12)
   })
 })
 
@@ -97,7 +99,7 @@ describe('the file of a soak', () => {
   afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
   function fileOf(...lines: readonly string[]): string {
-    const file = path.join(directory, 'W9.jsonl')
+    const file = path.join(directory, 'soak.jsonl')
     writeFileSync(file, lines.join('\n'))
     return file
   }
@@ -109,8 +111,8 @@ describe('the file of a soak', () => {
     expect(readSoak(fileOf(...lines, lines[1]!.slice(0, 100)))).toEqual(reportSoak(plan, samples))
   })
 
-  it.each([[''], ['{"name":"W10 like W1","minutes":2}']])('is refused if it begins with %j', (line) => {
-    expect(() => readSoak(fileOf(line))).toThrow(/W9.jsonl is not from a run of W9/)
+  it.each([[''], ['{"name":"publish 128 B at 1,000/s","minutes":2}']])('is rejected if it begins with %j', (line) => {
+    expect(() => readSoak(fileOf(line))).toThrow(/soak.jsonl is not from a soak/)
   })
 })
 
@@ -130,7 +132,7 @@ describe('the latencies of a paced client', () => {
     expect(latencies.whole()).toMatchObject({ count: 3, p50Ms: expect.closeTo(3), maxMs: expect.closeTo(7) })
   })
 
-  it('show a stall that still lasts, and count it once when it ends', () => {
+  it('show an ongoing stall, and count it once when it ends', () => {
     const latencies = new IntervalLatencies()
     latencies.take()
     vi.advanceTimersByTime(300)

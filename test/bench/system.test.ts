@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { machineTime, stolenTimeWarning } from '../../bench/system.ts'
+import { machineTime, stolenTimeWarning } from '../../bench/stats/system.ts'
 
 it('warns if the host took a twentieth of the time of a run, whatever it took before', () => {
   const before = { total: 1_000, idle: 0, stolen: 500 }

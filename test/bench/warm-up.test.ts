@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { warmRate } from '../../bench/workloads/consume.ts'
 
 describe('the warm-up of a run with a fixed number of messages', () => {
-  it('goes on until a run has taken about its time, so that the rate is not that of cold processes', async () => {
+  it('continues until a run takes about the planned time, so that the rate is not that of cold processes', async () => {
     // Each run loses a second to cold code, and is fast after that.
     const rate = await warmRate(async (messages) => messages / (1 + messages / 100_000), 5)
     expect(rate).toBeGreaterThan(70_000)

@@ -1,4 +1,4 @@
-/** The programs of the clients in the workloads with whole nodes. Messages have 128 bytes. */
+/** The client code of the workloads with whole nodes. Messages have 128 bytes. */
 import type { Client } from '../../../client/index.ts'
 import { inGroups } from '../../in-groups.ts'
 
@@ -7,14 +7,14 @@ const TOPIC = 'orders.created'
 const QUEUE = 'orders'
 
 interface Clients {
-  /** It is connected to the leader. */
+  /** Connected to the leader. */
   readonly near: Client
-  /** It is connected to another node if there is one. */
+  /** Connected to another node, if there is one. */
   readonly far: Client
 }
 
-/** Publishes one message after the other into a queue that nobody consumes. */
-export async function publishInTurn({ near }: Clients) {
+/** Publishes one message at a time into a queue without a consumer. */
+export async function publishSequentially({ near }: Clients) {
   await near.queue(QUEUE).declare()
   await near.queue(QUEUE).bind(TOPIC)
   return async (messages: number) => {
@@ -22,7 +22,7 @@ export async function publishInTurn({ near }: Clients) {
   }
 }
 
-/** Publishes with so many messages in flight, while a consumer acknowledges each of them. */
+/** Publishes with `inFlight` messages in flight, while a consumer acknowledges each of them. */
 export function publishAndConsume(inFlight: number) {
   return async ({ near, far }: Clients) => {
     let left = 0
@@ -36,16 +36,16 @@ export function publishAndConsume(inFlight: number) {
       const allHandled = new Promise<void>((resolve) => {
         done = resolve
       })
-      const publishInTurns = async () => {
+      const publishLoop = async () => {
         for (let i = 0; i < messages / inFlight; i++) await near.publish(TOPIC, body)
       }
-      await Promise.all(Array.from({ length: inFlight }, publishInTurns))
+      await Promise.all(Array.from({ length: inFlight }, publishLoop))
       await allHandled
     }
   }
 }
 
-/** Asks one question after the other. The responder is on another node. */
+/** Sends one request at a time. The responder is on another node. */
 export async function request({ near, far }: Clients) {
   await far.respond(TOPIC, () => body)
   return async (messages: number) => {
@@ -53,7 +53,7 @@ export async function request({ near, far }: Clients) {
   }
 }
 
-/** The same beside so many other queues, each with a binding, a consumer and a message that nobody settles. */
+/** Runs `begin` beside `queues` other queues, each with a binding, a consumer and a message that is never settled. */
 export function amongQueues(queues: number, begin: ReturnType<typeof publishAndConsume>): typeof begin {
   return async (clients) => {
     const { near, far } = clients

@@ -1,4 +1,4 @@
-/** Nodes and clients of the product in one process, whose surroundings are in memory (surroundings.ts). */
+/** Real nodes and clients in one process, with an in-memory environment (environment.ts). */
 import type { Client } from '../../../client/index.ts'
 import { readCheckpoint } from '../../../node/checkpointing/read-checkpoint.ts'
 import { parseNodeOptions } from '../../../node/config/config.ts'
@@ -10,11 +10,11 @@ import { openStorage } from '../../../node/storage/open-storage.ts'
 import { MemoryStore } from '../../../node/testing/memory-store.ts'
 import { TestClock } from '../../../node/testing/test-clock.ts'
 import { Random } from '../../../test/support/random.ts'
-import { CountingFiles, connectTo, countedClock, countsOf, peerSockets, Usage } from './surroundings.ts'
+import { CountingFiles, connectTo, countedClock, countsOf, peerSockets, Usage } from './environment.ts'
 import type { Work, Workload } from './workload.ts'
 
 const HOUR_MS = 3_600_000
-/** Only a name: nobody listens there, and nobody dials it. */
+/** Only an identifier: no socket is opened. */
 const urlOf = (id: string) => `ws://127.0.0.1:${id.slice(1)}`
 
 /** Handles messages with these clients: one of the leader, and one of another node if there is one. */

@@ -1,5 +1,5 @@
 /** The guard's workloads by name. The names are keys of the baseline. */
-import { amongQueues, publishAndConsume, publishInTurn, request } from './clients.ts'
+import { amongQueues, publishAndConsume, publishSequentially, request } from './clients.ts'
 import { clusterWorkload } from './cluster.ts'
 import { deliverFrames, publishFrames } from './codecs.ts'
 import { machineWorkload } from './machine.ts'
@@ -24,6 +24,6 @@ export const workloads: Readonly<Record<string, Workload>> = {
     10_000,
     amongQueues(1000, publishAndConsume(1000)),
   ),
-  'three nodes, one at a time': clusterWorkload(3, 1_000, publishInTurn),
+  'three nodes, one at a time': clusterWorkload(3, 1_000, publishSequentially),
   'three nodes, request and reply': clusterWorkload(3, 1_000, request),
 }

@@ -7,9 +7,9 @@ export interface Workload {
 }
 
 export interface Work {
-  /** Makes the input for so many messages. The returned function handles them, and only its work counts. */
+  /** Prepares the input for `messages` messages. The returned function handles them, and only its work counts. */
   prepare(messages: number): () => void | Promise<void>
-  /** What was done since the start, by unit. Memory is counted elsewhere. */
+  /** The counters since the start, by unit. Memory is counted elsewhere. */
   counts?(): Counts
 }
 

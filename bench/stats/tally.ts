@@ -1,6 +1,5 @@
 /**
- * Remembers which of many numbered messages were seen. Numbers that came without a gap need almost no memory, so that a
- * run may last for hours.
+ * A set of message numbers. Contiguous numbers need almost no memory, so that a run may last for hours.
  */
 
 /** The numbers from `from` up to, but not including, `to`. */

@@ -1,15 +1,15 @@
 /** Samples the figures of nodes and paced clients while a long run lasts, and writes each sample to a file at once. */
 import { appendFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { type BenchCluster, nodeId } from './cluster.ts'
-import { sleep, wallMs } from './figures.ts'
-import type { RoleProcess } from './role-process.ts'
-import type { ClientSample } from './roles/interval.ts'
-import { bytesIn, waitedForCoreMs } from './system.ts'
+import { type BenchCluster, nodeId } from '../brokers/cluster.ts'
+import type { ClientSample } from '../roles/interval.ts'
+import type { RoleProcess } from '../roles/role-process.ts'
+import { sleep, wallMs } from '../stats/figures.ts'
+import { bytesIn, waitedForCoreMs } from '../stats/system.ts'
 
 export interface NodeSample {
   readonly node: string
-  /** When its process started, Unix time. It tells the processes of a node that was killed apart. */
+  /** The start of its process, in Unix time. Distinguishes the processes of a node that was restarted. */
   readonly startedSeconds: number
   readonly isLeader: boolean
   readonly residentBytes: number
@@ -34,9 +34,9 @@ export interface Sample {
   readonly atSeconds: number
   /** The length of the interval that ends now. */
   readonly seconds: number
-  /** The node that was killed and has not come back yet, or was so at the last sample. */
+  /** The node that was killed and was not ready again at the start of this interval. */
   readonly disturbedBy: string | undefined
-  /** The nodes that answer. */
+  /** The nodes that responded. */
   readonly nodes: readonly NodeSample[]
   readonly publisher: ClientSample
   readonly consumer: ClientSample | undefined
@@ -51,7 +51,7 @@ export interface SampledClients {
 
 const syncs = 'meshmq_wal_sync_duration_seconds'
 
-/** Half of the code of a client that has just started is not compiled yet. */
+/** V8 has not yet compiled much of the code of a client that has just started. */
 export const WARM_UP_SECONDS = 5
 
 export class Sampler {
@@ -62,14 +62,14 @@ export class Sampler {
   #takenMs = this.#startedMs
 
   /**
-   * Lets the clients go; resolves after a warm-up, which no sample shows. The file gets one line of JSON for `about`, and
-   * one for each sample.
+   * Starts the clients, and resolves after a warm-up that is not sampled. The file gets one line of JSON for `about`,
+   * and one for each sample.
    */
   static async start(cluster: BenchCluster, clients: SampledClients, file: string, about: object): Promise<Sampler> {
     clients.consumer?.go()
     clients.publisher.go()
     await sleep(WARM_UP_SECONDS * 1000)
-    // Nodes and clients begin to measure with the first question.
+    // The first sample resets the interval statistics of nodes and clients, and is discarded.
     await new Sampler(cluster, clients, file).#take(undefined)
     writeFileSync(file, `${JSON.stringify(about)}\n`)
     return new Sampler(cluster, clients, file)
@@ -121,7 +121,7 @@ export class Sampler {
   }
 }
 
-/** Undefined if the node does not answer. */
+/** Undefined if the node does not respond. */
 async function sampleNode(cluster: BenchCluster, i: number): Promise<NodeSample | undefined> {
   const [text, pid] = [await cluster.metrics(i), cluster.pid(i)]
   if (text === undefined || pid === undefined) return undefined

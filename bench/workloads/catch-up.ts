@@ -1,25 +1,24 @@
 /**
- * W8: a follower is killed and misses more messages than the logs of the other nodes still hold. Then it comes back
- * while clients keep publishing. Measures how long it takes to catch up, and how that affects the clients of the other
- * nodes.
+ * `catch-up`: a follower is killed and misses more messages than the logs of the other nodes still hold. Then it
+ * restarts while a client keeps publishing. Measures the time to catch up, and the effect on that client's latency.
  */
-import { nodeId } from '../cluster.ts'
-import { sleep, wallMs } from '../figures.ts'
+import { nodeId } from '../brokers/cluster.ts'
+import { sleep, wallMs } from '../stats/figures.ts'
 import { publishBacklog } from './backlog.ts'
 import type { Bench, Row } from './workload.ts'
 
-/** How many seconds clients publish from the start of the node on. */
+/** How many seconds the client publishes after the follower's restart. */
 const MEANWHILE_SECONDS = 10
 const CATCH_UP_TIMEOUT_MS = 120_000
-const LOOK_MS = 20
+const POLL_MS = 20
 
-export async function absenceWorkload(bench: Bench, size: number): Promise<Row> {
+export async function catchUpWorkload(bench: Bench, size: number): Promise<Row> {
   const runs: Record<string, number>[] = []
-  for (let i = 0; i < bench.options.reps; i++) runs.push(await absenceOnce(bench, size))
-  return { name: `W8 ${size} B, ${bench.options.backlog} missed`, runs, problems: bench.problems.splice(0) }
+  for (let i = 0; i < bench.options.reps; i++) runs.push(await catchUpOnce(bench, size))
+  return { name: `catch-up ${size} B, ${bench.options.backlog} missed`, runs, problems: bench.problems.splice(0) }
 }
 
-async function absenceOnce(bench: Bench, size: number): Promise<Record<string, number>> {
+async function catchUpOnce(bench: Bench, size: number): Promise<Record<string, number>> {
   const { cluster, options } = bench
   const { topic, queues } = await bench.declareQueues(1)
   const victim = ((await cluster.leader()) + 2) % cluster.urls.length
@@ -37,13 +36,13 @@ async function absenceOnce(bench: Bench, size: number): Promise<Record<string, n
   const installed = await caughtUp(bench, victim, wanted)
   const caughtUpMs = wallMs() - startedMs
   const meanwhile = await publisher.result((MEANWHILE_SECONDS + 60) * 1000)
-  if (meanwhile.errors > 0) bench.problem(`${meanwhile.errors} publishes failed while ${nodeId(victim)} came back`)
+  if (meanwhile.errors > 0) bench.problem(`${meanwhile.errors} publishes failed while ${nodeId(victim)} caught up`)
   await compareStates(bench)
   await bench.deleteQueues(queues)
   return {
     'caught up ms': caughtUpMs,
-    installed: Number(installed),
-    'one at a time meanwhile: msgs/s': meanwhile.rate,
+    'checkpoint installed': Number(installed),
+    'msgs/s meanwhile': meanwhile.rate,
     'p50 ms': meanwhile.latency.p50Ms,
     'p99 ms': meanwhile.latency.p99Ms,
     'max ms': meanwhile.latency.maxMs,
@@ -61,7 +60,7 @@ async function caughtUp({ cluster }: Bench, node: number, index: number): Promis
     const status = await cluster.status(node)
     installed ||= status?.installing !== undefined
     if (status !== undefined && status.appliedIndex >= index) return installed
-    await sleep(LOOK_MS)
+    await sleep(POLL_MS)
   }
   throw new Error(`${nodeId(node)} has not caught up after ${CATCH_UP_TIMEOUT_MS} ms`)
 }
@@ -74,7 +73,7 @@ async function compareStates(bench: Bench): Promise<void> {
       if (new Set(states.map((state) => state?.stateHash)).size > 1) bench.problem('replicas differ in state')
       return
     }
-    await sleep(LOOK_MS)
+    await sleep(POLL_MS)
   }
   bench.problem('the replicas did not reach the same index')
 }

@@ -1,24 +1,24 @@
-/** Publishes or sends requests for one short turn whenever the benchmark asks, and is idle in between. */
+/** Publishes or sends requests during each time slice that the benchmark gives it, and is idle in between. */
 import { openClient } from '../clients/open.ts'
 import { PublishRun } from './publish-run.ts'
 import { bodyMaker, type RoleControl } from './role.ts'
 
-export interface TurnTakerParams {
+export interface SliceRunnerParams {
   readonly server: string
   readonly topic: string
   readonly size: number
   readonly window: number
   readonly call: 'publish' | 'request'
-  /** The length of a turn. */
+  /** The length of a slice. */
   readonly seconds: number
 }
 
-export async function turnTaker(params: TurnTakerParams, control: RoleControl): Promise<null> {
+export async function sliceRunner(params: SliceRunnerParams, control: RoleControl): Promise<null> {
   const { server, topic, size, window, call, seconds } = params
   const client = await openClient(server, window)
   const body = bodyMaker(size)
   const send = (id: number) => client[call](topic, body(id))
-  control.onTurn(async () => {
+  control.onSlice(async () => {
     const run = new PublishRun({ window, until: { warmUpSeconds: 0, seconds } }, send)
     await run.finished
     return run.figures()

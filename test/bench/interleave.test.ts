@@ -2,14 +2,14 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { expect, it } from 'vitest'
 import type { Broker } from '../../bench/brokers/broker.ts'
-import { Contender, type Entry } from '../../bench/contender.ts'
+import { Contender, type Entry } from '../../bench/comparison/contender.ts'
+import { runInterleaved } from '../../bench/comparison/interleave.ts'
 import { parseBenchOptions } from '../../bench/options.ts'
-import { runTogether } from '../../bench/short-turns.ts'
 import type { Workload } from '../../bench/workloads/workload.ts'
 
-const options = parseBenchOptions(['--peers=nats', '--turns=3', '--warm-up=1'], '/data')!
+const options = parseBenchOptions(['--peers=nats', '--slices=3', '--warm-up=1'], '/data')!
 
-/** Runs brokers that only have names. The nth turn of each takes n ms. The event `failing` throws. */
+/** Runs brokers that only have names. The nth slice of each takes n ms. The event `failing` throws. */
 async function play(names: readonly string[], failing = '') {
   const events: string[] = []
   const happen = async (event: string) => {
@@ -17,12 +17,12 @@ async function play(names: readonly string[], failing = '') {
     if (event === failing) throw new Error('it broke')
   }
   const workload: Workload = {
-    name: 'W5',
+    name: 'publish-latency',
     compared: 'p50 ms',
-    run: () => Promise.reject(new Error('not in turns')),
-    async inTurns({ broker: { version: name } }) {
-      let turn = 0
-      const take = () => happen(`${name}${++turn}`).then(() => ({ 'p50 ms': turn }))
+    run: () => Promise.reject(new Error('not in slices')),
+    async inSlices({ broker: { version: name } }) {
+      let slice = 0
+      const take = () => happen(`${name}${++slice}`).then(() => ({ 'p50 ms': slice }))
       return { take, check: () => happen(`check ${name}`) }
     },
   }
@@ -33,21 +33,21 @@ async function play(names: readonly string[], failing = '') {
     const contender = new Contender(name, start, options, new AbortController().signal)
     return { contender, result: { name, runs: [], problems: [] } }
   })
-  await runTogether(workload, entries, options)
+  await runInterleaved(workload, entries, options)
   return { events, results: entries.map(({ result: { runs, problems } }) => [...runs, ...problems]) }
 }
 
-it('all brokers run during all turns, and the figure of each is the median after the warm-up', async () => {
+it('all brokers run during all slices, and the figure of each is the median after the warm-up', async () => {
   const { events, results } = await play(['a', 'b'])
   expect(events.join()).toBe('start a,start b,a1,b1,a2,b2,a3,b3,a4,b4,a5,b5,check b,stop b,check a,stop a')
   expect(results).toEqual([[{ 'p50 ms': 4 }], [{ 'p50 ms': 4 }]])
 })
 
 it.each(['start b', 'b4', 'check b'])(
-  'a broker that fails at "%s" has no figure, and the others go on',
+  'a broker that fails at "%s" has no figure, and the others continue',
   async (failing) => {
     const { events, results } = await play(['a', 'b', 'c'], failing)
-    expect(results).toEqual([[{ 'p50 ms': 4 }], ['W5, b: it broke'], [{ 'p50 ms': 4 }]])
+    expect(results).toEqual([[{ 'p50 ms': 4 }], ['publish-latency, b: it broke'], [{ 'p50 ms': 4 }]])
     expect(events.includes('stop b')).toBe(failing !== 'start b')
     expect(events.filter((event) => event === 'start c')).toHaveLength(1)
   },

@@ -1,8 +1,8 @@
-/** One broker in a comparison, and its figures. */
-import type { Broker } from './brokers/broker.ts'
-import { formatFigure } from './figures.ts'
-import type { BenchOptions } from './options.ts'
-import { BrokerBench, type Figures, type Row, runOn, type Workload } from './workloads/workload.ts'
+/** One broker in a comparison, and its results. */
+import type { Broker } from '../brokers/broker.ts'
+import type { BenchOptions } from '../options.ts'
+import { formatFigure } from '../stats/figures.ts'
+import { BrokerBench, type Figures, type Row, runOn, type Workload } from '../workloads/workload.ts'
 
 export interface Result extends Row {
   readonly runs: Figures[]
@@ -17,7 +17,7 @@ export interface Entry {
 
 export class Contender {
   readonly name: string
-  /** The version, and what a confirmation means. Known after the first start. */
+  /** The version, and the guarantee of a publish confirmation. Known after the first start. */
   meaning: string | undefined
   readonly #start: () => Promise<Broker>
   readonly #options: BenchOptions
@@ -30,7 +30,7 @@ export class Contender {
     this.#stopped = stopped
   }
 
-  /** Calls `use` with a new cluster. If that fails, the result says why, and the other brokers go on. */
+  /** Calls `use` with a new cluster. A failure is recorded in `result`, so that the other brokers can continue. */
   async run(workload: Workload, result: Result, use: (bench: BrokerBench) => Promise<void>): Promise<void> {
     const problems: string[] = []
     try {

@@ -4,15 +4,15 @@ import { once } from 'node:events'
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { NodeStatus } from '../node/admin/index.ts'
-import { refuseUsedPorts } from '../node/cli/local/dev-ports.ts'
-import { sleep } from './figures.ts'
-import type { BenchOptions } from './options.ts'
+import type { NodeStatus } from '../../node/admin/index.ts'
+import { refuseUsedPorts } from '../../node/cli/local/dev-ports.ts'
+import type { BenchOptions } from '../options.ts'
+import { sleep } from '../stats/figures.ts'
 
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 const READY_TIMEOUT_MS = 60_000
 const STOP_TIMEOUT_MS = 20_000
-const ANSWER_TIMEOUT_MS = 10_000
+const RESPONSE_TIMEOUT_MS = 10_000
 
 /** The program that the package's `bin` names. */
 export function builtProgram(): string {
@@ -22,7 +22,7 @@ export function builtProgram(): string {
   return program
 }
 
-/** What a cluster and the processes beside it need to know. */
+/** The options that a cluster and its client processes need. */
 export type ClusterOptions = Pick<BenchOptions, 'directory' | 'on' | 'port' | 'profile'>
 
 export class BenchCluster {
@@ -76,7 +76,7 @@ export class BenchCluster {
     const log = openSync(path.join(this.directory, `${id}.log`), 'a')
     const profiled = this.#options.profile.includes(id)
     const nodeArgs = profiled ? profileArgs(this.#options, id) : []
-    const place = ['--listen', new URL(this.urls[i]!).host, '--data', path.join(this.directory, id)]
+    const location = ['--listen', new URL(this.urls[i]!).host, '--data', path.join(this.directory, id)]
     const amqp = ['--amqp', new URL(this.amqpUrls[i]!).host]
     const members = this.urls.map((url, k) => `${nodeId(k)}=${url}`).join(',')
     const child = spawn(
@@ -87,14 +87,14 @@ export class BenchCluster {
         'start',
         '--id',
         id,
-        ...place,
+        ...location,
         '--cluster',
         members,
         ...amqp,
         '--log-level',
         'warn',
       ],
-      // The IPC channel ends a node when its benchmark has died.
+      // A node exits when the IPC channel closes, so it does not outlive a crashed benchmark.
       { stdio: ['ignore', log, log, 'ipc'] },
     )
     closeSync(log)
@@ -137,12 +137,12 @@ export class BenchCluster {
     return (await this.#get(i, '/readyz')) !== undefined
   }
 
-  /** The text of /metrics. Undefined while the node does not answer. */
+  /** The text of /metrics. Undefined while the node does not respond. */
   async metrics(i: number): Promise<string | undefined> {
     return (await this.#get(i, '/metrics'))?.text().catch(() => undefined)
   }
 
-  /** Undefined while the node does not answer. */
+  /** Undefined while the node does not respond. */
   async status(i: number, options = { stateHash: false }): Promise<NodeStatus | undefined> {
     const where = `/status?stateHash=${Number(options.stateHash)}`
     return (await this.#get(i, where))?.json() as Promise<NodeStatus | undefined>
@@ -150,7 +150,7 @@ export class BenchCluster {
 
   async #get(i: number, where: string): Promise<Response | undefined> {
     const url = new URL(where, this.urls[i]!.replace(/^ws/, 'http'))
-    const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) }).catch(() => undefined)
+    const response = await fetch(url, { signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) }).catch(() => undefined)
     return response?.ok ? response : undefined
   }
 
@@ -161,7 +161,7 @@ export class BenchCluster {
       for (let i = 0; i < this.urls.length; i++) if ((await this.status(i))?.role === 'leader') return i
       await sleep(50)
     }
-    throw new Error('no node leads')
+    throw new Error('the cluster has no leader')
   }
 
   /** The URL for the clients, chosen by --on. */

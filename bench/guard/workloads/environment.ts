@@ -1,7 +1,6 @@
 /**
- * What surrounds the nodes and clients of a workload: time, sockets and disks in memory, which count what they are used
- * for. Nothing takes time, but each frame arrives in a later turn of the event loop, and each write of a disk ends in one.
- * So the nodes do the same in every run.
+ * The in-memory environment of a workload: clock, sockets and disks, which count their use. No operation takes time,
+ * but each frame arrives, and each disk write completes, in a later event-loop turn. So every run is the same.
  */
 import type { Client, Clock, ConnectOptions } from '../../../client/index.ts'
 import { connectWith } from '../../../client/index.ts'
@@ -14,7 +13,7 @@ import { MemoryFiles } from '../../../node/testing/memory-files.ts'
 import type { TestClock } from '../../../node/testing/test-clock.ts'
 import type { Counts } from './workload.ts'
 
-/** What was used so far. */
+/** The counters of the environment. */
 export class Usage {
   timers = 0
   turns = 0
@@ -52,7 +51,7 @@ export function countedClock(clock: TestClock, usage: Usage): Clock {
   }
 }
 
-/** Counts what is sent from this end. As in the product's sockets, the frames of one turn leave in one write. */
+/** Counts the writes of this end. As in the product's sockets, the frames of one event-loop turn share a write. */
 function counted<S extends { send(frame: Uint8Array): void }>(socket: S, usage: Usage): S {
   const send = socket.send.bind(socket)
   let isCorked = false
@@ -78,8 +77,8 @@ export function peerSockets(clock: Clock, usage: Usage): PeerSocket[] {
 }
 
 export function connectTo({ gateway }: NodeCore, options: ConnectOptions, clock: Clock, usage: Usage): Promise<Client> {
-  const door = { adopt: (socket: FrameSocket) => gateway.adopt(counted(socket, usage)) }
-  const open = localSockets(door, clock.defer)
+  const listener = { adopt: (socket: FrameSocket) => gateway.adopt(counted(socket, usage)) }
+  const open = localSockets(listener, clock.defer)
   return connectWith((url, handlers) => counted(open(url, handlers), usage), options, clock)
 }
 

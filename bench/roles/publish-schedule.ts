@@ -1,8 +1,8 @@
 /**
- * Paces a publisher: each message has a time at which it is due, whatever became of the ones before it. Latencies count
- * from that time. So a stall counts for every message that was due meanwhile, and not only for the one that met it.
+ * The schedule of an open-loop publisher: each message is due at a fixed time, independent of earlier confirmations.
+ * Latencies count from that time, which avoids coordinated omission: a stall counts for every message due during it.
  */
-export class Pace {
+export class PublishSchedule {
   readonly #perMs: number
   readonly #startedAt: number
 

@@ -1,5 +1,5 @@
-/** Figures of the operating system (Linux): CPU time of processes, idle time of the machine, flushes of the disk. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs'
+/** Statistics from Linux: CPU time of processes, idle time of the machine, flushes of the disk. */
+import { existsSync, mkdirSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
@@ -25,23 +25,8 @@ export function cpuSeconds(pids: readonly number[]): number {
 }
 
 /**
- * The same to the nanosecond, for short measurements. Threads that have ended are not counted, but Node keeps its
- * threads. NaN if the kernel does not report the time.
- */
-export function exactCpuSeconds(pids: readonly number[]): number {
-  let nanoseconds = 0
-  for (const pid of pids) {
-    for (const thread of readdirSync(`/proc/${pid}/task`)) {
-      const file = `/proc/${pid}/task/${thread}/schedstat`
-      nanoseconds += existsSync(file) ? Number(readFileSync(file, 'utf8').split(' ')[0]) : Number.NaN
-    }
-  }
-  return nanoseconds / 1e9
-}
-
-/**
- * How long the process's main thread was ready to run, but had to wait for a core, in milliseconds. A machine that is
- * busy with something else shows here.
+ * How long the process's main thread was runnable but waited for a core, in milliseconds. A high value means that
+ * other processes keep the machine busy.
  */
 export function waitedForCoreMs(pid: number): number {
   const file = `/proc/${pid}/schedstat`
@@ -61,7 +46,7 @@ export function totalResidentBytes(pids: readonly number[]): number {
 export interface MachineTime {
   readonly total: number
   readonly idle: number
-  /** The time in which this virtual machine had work, but its host ran something else. */
+  /** Steal time: this virtual machine was runnable, but its host ran something else. */
   readonly stolen: number
 }
 
@@ -75,7 +60,7 @@ export function machineTime(stat = readFileSync('/proc/stat', 'utf8')): MachineT
 /** The benchmark warns if the host took at least this share of the CPU time. */
 const STOLEN_SHARE_MAX = 0.05
 
-/** A sentence for the user if the host took much of the machine's time between these two readings. */
+/** A warning if the share of steal time between these two readings is high. */
 export function stolenTimeWarning(before: MachineTime, after: MachineTime): string | undefined {
   const share = (after.stolen - before.stolen) / (after.total - before.total)
   if (!(share >= STOLEN_SHARE_MAX)) return undefined

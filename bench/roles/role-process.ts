@@ -1,17 +1,17 @@
 /** Controls a role's process from the benchmark. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { type ClusterOptions, profileArgs } from './cluster.ts'
-import type { ClientSample } from './roles/interval.ts'
-import type { FromRole, ToRole } from './roles/main.ts'
-import type { PublishFigures } from './roles/publish-run.ts'
-import type { RoleName, Roles } from './roles/roles.ts'
+import { type ClusterOptions, profileArgs } from '../brokers/cluster.ts'
+import type { ClientSample } from './interval.ts'
+import type { FromRole, ToRole } from './main.ts'
+import type { PublishFigures } from './publish-run.ts'
+import type { RoleName, Roles } from './roles.ts'
 
-const program = fileURLToPath(new URL('./roles/main.ts', import.meta.url))
+const program = fileURLToPath(new URL('./main.ts', import.meta.url))
 const READY_TIMEOUT_MS = 30_000
-const ANSWER_TIMEOUT_MS = 60_000
+const RESPONSE_TIMEOUT_MS = 60_000
 const RESULT_TIMEOUT_MS = 60_000
-/** Even a slow run needs less for a message. */
+/** An upper bound on the time for one message, even in a slow run. */
 const MESSAGE_MS_MAX = 0.2
 
 /** How long a role may take to publish or consume so many messages. */
@@ -24,7 +24,7 @@ export class RoleProcess<K extends RoleName> {
   readonly #child: ChildProcess
   readonly #ready: Promise<void>
   readonly #result: Promise<Roles[K]['result']>
-  #answered: (figures: unknown) => void = () => {}
+  #onResponse: (figures: unknown) => void = () => {}
 
   constructor(name: K, params: Roles[K]['params'], options: ClusterOptions) {
     this.#name = name
@@ -40,8 +40,8 @@ export class RoleProcess<K extends RoleName> {
     }
     this.#child.on('message', (message: FromRole) => {
       if ('ready' in message) isReady()
-      else if ('sample' in message) this.#answered(message.sample)
-      else if ('turn' in message) this.#answered(message.turn)
+      else if ('sample' in message) this.#onResponse(message.sample)
+      else if ('slice' in message) this.#onResponse(message.slice)
       else if ('result' in message) hasResult(message.result as Roles[K]['result'])
       else fail(`${name}: ${message.error}`)
     })
@@ -55,21 +55,21 @@ export class RoleProcess<K extends RoleName> {
   }
 
   go(): void {
-    this.#tell('go')
+    this.#send('go')
   }
 
   stop(): void {
-    this.#tell('stop')
+    this.#send('stop')
   }
 
   /** The role's figures since the last call. Rejects if the role has ended. */
   sample(): Promise<ClientSample> {
-    return this.#ask('sample')
+    return this.#request('sample')
   }
 
-  /** Lets the role work for one turn. Rejects if the role has ended. */
-  turn(): Promise<PublishFigures> {
-    return this.#ask('turn')
+  /** Runs the role for one time slice. Rejects if the role has ended. */
+  slice(): Promise<PublishFigures> {
+    return this.#request('slice')
   }
 
   result(timeoutMs: number): Promise<Roles[K]['result']> {
@@ -81,18 +81,18 @@ export class RoleProcess<K extends RoleName> {
     this.#child.kill('SIGKILL')
   }
 
-  #ask<T>(question: 'sample' | 'turn'): Promise<T> {
+  #request<T>(request: 'sample' | 'slice'): Promise<T> {
     const ended = this.#result.then(() => {
       throw new Error(`${this.#name} has ended`)
     })
-    const answer = new Promise<T>((resolve) => {
-      this.#answered = resolve as (figures: unknown) => void
+    const response = new Promise<T>((resolve) => {
+      this.#onResponse = resolve as (figures: unknown) => void
     })
-    this.#tell(question)
-    return withTimeout(Promise.race([answer, ended]), ANSWER_TIMEOUT_MS, `${this.#name} has no figures`)
+    this.#send(request)
+    return withTimeout(Promise.race([response, ended]), RESPONSE_TIMEOUT_MS, `${this.#name} has no figures`)
   }
 
-  #tell(message: ToRole): void {
+  #send(message: ToRole): void {
     if (this.#child.connected) this.#child.send(message)
   }
 }
@@ -104,7 +104,7 @@ function deferred<T>() {
     resolve = fulfil
     reject = refuse
   })
-  // Callers that wait get the error. Without this line an unawaited promise would end the process.
+  // Callers that await the promise still get the error. An unhandled rejection would end the process.
   promise.catch(() => {})
   return { promise, resolve, reject }
 }

@@ -1,14 +1,14 @@
-/** `--peers`: runs the same workloads on meshmq and on other brokers in turns. Each run has a new cluster. */
+/** `--peers`: runs the same workloads on meshmq and on other brokers, interleaved. Each run has a new cluster. */
 import path from 'node:path'
-import { MeshmqBroker } from './brokers/meshmq.ts'
-import { startMeshmqAmqp } from './brokers/meshmq-amqp.ts'
-import { findPeer, PORTS } from './brokers/programs.ts'
-import { type Comparison, formatComparison } from './comparison-table.ts'
+import { MeshmqBroker } from '../brokers/meshmq.ts'
+import { startMeshmqAmqp } from '../brokers/meshmq-amqp.ts'
+import { findPeer, PORTS } from '../brokers/programs.ts'
+import type { BenchOptions } from '../options.ts'
+import { isShared, sharedWorkloads } from '../workloads/shared.ts'
+import type { Row, Workload } from '../workloads/workload.ts'
 import { addRun, Contender, type Entry } from './contender.ts'
-import type { BenchOptions } from './options.ts'
-import { runTogether } from './short-turns.ts'
-import { isShared, sharedWorkloads } from './workloads/shared.ts'
-import type { Row, Workload } from './workloads/workload.ts'
+import { runInterleaved } from './interleave.ts'
+import { type Comparison, formatComparison } from './table.ts'
 
 /**
  * Prints the table of all workloads, and adds a row for each workload and broker to `rows`. If the benchmark is stopped,
@@ -23,7 +23,7 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
   const missing: string[] = []
   for (const name of options.peers) {
     const apart = { port: options.port + PORTS * contenders.length, directory: path.join(options.directory, name) }
-    const start = findPeer(name, options.turns === undefined ? options : { ...options, ...apart })
+    const start = findPeer(name, options.slices === undefined ? options : { ...options, ...apart })
     if (start === undefined) missing.push(name)
     else contenders.push(new Contender(name, start, options, stopped))
   }
@@ -35,7 +35,7 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
       })
       comparisons.push({ ...workload, brokers: entries.map(({ result }) => result) })
       for (let round = 0; round < options.reps; round++) {
-        await (options.turns === undefined ? runEach(workload, entries) : runTogether(workload, entries, options))
+        await (options.slices === undefined ? runEach(workload, entries) : runInterleaved(workload, entries, options))
       }
     }
   } finally {

@@ -1,4 +1,4 @@
-/** Tells whether a figure grows without end, or only moves up and down. */
+/** Decides whether a series of values grows steadily or only fluctuates. */
 
 export interface Trend {
   /** The mean of the second half. */
@@ -10,7 +10,7 @@ export interface Trend {
   readonly grows: boolean
 }
 
-/** Fewer values say nothing about a trend. */
+/** The minimum number of values for a trend. */
 const VALUES_MIN = 12
 const NOISE_TIMES = 2
 const LEVEL_SHARE = 0.1

@@ -1,6 +1,6 @@
-/** Formats what several brokers did with the same workloads as one table. The first broker is compared with the others. */
-import { formatFigure, formatRuns, median } from './figures.ts'
-import type { Row } from './workloads/workload.ts'
+/** Formats the results of several brokers as one table. The first broker is compared with the others. */
+import { formatFigure, formatRuns, median } from '../stats/figures.ts'
+import type { Row } from '../workloads/workload.ts'
 
 export interface Comparison {
   /** The workload. */
@@ -11,7 +11,7 @@ export interface Comparison {
   readonly brokers: readonly Row[]
 }
 
-/** `meanings`: what the confirmation of each broker means. `missing`: brokers that are not installed. */
+/** `meanings`: the guarantee of each broker's publish confirmation. `missing`: brokers that are not installed. */
 export function formatComparison(
   comparisons: readonly Comparison[],
   meanings: readonly string[],
@@ -43,7 +43,7 @@ function linesOf({ name, compared, brokers }: Comparison): string {
   }
   const measured = peers.filter(({ runs }) => runs.length > 0)
   const [best] = measured.toSorted((a, b) => ratioTo(a) - ratioTo(b))
-  const judgement = (broker: Row) => {
+  const ratioCell = (broker: Row) => {
     if (broker !== own) return formatRatio(ratioTo(broker))
     if (best === undefined || own.runs.length === 0) return ''
     return `${formatRatio(ratioTo(best))} (${best.name}, the best peer)`
@@ -53,7 +53,7 @@ function linesOf({ name, compared, brokers }: Comparison): string {
     .map((broker) => {
       const figures = formatRuns(broker.runs.map((run) => run[compared]!))
       const costs = ['node CPU s/M', 'node MB'].map((figure) => formatFigure(medianOf(broker, figure)))
-      return line([broker === own ? title : '', broker.name, figures, judgement(broker), ...costs])
+      return line([broker === own ? title : '', broker.name, figures, ratioCell(broker), ...costs])
     })
     .join('')
 }

@@ -1,31 +1,31 @@
 /**
- * Publishes and consumes in one process. Each message that has arrived in all of its queues lets the next one go. So
- * the number of messages under way stays the same, and a backlog stays as long as it was.
+ * A closed loop in one process: a message is published whenever an earlier one has been delivered from all its queues.
+ * So the number of messages in flight is constant, and so is the length of a backlog.
  */
 import type { Client } from '../../client/index.ts'
 import { loadSdk } from '../clients/meshmq.ts'
-import { Latencies, type LatencySummary, sleep } from '../figures.ts'
 import { inGroups } from '../in-groups.ts'
+import { Latencies, type LatencySummary, sleep } from '../stats/figures.ts'
 import { bodyMaker, cpuSince, type RoleControl, WARM_UP_MS } from './role.ts'
 
-export interface CirculationParams {
+export interface ClosedLoopParams {
   readonly server: string
-  /** The messages go to the topics `NAME.0.message`, `NAME.1.message` and so on, in turns. */
+  /** The messages go to the topics `NAME.0.message`, `NAME.1.message` and so on, round robin. */
   readonly name: string
   readonly topics: number
   /** The queues are called `NAME.0`, `NAME.1` and so on. All of them are consumed. */
   readonly queues: number
   /** The number of queues that each message reaches. */
   readonly copies: number
-  /** The number of connections that publish, in turns. */
+  /** The number of connections that publish, round robin. */
   readonly connections: number
   readonly size: number
-  /** The number of messages under way. */
+  /** The number of messages in flight. */
   readonly inFlight: number
   readonly seconds: number
 }
 
-export interface CirculationResult {
+export interface ClosedLoopResult {
   /** Deliveries per second during the measured time. */
   readonly rate: number
   /** From the call of `publish` to the confirmation. */
@@ -41,22 +41,22 @@ const QUEUES_PER_CONNECTION = 1_000
 const PREFETCH_MIN = 10
 const CONNECT_TIMEOUT_MS = 30_000
 
-class Circulation {
+class ClosedLoop {
   readonly latencies = new Latencies()
   arrived = 0
   errors = 0
   lastError = ''
   isMeasured = false
-  readonly #params: CirculationParams
+  readonly #params: ClosedLoopParams
   readonly #publishers: readonly Client[]
   readonly #body: (id: number) => Buffer
   #sent = 0
   #unconfirmed = 0
-  /** Messages that may go. They wait while too many publishes have no confirmation. */
+  /** Messages that are due, but wait because too many publishes are unconfirmed. */
   #waiting = 0
   #isOver = false
 
-  constructor(params: CirculationParams, publishers: readonly Client[]) {
+  constructor(params: ClosedLoopParams, publishers: readonly Client[]) {
     this.#params = params
     this.#publishers = publishers
     this.#body = bodyMaker(params.size)
@@ -101,13 +101,13 @@ class Circulation {
   }
 }
 
-export async function circulation(params: CirculationParams, control: RoleControl): Promise<CirculationResult> {
+export async function closedLoop(params: ClosedLoopParams, control: RoleControl): Promise<ClosedLoopResult> {
   const { connections, copies, inFlight, name, queues, seconds, server } = params
   const { connect } = await loadSdk()
   const open = () => connect({ servers: server, connectTimeoutMs: CONNECT_TIMEOUT_MS, logger: false })
   const publishers = await inGroups(connections, open)
   const consumers = await inGroups(Math.ceil(queues / QUEUES_PER_CONNECTION), open)
-  const flow = new Circulation(params, publishers)
+  const flow = new ClosedLoop(params, publishers)
   const prefetch = Math.max(PREFETCH_MIN, Math.ceil((2 * inFlight * copies) / queues))
   const arrive = () => flow.arrive()
   await inGroups(queues, (i) => consumers[i % consumers.length]!.queue(`${name}.${i}`).consume(arrive, { prefetch }))

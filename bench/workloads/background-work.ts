@@ -1,24 +1,24 @@
-/** What the nodes did beside their clients' work, and how far the machine held them up. */
-import type { NodeSample, Sample } from '../sampling.ts'
+/** The background work of the nodes during a run, and how long they waited for a core. */
+import type { NodeSample, Sample } from './sampling.ts'
 
-export interface Upkeep {
+export interface BackgroundWork {
   /** Of all nodes. */
   readonly checkpoints: number
-  /** How often a log began later than in the sample before. */
+  /** The number of samples in which a log's first index had advanced. */
   readonly compactions: number
-  /** The share of the time in which the main thread of a node waited for a core: that of the node that waited most. */
+  /** The largest share of the time that a node's main thread waited for a core. */
   readonly waitedShare: number
 }
 
 /** Between the first sample and the last one. */
-export function upkeepOf(samples: readonly Sample[]): Upkeep {
+export function backgroundWorkOf(samples: readonly Sample[]): BackgroundWork {
   const former = new Map<string, NodeSample>()
   const waitedMs = new Map<string, number>()
   let [checkpoints, compactions] = [0, 0]
   for (const now of samples.flatMap(({ nodes }) => nodes)) {
     const before = former.get(now.node)
     former.set(now.node, now)
-    // The counters of a process that was killed are gone.
+    // A restart resets the counters.
     if (before?.startedSeconds !== now.startedSeconds) continue
     checkpoints += now.checkpoints - before.checkpoints
     compactions += Number(now.firstIndex > before.firstIndex)
