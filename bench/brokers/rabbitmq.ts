@@ -68,7 +68,7 @@ class RabbitmqBroker extends AmqpBroker {
     await this.#portMapper?.stop()
   }
 
-  /** RabbitMQ's own program. The one in the PATH is a wrapper, which would run RabbitMQ as another user. */
+  /** RabbitMQ's own program. The one in the PATH may be a wrapper that runs RabbitMQ as another user. */
   #own(name: string): string {
     return path.join(path.dirname(realpathSync(this.#program)), name)
   }

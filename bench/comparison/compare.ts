@@ -1,4 +1,4 @@
-/** `--peers`: runs the same workloads on meshmq and on other brokers, interleaved. Each run has a new cluster. */
+/** `--peers`: runs the same workloads on meshmq and on other brokers, interleaved. */
 import path from 'node:path'
 import { MeshmqBroker } from '../brokers/meshmq.ts'
 import { startMeshmqAmqp } from '../brokers/meshmq-amqp.ts'
@@ -34,9 +34,8 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
         return { contender, result: { name: contender.name, runs: [], problems: [] } }
       })
       comparisons.push({ ...workload, brokers: entries.map(({ result }) => result) })
-      for (let round = 0; round < options.reps; round++) {
-        await (options.slices === undefined ? runEach(workload, entries) : runInterleaved(workload, entries, options))
-      }
+      if (options.slices !== undefined) await runInterleaved(workload, entries, options)
+      else for (let round = 0; round < options.reps; round++) await runEach(workload, entries)
     }
   } finally {
     const meanings = contenders.map(({ name, meaning }) => `${name} ${meaning ?? 'did not start'}`)
@@ -46,6 +45,7 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
   }
 }
 
+/** One run of each broker, each on a new cluster. */
 async function runEach(workload: Workload, entries: readonly Entry[]): Promise<void> {
   for (const { contender, result } of entries) {
     await contender.run(workload, result, async (bench) => addRun(workload, result, await workload.run(bench)))

@@ -1,6 +1,7 @@
 /**
  * `--slices`: the clusters of all brokers run at the same time, and the load rotates among them in short time slices.
- * So a slow period of the machine affects all brokers equally.
+ * So a slow period of the machine affects all brokers equally. All `--reps` runs of a row share the clusters and one
+ * warm-up, which has to be long in these workloads.
  */
 
 import type { BenchOptions } from '../options.ts'
@@ -33,7 +34,9 @@ export async function runInterleaved(
       await remaining
       if (participant.failure !== undefined) throw participant.failure
       await participant.slices.check()
-      addRun(workload, entry.result, mediansOf(participant.figures))
+      while (participant.figures.length > 0) {
+        addRun(workload, entry.result, mediansOf(participant.figures.splice(0, options.slices)))
+      }
     })
   } finally {
     // If the benchmark is stopped, the process must not end before the other brokers have stopped too.
@@ -42,8 +45,11 @@ export async function runInterleaved(
   if (remaining === undefined) await runInterleaved(workload, others, options, participants)
 }
 
-async function runSlices(participants: readonly Participant[], { warmUpSeconds, slices }: BenchOptions): Promise<void> {
-  for (let slice = -warmUpSeconds / SLICE_SECONDS; slice < slices!; slice++) {
+async function runSlices(
+  participants: readonly Participant[],
+  { warmUpSeconds, slices, reps }: BenchOptions,
+): Promise<void> {
+  for (let slice = -warmUpSeconds / SLICE_SECONDS; slice < slices! * reps; slice++) {
     for (const participant of participants.filter(({ failure }) => failure === undefined)) {
       try {
         const figures = await participant.slices.take()

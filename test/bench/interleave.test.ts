@@ -7,10 +7,9 @@ import { runInterleaved } from '../../bench/comparison/interleave.ts'
 import { parseBenchOptions } from '../../bench/options.ts'
 import type { Workload } from '../../bench/workloads/workload.ts'
 
-const options = parseBenchOptions(['--peers=nats', '--slices=3', '--warm-up=1'], '/data')!
-
 /** Runs brokers that only have names. The nth slice of each takes n ms. The event `failing` throws. */
-async function play(names: readonly string[], failing = '') {
+async function play(names: readonly string[], failing = '', reps = 1) {
+  const options = parseBenchOptions(['--peers=nats', '--slices=3', '--warm-up=1', `--reps=${reps}`], '/data')!
   const events: string[] = []
   const happen = async (event: string) => {
     events.push(event)
@@ -41,6 +40,13 @@ it('all brokers run during all slices, and the figure of each is the median afte
   const { events, results } = await play(['a', 'b'])
   expect(events.join()).toBe('start a,start b,a1,b1,a2,b2,a3,b3,a4,b4,a5,b5,check b,stop b,check a,stop a')
   expect(results).toEqual([[{ 'p50 ms': 4 }], [{ 'p50 ms': 4 }]])
+})
+
+it('the runs of a row share the clusters and the warm-up', async () => {
+  const { events, results } = await play(['a', 'b'], '', 2)
+  expect(events.filter((event) => event.startsWith('start'))).toEqual(['start a', 'start b'])
+  const runs = [{ 'p50 ms': 4 }, { 'p50 ms': 7 }]
+  expect(results).toEqual([runs, runs])
 })
 
 it.each(['start b', 'b4', 'check b'])(
