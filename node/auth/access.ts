@@ -13,11 +13,11 @@ import { isAllowed, loginNameProblem, missingRight, type Permissions, type Right
 import { systemClock } from '../base/clock.ts'
 import { type AuditEntry, FailedLoginLog, tellAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
-import { Logins } from './login-throttle.ts'
-import { digest, digestToken, hashPassword, isPassword, nobodysPassword } from './passwords.ts'
+import { LoginThrottle } from './login-throttle.ts'
+import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
 
 /** Most users whose verified passwords are cached. */
-const SHOWN_MAX = 10_000
+const VERIFIED_MAX = 10_000
 
 /** A token, or a user name and password. A ticket from an earlier login skips the password check. */
 export interface Credentials {
@@ -67,15 +67,15 @@ export interface AccessOptions {
 
 const anybody: User = { name: '', kind: 'anybody' }
 const tokenHolder: User = { name: '', kind: 'tokenHolder' }
-const nobody: UserDirectory = { userCount: 0, users: () => [], user: () => undefined, userWithToken: () => undefined }
+const noUsers: UserDirectory = { userCount: 0, users: () => [], user: () => undefined, userWithToken: () => undefined }
 
 export class Access {
   readonly #tokens: readonly Buffer[]
   readonly #ownToken: Buffer | undefined
   readonly #options: AccessOptions
-  readonly #logins: Logins
+  readonly #logins: LoginThrottle
   /** Per user: a digest of the last verified password with its stored hash. Avoids running scrypt on every login. */
-  readonly #shown = new Map<string, Buffer>()
+  readonly #verified = new Map<string, Buffer>()
   readonly #failureLog: FailedLoginLog | undefined
   #failed = 0
 
@@ -85,7 +85,7 @@ export class Access {
     this.#ownToken = options.ownToken === undefined ? undefined : digest(options.ownToken)
     this.#options = options
     const { clock = systemClock, logger } = options
-    this.#logins = new Logins(clock)
+    this.#logins = new LoginThrottle(clock)
     this.#failureLog = logger && new FailedLoginLog(logger, () => clock.now())
   }
 
@@ -104,7 +104,7 @@ export class Access {
   }
 
   get #users(): UserDirectory {
-    return this.#options.users?.() ?? nobody
+    return this.#options.users?.() ?? noUsers
   }
 
   /**
@@ -117,7 +117,7 @@ export class Access {
     const { user: name = '', password } = credentials
     if (password === undefined) throw this.refusal(credentials, address)
     // An unknown user takes as long as a known one, so that timing does not reveal which users exist.
-    const stored = this.#users.user(name)?.password || nobodysPassword
+    const stored = this.#users.user(name)?.password || unmatchableHash
     const check = () => this.#isPassword(name, password, stored)
     const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
     // The user may have changed meanwhile.
@@ -135,9 +135,9 @@ export class Access {
     // White space around a token comes from a file or an environment variable.
     const text = token?.trim() ?? ''
     if (text === '') return undefined
-    const shown = digest(text)
+    const presented = digest(text)
     // Every token is compared, each in constant time, so timing reveals nothing about the tokens.
-    const matches = this.#tokens.filter((known) => timingSafeEqual(known, shown))
+    const matches = this.#tokens.filter((known) => timingSafeEqual(known, presented))
     if (matches.length > 0) return tokenHolder
     const proof = digestToken(text)
     const known = this.#users.userWithToken(proof)
@@ -189,7 +189,7 @@ export class Access {
 
   /** Hashes a new password, for the Raft log. */
   hashPassword(password: string, address = ''): Promise<string> {
-    return this.#logins.inTurn(address, () => hashPassword(password))
+    return this.#logins.enqueue(address, () => hashPassword(password))
   }
 
   /** Digests a new token, for the Raft log. */
@@ -229,16 +229,16 @@ export class Access {
   }
 
   async #isPassword(name: string, password: string, stored: string): Promise<boolean> {
-    const shown = digest(`${stored}\n${password}`)
-    const last = this.#shown.get(name)
-    if (last !== undefined && timingSafeEqual(last, shown)) return true
+    const presented = digest(`${stored}\n${password}`)
+    const last = this.#verified.get(name)
+    if (last !== undefined && timingSafeEqual(last, presented)) return true
     const isRight = await isPassword(password, stored)
-    if (isRight) this.#remember(name, shown)
+    if (isRight) this.#remember(name, presented)
     return isRight
   }
 
-  #remember(name: string, shown: Buffer): void {
-    if (this.#shown.size >= SHOWN_MAX) this.#shown.clear()
-    this.#shown.set(name, shown)
+  #remember(name: string, presented: Buffer): void {
+    if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear()
+    this.#verified.set(name, presented)
   }
 }

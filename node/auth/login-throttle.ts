@@ -16,8 +16,8 @@ import { MeshError } from '../../wire/errors.ts'
 
 /** Failures without a backoff, since people mistype. */
 const FREE_FAILURES = 3
-const PAUSE_MS = 100
-const PAUSE_MS_MAX = 2_000
+const BACKOFF_MS = 100
+const BACKOFF_MS_MAX = 2_000
 /** Failures are forgotten after this time, milliseconds. */
 const FORGET_MS = 15 * 60_000
 /** The most pairs of a user and an address that are remembered. */
@@ -41,12 +41,12 @@ interface Guesser {
   untilMs: number
 }
 
-export class Logins {
+export class LoginThrottle {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>
   /** By user and address, least recently used first. */
   readonly #guessers = new Map<string, Guesser>()
   /** The queued attempts of each address. */
-  readonly #lines = new Map<string, (() => Promise<unknown>)[]>()
+  readonly #queues = new Map<string, (() => Promise<unknown>)[]>()
   #isBusy = false
 
   constructor(clock: Pick<Clock, 'now' | 'setTimer'>) {
@@ -85,14 +85,14 @@ export class Logins {
   async #check(guesser: Guesser, address: string, check: () => Promise<boolean>): Promise<boolean> {
     const waitMs = guesser.untilMs - this.#clock.now()
     if (waitMs > 0) await new Promise<void>((resolve) => void this.#clock.setTimer(waitMs, resolve))
-    const isRight = await this.inTurn(address, check)
+    const isRight = await this.enqueue(address, check)
     if (isRight) guesser.failures = 0
     else this.#failed(guesser)
     return isRight
   }
 
   #checkCapacity(address: string): void {
-    if ((this.#lines.get(address)?.length ?? 0) >= WAITING_PER_ADDRESS_MAX) throw tooMany('from this address')
+    if ((this.#queues.get(address)?.length ?? 0) >= WAITING_PER_ADDRESS_MAX) throw tooMany('from this address')
   }
 
   #guesser(key: string): Guesser {
@@ -108,22 +108,22 @@ export class Logins {
   #failed(guesser: Guesser): void {
     guesser.failures++
     const more = guesser.failures - FREE_FAILURES
-    const pauseMs = more < 0 ? 0 : Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** more)
-    guesser.untilMs = this.#clock.now() + pauseMs
+    const backoffMs = more < 0 ? 0 : Math.min(BACKOFF_MS_MAX, BACKOFF_MS * 2 ** more)
+    guesser.untilMs = this.#clock.now() + backoffMs
   }
 
   /** Queues expensive work, such as a hash, to run one at a time. Rejects with Overloaded if the queue is full. */
-  inTurn<T>(address: string, work: () => Promise<T>): Promise<T> {
+  enqueue<T>(address: string, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#checkCapacity(address)
-      const line = this.#lines.get(address) ?? []
-      line.push(() => work().then(resolve, reject))
-      this.#lines.set(address, line)
-      if (!this.#isBusy) void this.#doAll()
+      const queue = this.#queues.get(address) ?? []
+      queue.push(() => work().then(resolve, reject))
+      this.#queues.set(address, queue)
+      if (!this.#isBusy) void this.#drain()
     })
   }
 
-  async #doAll(): Promise<void> {
+  async #drain(): Promise<void> {
     this.#isBusy = true
     for (let next = this.#next(); next !== undefined; next = this.#next()) await next()
     this.#isBusy = false
@@ -131,10 +131,10 @@ export class Logins {
 
   /** Round robin: the address that is served moves to the end. */
   #next(): (() => Promise<unknown>) | undefined {
-    for (const [address, line] of this.#lines) {
-      const work = line.shift()
-      this.#lines.delete(address)
-      if (line.length > 0) this.#lines.set(address, line)
+    for (const [address, queue] of this.#queues) {
+      const work = queue.shift()
+      this.#queues.delete(address)
+      if (queue.length > 0) this.#queues.set(address, queue)
       return work
     }
     return undefined

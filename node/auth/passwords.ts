@@ -13,7 +13,7 @@ const HASH_BYTES = 32
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024
 
 /** A hash that matches no password. */
-export const nobodysPassword = `$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`
+export const unmatchableHash = `$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`
 
 /** In the common form `$scrypt$ln=14,r=8,p=5$salt$hash`. */
 export async function hashPassword(password: string, salt: Uint8Array = randomBytes(SALT_BYTES)): Promise<string> {

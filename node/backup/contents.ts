@@ -6,14 +6,14 @@ import { createHash, type Hash } from 'node:crypto'
 import { decodeMembership, type LogIndex, type Membership } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { CheckpointFormatError, CheckpointReader, EntrySet, Machine } from '../machine/index.ts'
-import { type BackupFacts, decodeEntryBody, RecordType } from './format.ts'
+import { type BackupInfo, decodeEntryBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 
 /** The log of the new cluster begins at a multiple of this, and at least as far above the backup's index. */
 const INDEXES_APART = 2 ** 30
 
 export interface BackupContents {
-  readonly facts: BackupFacts
+  readonly info: BackupInfo
   /** The membership of the former cluster. */
   readonly membership: Membership
   /** Covers the checksums of all records. */
@@ -35,13 +35,13 @@ export async function readContents(stream: BackupStream, group: number): Promise
   const reader = new CheckpointReader()
   const hash = createHash('sha256')
   const entries = new EntrySet()
-  let described: Pick<BackupContents, 'facts' | 'membership'> | undefined
+  let described: Pick<BackupContents, 'info' | 'membership'> | undefined
   let isKnown = false
   for await (const { type, body, checksum } of readBackup(stream)) {
     hash.update(checksum)
     if (type === RecordType.facts) {
-      const facts = JSON.parse(body.toString()) as BackupFacts
-      described = { facts, membership: decodeMembership(Buffer.from(facts.membership, 'base64')) }
+      const info = JSON.parse(body.toString()) as BackupInfo
+      described = { info, membership: decodeMembership(Buffer.from(info.membership, 'base64')) }
       isKnown = (described.membership.machineVersion ?? 0) <= MACHINE_VERSION
     }
     if (type === RecordType.chunk && isKnown) readOrRefuse(name, () => reader.push(body))
@@ -51,7 +51,7 @@ export async function readContents(stream: BackupStream, group: number): Promise
   if (!isKnown) return { ...described, hash, state: undefined }
   const machine = new Machine(group)
   readOrRefuse(name, () => machine.restore(reader.finish()))
-  machine.leaveCluster(firstIndexAfter(described.facts.index))
+  machine.leaveCluster(firstIndexAfter(described.info.index))
   // This reads the checkpoint that the members of the new cluster start from.
   const checkpoint = machine.checkpoint()
   readOrRefuse(name, () => {

@@ -29,7 +29,7 @@ export const RecordType = {
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
 /** The content of the first record. */
-export interface BackupFacts {
+export interface BackupInfo {
   /** Of the checkpoint: the state of the cluster right after this log entry. */
   readonly index: number
   readonly term: number
@@ -47,10 +47,10 @@ export interface BackupRecord {
   readonly body: Uint8Array
 }
 
-export function factsOf(mark: SnapshotMark, rest: Pick<BackupFacts, 'chunks' | 'madeAtMs' | 'release'>): Uint8Array {
+export function encodeInfo(mark: SnapshotMark, rest: Pick<BackupInfo, 'chunks' | 'madeAtMs' | 'release'>): Uint8Array {
   const membership = Buffer.from(mark.membership.data).toString('base64')
-  const facts: BackupFacts = { index: mark.index, term: mark.term, membership, ...rest }
-  return Buffer.from(JSON.stringify(facts))
+  const info: BackupInfo = { index: mark.index, term: mark.term, membership, ...rest }
+  return Buffer.from(JSON.stringify(info))
 }
 
 export function encodeHead(): Uint8Array {
@@ -81,7 +81,7 @@ export function encodeRecordHead(number: number, type: RecordType, body: readonl
 }
 
 /** `head` is the first part of the record. Returns whether the record is intact and has this number. */
-export function isWhole(number: number, head: Buffer, body: Uint8Array): boolean {
+export function isIntact(number: number, head: Buffer, body: Uint8Array): boolean {
   return head.readUInt32LE(0) === crc32(body, crc32(head.subarray(4), number))
 }
 

@@ -14,12 +14,12 @@ export class Part {
     this.record = record
   }
 
-  get room(): number {
+  get capacity(): number {
     return PART_BYTES - this.#size
   }
 
-  get hasRoom(): boolean {
-    return this.room > 0
+  get hasCapacity(): boolean {
+    return this.capacity > 0
   }
 
   get bytes(): Uint8Array {

@@ -3,7 +3,7 @@ import {
   BACKUP_FORMAT,
   type BackupRecord,
   HEAD_BYTES,
-  isWhole,
+  isIntact,
   RECORD_HEAD_BYTES,
   RecordType,
   readHead,
@@ -51,7 +51,7 @@ export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator
       }
       const length = head.readUInt32LE(4)
       const body = length > BODY_BYTES_MAX ? undefined : await bytes.take(length)
-      if (body?.length !== length || !isWhole(number, head, body)) {
+      if (body?.length !== length || !isIntact(number, head, body)) {
         const what = body !== undefined && body.length < length ? 'cut or damaged' : 'damaged'
         throw new BackupFileError(name, `the file is ${what}: record ${number}, at byte ${start}, is not whole`)
       }

@@ -24,7 +24,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
 import { type BackupState, readContents } from './contents.ts'
-import { type BackupFacts, decodeEntryBody, RecordType } from './format.ts'
+import { type BackupInfo, decodeEntryBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 import { fillDirectory } from './restore-target.ts'
 
@@ -58,7 +58,7 @@ export interface RestoreReport {
 
 /** The initial state, which all members share. */
 interface Beginning extends BackupState {
-  readonly facts: BackupFacts
+  readonly info: BackupInfo
   readonly clusterId: string
   readonly member: Member
   readonly mark: SnapshotMark
@@ -77,22 +77,19 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     throw new MeshError('Validation', `the node '${id}' is not among the members ${Object.keys(cluster).join(', ')}`)
   }
   const dataDir = resolve(options.dataDir)
-  const { clusterId, facts, machine, missingEntries } = await fillDirectory(
-    { ...options, dataDir },
-    async (scratch) => {
-      const backup = await openBackup(file, scratch)
-      try {
-        const beginning = await readBeginning(backup.read(), options)
-        await fill(backup, beginning, { ...options, dataDir })
-        return beginning
-      } finally {
-        await backup.close()
-      }
-    },
-  )
+  const { clusterId, info, machine, missingEntries } = await fillDirectory({ ...options, dataDir }, async (scratch) => {
+    const backup = await openBackup(file, scratch)
+    try {
+      const beginning = await readBeginning(backup.read(), options)
+      await fill(backup, beginning, { ...options, dataDir })
+      return beginning
+    } finally {
+      await backup.close()
+    }
+  })
   const stats = machine.queueNames().map((name) => machine.queueStats(name)!)
   const messages = stats.reduce((sum, { ready, delayed }) => sum + ready + delayed, 0)
-  const madeAt = new Date(facts.madeAtMs)
+  const madeAt = new Date(info.madeAtMs)
   return { node: id, clusterId, madeAt, queues: stats.length, messages, ...(missingEntries > 0 && { missingEntries }) }
 }
 
@@ -119,7 +116,7 @@ async function openBackup(source: RestoreOptions['file'], scratch: string): Prom
 }
 
 async function readBeginning(stream: BackupStream, { cluster, id, group }: RestoreOptions): Promise<Beginning> {
-  const { facts, hash, membership: former, state } = await readContents(stream, group.id)
+  const { info, hash, membership: former, state } = await readContents(stream, group.id)
   if (state === undefined) {
     const what = `the backup has machine version ${former.machineVersion}, which this program does not know: install the release that made it`
     throw new BackupFileError(stream.name, what, 'UnknownFormat')
@@ -145,9 +142,9 @@ async function readBeginning(stream: BackupStream, { cluster, id, group }: Resto
     learners: [],
     ...(machineVersion !== undefined && { machineVersion }),
   })
-  const { term } = facts
+  const { term } = info
   const mark = { index, term, membership: { index, term, type: EntryType.membership, data } }
-  return { ...state, facts, clusterId, member: voters.find((voter) => voter.id === id)!, mark }
+  return { ...state, info, clusterId, member: voters.find((voter) => voter.id === id)!, mark }
 }
 
 async function fill(backup: OpenBackup, { clusterId, machine, mark, member }: Beginning, options: RestoreOptions) {
@@ -191,7 +188,7 @@ async function keepEntries(stream: BackupStream, isNeeded: (index: LogIndex) => 
   const write = async () => {
     // The next entries are read while these are written.
     await writing
-    writing = log.keep(batch)
+    writing = log.retain(batch)
     // If it fails, the next write or the end throws the error.
     writing.catch(() => {})
     batch = []

@@ -9,13 +9,13 @@ import type { Clock, LogIndex } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { BackupPart, BackupPlace, Definitions } from '../../wire/frames/session.ts'
 import type { Access, User } from '../auth/access.ts'
-import type { InForce } from '../checkpointing/checkpointer.ts'
+import type { DurableCheckpoint } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import type { CheckpointStore, EntryStore } from '../checkpointing/ports.ts'
 import type { Machine } from '../machine/index.ts'
 import type { LiveEntries } from '../storage/group/held-entries.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
-import { encodeEntryBody, encodeHead, encodeRecordHead, factsOf, RecordType } from './format.ts'
+import { encodeEntryBody, encodeHead, encodeInfo, encodeRecordHead, RecordType } from './format.ts'
 import { Part } from './part.ts'
 
 /** How long the checkpoint outlives the last query, milliseconds. */
@@ -33,7 +33,7 @@ export interface BackupSourceOptions {
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'readChunk' | 'pin'>
   readonly entries: Pick<EntryStore, 'readHeld' | 'missing'>
   readonly checkpointer: {
-    readonly inForce: InForce
+    readonly durable: DurableCheckpoint
     /** Resolves when a durable checkpoint covers this entry. */
     reach(index: LogIndex): Promise<void>
   }
@@ -105,14 +105,14 @@ export class BackupSource {
       throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
     }
     const { mark, chunks } = pin.info
-    const body = factsOf(mark, { chunks, madeAtMs: pin.madeAtMs, release })
+    const body = encodeInfo(mark, { chunks, madeAtMs: pin.madeAtMs, release })
     const bytes = Buffer.concat([encodeHead(), encodeRecordHead(0, RecordType.facts, [body]), body])
     return { bytes, next: { index: mark.index, record: 1, chunk: 0 } }
   }
 
   #pin(madeAtMs: number): Pin | undefined {
     const { checkpoints, checkpointer, clock } = this.#options
-    const { mark, references } = checkpointer.inForce
+    const { mark, references } = checkpointer.durable
     const info = checkpoints.current
     // The next checkpoint is becoming current right now.
     if (info === undefined || info.mark.index !== mark?.index) return undefined
@@ -141,7 +141,7 @@ export class BackupSource {
   async #chunks({ info }: Pin, place: BackupPlace & { record: number; chunk: number }): Promise<BackupPart> {
     const part = new Part(place.record)
     let chunk = place.chunk
-    for (; chunk < info.chunks && part.hasRoom; chunk++) {
+    for (; chunk < info.chunks && part.hasCapacity; chunk++) {
       const body = await this.#options.checkpoints.readChunk(info.mark.index, chunk)
       if (body === undefined) throw new MeshError('Precondition', 'the checkpoint is gone: begin the backup once more')
       part.add(RecordType.chunk, [body])
@@ -159,15 +159,15 @@ export class BackupSource {
     const cutter = entryCutter([references])
     let from = entry
     const endMs = this.#options.clock.now() + ANSWER_MS
-    while (part.hasRoom && this.#options.clock.now() < endMs) {
-      const read = from > info.mark.index ? [] : await this.#options.entries.readHeld(from, part.room)
+    while (part.hasCapacity && this.#options.clock.now() < endMs) {
+      const read = from > info.mark.index ? [] : await this.#options.entries.readHeld(from, part.capacity)
       const held = read.filter((each) => each.index <= info.mark.index)
       if (held.length === 0) {
         part.add(RecordType.end, [])
         return { bytes: part.bytes }
       }
       for (const each of held) {
-        if (!part.hasRoom) break
+        if (!part.hasCapacity) break
         from = each.index + 1
         if (references.has(each.index)) part.add(RecordType.entry, encodeEntryBody(cutter?.cut(each) ?? each))
       }

@@ -10,7 +10,7 @@ import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
 import { Machine } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
-import { encodeEntryBody, encodeHead, factsOf, RecordType } from './format.ts'
+import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts'
 import { Part } from './part.ts'
 
 /** Bytes of entries that are read at a time. */
@@ -30,12 +30,12 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   let part = new Part(0)
   function* add(type: RecordType, body: readonly Uint8Array[]): Generator<Uint8Array> {
     part.add(type, body)
-    if (part.hasRoom) return
+    if (part.hasCapacity) return
     yield part.bytes
     part = new Part(part.record)
   }
   yield encodeHead()
-  yield* add(RecordType.facts, [factsOf(mark, { chunks: chunks.length, madeAtMs: wallNow(), release })])
+  yield* add(RecordType.facts, [encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release })])
   for (const chunk of chunks) yield* add(RecordType.chunk, [chunk])
   const references = checkpoint.references()
   const cutter = entryCutter([references])

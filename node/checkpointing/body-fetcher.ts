@@ -17,7 +17,7 @@ const TRIES_MAX = 3
 export interface BodyFetcherOptions {
   readonly client: FetchClient
   /** Resolves when the entries are synced. */
-  readonly keep: (entries: readonly Entry[]) => Promise<void>
+  readonly retain: (entries: readonly Entry[]) => Promise<void>
 }
 
 export class BodyFetcher {
@@ -44,21 +44,21 @@ export class BodyFetcher {
   async #fetchFrom(peer: string, wanted: readonly LogIndex[], signal: AbortSignal): Promise<LogIndex[]> {
     const queue = new Batches(wanted)
     const left: LogIndex[] = []
-    let silent = false
+    let isUnresponsive = false
     const pull = async () => {
       for (let batch = queue.take(); batch !== undefined; batch = queue.take()) {
-        const question = { what: 'entries', indexes: batch } as const
-        const answer = silent ? undefined : await this.#options.client.ask(peer, question, signal, TRIES_MAX)
-        if (answer?.what !== 'entries' || answer.dealt === 0) {
-          silent = true
+        const query = { what: 'entries', indexes: batch } as const
+        const answer = isUnresponsive ? undefined : await this.#options.client.request(peer, query, signal, TRIES_MAX)
+        if (answer?.what !== 'entries' || answer.covered === 0) {
+          isUnresponsive = true
           left.push(...batch)
           continue
         }
-        const asked = new Set(batch.slice(0, answer.dealt))
-        const entries = answer.entries.filter(({ index }) => asked.delete(index))
-        left.push(...asked)
-        queue.putBack(batch.slice(answer.dealt))
-        if (entries.length > 0) await this.#options.keep(entries)
+        const requested = new Set(batch.slice(0, answer.covered))
+        const entries = answer.entries.filter(({ index }) => requested.delete(index))
+        left.push(...requested)
+        queue.putBack(batch.slice(answer.covered))
+        if (entries.length > 0) await this.#options.retain(entries)
       }
     }
     await Promise.all(Array.from({ length: PULLS_MAX }, pull))

@@ -12,8 +12,8 @@ import type { BodyFetcher } from './body-fetcher.ts'
 import type { CheckpointingBasics } from './ports.ts'
 
 /** Backoff between two rounds while bodies are still missing, milliseconds. */
-const PAUSE_MS_MIN = 200
-const PAUSE_MS_MAX = 10_000
+const BACKOFF_MS_MIN = 200
+const BACKOFF_MS_MAX = 10_000
 
 /** A body that no peer has returned for this long is reported to operators, milliseconds. */
 const LONG_MS = 10_000
@@ -98,16 +98,16 @@ export class BodyRepair {
   async #run(): Promise<void> {
     const { bodies, logger, peers } = this.#options
     const { signal } = this.#controller
-    let pauseMs = PAUSE_MS_MIN
+    let backoffMs = BACKOFF_MS_MIN
     while (this.#wanted.size > 0 && !signal.aborted) {
-      const asked = [...this.#wanted.keys()]
-      const left = new Set(await bodies.fetch(asked, peers(), signal))
-      const repaired = asked.filter((index) => !left.has(index))
+      const requested = [...this.#wanted.keys()]
+      const left = new Set(await bodies.fetch(requested, peers(), signal))
+      const repaired = requested.filter((index) => !left.has(index))
       if (repaired.length > 0) logger.warn('fetched bodies that were missing here', { entries: repaired.length })
       for (const index of repaired) this.#settle(index)
       if (left.size === 0) continue
-      await this.#pause(pauseMs)
-      pauseMs = repaired.length > 0 ? PAUSE_MS_MIN : Math.min(2 * pauseMs, PAUSE_MS_MAX)
+      await this.#pause(backoffMs)
+      backoffMs = repaired.length > 0 ? BACKOFF_MS_MIN : Math.min(2 * backoffMs, BACKOFF_MS_MAX)
     }
     // Synchronous with the loop's last check, so that nothing is added between the two.
     this.#running = false

@@ -39,7 +39,7 @@ const PINNED_FACTOR_MAX = 4
 const PINNED_BYTES_MIN = 64 * 1024 * 1024
 
 /** How often to check whether the log is synced up to a mark, milliseconds. */
-const SYNC_LOOK_MS = 10
+const SYNC_POLL_MS = 10
 
 /**
  * A checkpoint of at most this size, bytes, is quick to write. So one is made before a stop, and periodically under low
@@ -57,7 +57,7 @@ const QUIET_MS = 60_000
  * How often to free space while the disk is nearly full, milliseconds. The log hardly grows then, so no checkpoint
  * would become due.
  */
-const SHORT_OF_ROOM_MS = 5_000
+const LOW_SPACE_MS = 5_000
 
 /**
  * The inverse of the golden ratio. Few of its multiples are near a whole number, so the checkpoints of two nodes rarely
@@ -100,7 +100,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
 }
 
 /** The durable checkpoint, and the entries that it refers to. Both change together. */
-export interface InForce {
+export interface DurableCheckpoint {
   /** Undefined when there is none yet. */
   readonly mark: SnapshotMark | undefined
   readonly references: LiveEntries
@@ -127,14 +127,14 @@ export class Checkpointer {
   readonly #trailing: TrailingLog
   readonly #pinnedBytesMax: number
   readonly #pinned: TrailingLog
-  #inForce: InForce
+  #durable: DurableCheckpoint
   /** Log bytes applied since the mark of the last checkpoint. */
   #bytes = 0
   #dueBytes: number
   /** Whether the last checkpoint was triggered by log growth. The node then stays staggered against the others. */
   #isBusy = false
   /** The current checkpoint is damaged, so even one at the same index is better. */
-  #isUseless = false
+  #isDamaged = false
   #running: Promise<void> | undefined
   /** A pending compaction. `keepsLog`: it does not shorten the log. */
   #uncompacted: { readonly keepsLog: boolean } | undefined
@@ -146,13 +146,13 @@ export class Checkpointer {
   #startedMs = Number.NEGATIVE_INFINITY
   /** When `reclaimSpace` was last called, and when it last freed space. */
   #shortMs = Number.NEGATIVE_INFINITY
-  #roomMs = Number.NEGATIVE_INFINITY
-  #endLooks: (() => void) | undefined
+  #reclaimedMs = Number.NEGATIVE_INFINITY
+  #stopPolling: (() => void) | undefined
   #stats: CheckpointerStats = { made: 0, lastMs: 0 }
 
   constructor(options: CheckpointerOptions) {
     this.#options = options
-    this.#inForce = { mark: options.checkpoints.current?.mark, references: options.references }
+    this.#durable = { mark: options.checkpoints.current?.mark, references: options.references }
     this.#trailing = new TrailingLog(options.trailingLogBytesMax)
     this.#pinnedBytesMax = Math.max(PINNED_BYTES_MIN, PINNED_FACTOR_MAX * options.trailingLogBytesMax)
     this.#pinned = new TrailingLog(this.#pinnedBytesMax)
@@ -164,13 +164,13 @@ export class Checkpointer {
   }
 
   /** Lags behind the store's current checkpoint, which becomes current in memory before it is durable. */
-  get inForce(): InForce {
-    return this.#inForce
+  get durable(): DurableCheckpoint {
+    return this.#durable
   }
 
   /** Entries that the durable checkpoint refers to. */
   get references(): LiveEntries {
-    return this.#inForce.references
+    return this.#durable.references
   }
 
   /** Called for every applied entry, in order. This is a hot path, so it only counts. */
@@ -184,8 +184,8 @@ export class Checkpointer {
   /** Called once the node runs. Resumes the last compaction, which a stop or a crash may have interrupted. */
   start(): void {
     // It is not known yet how much log there is, and which peers lack it.
-    if (this.#inForce.mark !== undefined) this.#compact({ keepsLog: true })
-    this.#endLooks = every(this.#options.clock, QUIET_MS, () => {
+    if (this.#durable.mark !== undefined) this.#compact({ keepsLog: true })
+    this.#stopPolling = every(this.#options.clock, QUIET_MS, () => {
       // This timer may fire on all nodes at the same time. So a busy node waits until enough log has accumulated.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
       if (this.#bytes > 0 && this.#isCheap && !hasRecent) this.#start()
@@ -193,28 +193,28 @@ export class Checkpointer {
   }
 
   /** Called repeatedly while the disk is nearly full: a new checkpoint may free much of the log. */
-  makeRoom(): void {
+  reclaimSpace(): void {
     const nowMs = this.#options.clock.now()
     this.#shortMs = nowMs
-    if (nowMs - Math.max(this.#startedMs, this.#roomMs) < SHORT_OF_ROOM_MS) return
-    this.#roomMs = nowMs
+    if (nowMs - Math.max(this.#startedMs, this.#reclaimedMs) < LOW_SPACE_MS) return
+    this.#reclaimedMs = nowMs
     if (this.#bytes > 0 && this.#suspensions === 0) this.#start()
     // There is nothing new to write, or it cannot be written now. But the log that was kept for peers can be dropped.
-    else if (this.#inForce.mark !== undefined) this.#compact({ keepsLog: false })
+    else if (this.#durable.mark !== undefined) this.#compact({ keepsLog: false })
   }
 
   /** Resolves when a durable checkpoint covers this entry, which must be applied. */
   async reach(index: LogIndex): Promise<void> {
-    while ((this.#inForce.mark?.index ?? 0) < index && !this.#isStopped) {
+    while ((this.#durable.mark?.index ?? 0) < index && !this.#isStopped) {
       this.#start()
       // The running checkpoint may be older than `index`, and none runs while an install is written.
-      await (this.#running ?? new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_LOOK_MS, resolve)))
+      await (this.#running ?? new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_POLL_MS, resolve)))
     }
   }
 
   /** The current checkpoint cannot be used, so a new one is due at once. */
   renew(): void {
-    this.#isUseless = true
+    this.#isDamaged = true
     this.#dueBytes = this.#nextDue()
     this.#start()
   }
@@ -243,13 +243,13 @@ export class Checkpointer {
   stop(): void {
     this.#isStopped = true
     this.#suspensions++
-    this.#endLooks?.()
+    this.#stopPolling?.()
   }
 
   /** Called when an installed checkpoint has become current. */
   adopt(references: LiveEntries): void {
-    this.#inForce = { mark: this.#options.checkpoints.current!.mark, references }
-    this.#isUseless = false
+    this.#durable = { mark: this.#options.checkpoints.current!.mark, references }
+    this.#isDamaged = false
     this.#isBusy = false
     this.#bytes = 0
     this.#dueBytes = this.#nextDue()
@@ -270,11 +270,11 @@ export class Checkpointer {
 
   /** Whether the disk was reported as nearly full a moment ago. */
   get #isShort(): boolean {
-    return this.#options.clock.now() - this.#shortMs < SHORT_OF_ROOM_MS
+    return this.#options.clock.now() - this.#shortMs < LOW_SPACE_MS
   }
 
   #nextDue(): number {
-    if (this.#isUseless) return 0
+    if (this.#isDamaged) return 0
     // A large state is written again only after the log has grown by the state's size. So checkpoints are at most half
     // of all writing.
     const { checkpointBytes, checkpoints, firstShare = 1 } = this.#options
@@ -307,7 +307,7 @@ export class Checkpointer {
     const { checkpoints, clock, driver, logger, machine } = this.#options
     const { appliedIndex } = driver.status()
     const currentIndex = checkpoints.current?.mark.index ?? 0
-    if (appliedIndex < currentIndex || (appliedIndex === currentIndex && !this.#isUseless)) return
+    if (appliedIndex < currentIndex || (appliedIndex === currentIndex && !this.#isDamaged)) return
     const startedMs = clock.now()
     this.#startedMs = startedMs
     const mark = driver.mark(appliedIndex)
@@ -318,8 +318,8 @@ export class Checkpointer {
     this.#dueBytes = this.#nextDue()
     const info = await this.#write(mark, captured)
     if (info === undefined) return
-    this.#inForce = { mark, references: captured.references() }
-    this.#isUseless = false
+    this.#durable = { mark, references: captured.references() }
+    this.#isDamaged = false
     this.#dueBytes = this.#nextDue()
     driver.checkpointed(mark)
     const lastMs = clock.now() - startedMs
@@ -342,7 +342,7 @@ export class Checkpointer {
     }
     // Invariant 2.
     while (this.#suspensions === 0 && this.#options.driver.status().persistedIndex < mark.index) {
-      await new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_LOOK_MS, resolve))
+      await new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_POLL_MS, resolve))
     }
     if (this.#suspensions === 0) return writer.commit()
     await writer.abandon()
@@ -372,7 +372,7 @@ export class Checkpointer {
     while (this.#uncompacted !== undefined && !this.#isStopped) {
       const { keepsLog } = this.#uncompacted
       this.#uncompacted = undefined
-      const { mark, references: live } = this.#inForce
+      const { mark, references: live } = this.#durable
       invariant(mark !== undefined, 'the log is compacted only after a checkpoint')
       const firstIndex = keepsLog ? driver.status().firstIndex : this.#firstIndex(mark)
       if (firstIndex > driver.status().firstIndex) driver.compact(firstIndex - 1)
@@ -384,10 +384,10 @@ export class Checkpointer {
         // An install may have ended since. Its entries are not pinned any more, and the old checkpoint does not refer
         // to them.
         pinned: () =>
-          this.#inForce.references === live ? pins.pinned() : [this.#inForce.references, ...pins.pinned()],
+          this.#durable.references === live ? pins.pinned() : [this.#durable.references, ...pins.pinned()],
         cutter: entryCutter,
         isSuperseded: () => this.#uncompacted !== undefined,
-        isShortOfRoom: this.#isShort,
+        isLowOnSpace: this.#isShort,
       })
     }
   }
@@ -400,10 +400,10 @@ export class Checkpointer {
     const behind = Math.min(mark.index, appliedIndex, persistedIndex) + 1
     // No log is kept for a peer that gets an install. While the disk is nearly full, none is kept for an unresponsive
     // peer either.
-    const claimants = peers.filter(({ mode }) => mode === 'replicate' || (mode === 'probe' && !this.#isShort))
-    const claims = claimants.map(({ matchIndex }) => matchIndex + 1)
-    const forNobody = this.#isShort ? behind : (this.#trailing.startOf(TRAILING_BYTES) ?? behind)
-    const wanted = Math.min(behind, forNobody, ...claims)
+    const followers = peers.filter(({ mode }) => mode === 'replicate' || (mode === 'probe' && !this.#isShort))
+    const nextIndexes = followers.map(({ matchIndex }) => matchIndex + 1)
+    const byDefault = this.#isShort ? behind : (this.#trailing.startOf(TRAILING_BYTES) ?? behind)
+    const wanted = Math.min(behind, byDefault, ...nextIndexes)
     const bytesMax = this.#isShort ? Math.min(TRAILING_BYTES, trailingLogBytesMax) : trailingLogBytesMax
     const capped = Math.max(wanted, this.#trailing.startOf(bytesMax) ?? behind)
     const pinned = Math.max(pins.logFloor() ?? behind, this.#pinned.startOf(this.#pinnedBytesMax) ?? behind)

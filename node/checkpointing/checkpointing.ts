@@ -80,7 +80,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       random: options.random,
       send: (to, request) => mesh.sendFetchRequest(to, request),
     })
-    const bodies = new BodyFetcher({ client: this.#client, keep: (entries) => log.keep(entries) })
+    const bodies = new BodyFetcher({ client: this.#client, retain: (entries) => log.retain(entries) })
     this.#repair = new BodyRepair({ ...basics, bodies, peers })
     this.#source = new InstallSource({
       ...basics,
@@ -125,7 +125,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /** Makes checkpoints. A backup is made from one. */
-  get checkpointer(): Pick<Checkpointer, 'inForce' | 'reach'> {
+  get checkpointer(): Pick<Checkpointer, 'durable' | 'reach'> {
     return this.#checkpointer
   }
 
@@ -169,7 +169,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
 
   /** The mark that is being installed. */
   get installing(): SnapshotMark | undefined {
-    return this.#installer.underWay
+    return this.#installer.inProgress
   }
 
   get status(): CheckpointingStatus {
@@ -177,7 +177,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       bytes: this.#options.checkpoints.current?.bytes ?? 0,
       made: this.#checkpointer.stats.made,
       installed: this.#installer.installed,
-      installing: this.#installer.underWay?.index,
+      installing: this.#installer.inProgress?.index,
       givingTo: this.#source.peers,
       missingBodies: this.#repair.missing,
       missingBodiesLong: this.#repair.missingLong,
@@ -187,7 +187,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
 
   /** Called while the disk is nearly full. */
   makeRoom(): void {
-    this.#checkpointer.makeRoom()
+    this.#checkpointer.reclaimSpace()
   }
 
   /** For a graceful stop, while the node still runs. */
@@ -244,7 +244,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
    * and does not refer to it. A delivery that still waits for the entry is no longer in flight in the machine.
    */
   #isObsolete(index: LogIndex): boolean {
-    const { mark, references } = this.#checkpointer.inForce
+    const { mark, references } = this.#checkpointer.durable
     return mark !== undefined && index <= mark.index && !references.has(index)
   }
 }

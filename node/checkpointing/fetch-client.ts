@@ -5,7 +5,7 @@
  * A query gets at most one answer. installer.ts and body-fetcher.ts decide what to fetch.
  */
 import type { Clock } from '../../raft/index.ts'
-import type { FetchAnswer, FetchQuestion, FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
+import type { FetchAnswer, FetchQuery, FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 
 /** An unanswered query is resent after this time, milliseconds. */
 export const FETCH_RESEND_MS = 1_000
@@ -17,9 +17,9 @@ export interface FetchClientOptions {
   readonly send: (to: string, request: FetchRequest) => boolean
 }
 
-interface OpenQuestion {
+interface PendingQuery {
   readonly peer: string
-  readonly what: FetchQuestion['what']
+  readonly what: FetchQuery['what']
   /** Attempts since the peer's last answer to any query. */
   tries: number
   readonly settle: (answer: FetchAnswer | undefined) => void
@@ -27,7 +27,7 @@ interface OpenQuestion {
 
 export class FetchClient {
   readonly #options: FetchClientOptions
-  readonly #open = new Map<number, OpenQuestion>()
+  readonly #open = new Map<number, PendingQuery>()
   /**
    * Starts at a random value, so that an answer to an earlier process of this node is not mistaken for an answer to
    * this one (trap 10).
@@ -43,9 +43,9 @@ export class FetchClient {
    * Undefined when `signal` is aborted, or when `triesMax` attempts in a row got no answer. While the peer answers
    * other queries, this answer may wait behind them: large bodies take long on a slow link.
    */
-  ask(
+  request(
     peer: string,
-    question: FetchQuestion,
+    query: FetchQuery,
     signal: AbortSignal,
     triesMax = Number.POSITIVE_INFINITY,
   ): Promise<FetchAnswer | undefined> {
@@ -61,15 +61,15 @@ export class FetchClient {
         resolve(answer)
       }
       const abort = () => settle(undefined)
-      const open: OpenQuestion = { peer, what: question.what, tries: 0, settle }
-      const askOnce = () => {
+      const open: PendingQuery = { peer, what: query.what, tries: 0, settle }
+      const attempt = () => {
         if (open.tries++ >= triesMax) return settle(undefined)
-        send(peer, { id, question })
-        cancelTimer = clock.setTimer(FETCH_RESEND_MS, askOnce)
+        send(peer, { id, query })
+        cancelTimer = clock.setTimer(FETCH_RESEND_MS, attempt)
       }
       this.#open.set(id, open)
       signal.addEventListener('abort', abort)
-      askOnce()
+      attempt()
     })
   }
 

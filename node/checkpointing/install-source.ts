@@ -11,7 +11,7 @@
  */
 
 import type { Entry, LogIndex } from '../../raft/index.ts'
-import { FETCH_BYTES_MAX, type FetchAnswer, type FetchQuestion, type FetchResponse } from '../peers/fetch-codec.ts'
+import { FETCH_BYTES_MAX, type FetchAnswer, type FetchQuery, type FetchResponse } from '../peers/fetch-codec.ts'
 import { DamagedCheckpointError } from '../storage/errors.ts'
 import type { LiveEntries } from '../storage/group/held-entries.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
@@ -78,11 +78,11 @@ export class InstallSource {
     this.#pins.clear()
   }
 
-  onRequest(from: string, { id, question }: { readonly id: number; readonly question: FetchQuestion }): void {
+  onRequest(from: string, { id, query }: { readonly id: number; readonly query: FetchQuery }): void {
     const serving = this.#serving.get(from) ?? 0
     if (serving >= SERVES_MAX) return
     this.#serving.set(from, serving + 1)
-    this.#answer(from, question)
+    this.#answer(from, query)
       .then((answer) => this.#options.send(from, { id, answer }), this.#options.onFatal)
       .finally(() => this.#served(from))
   }
@@ -93,11 +93,11 @@ export class InstallSource {
     else this.#serving.delete(from)
   }
 
-  #answer(from: string, question: FetchQuestion): Promise<FetchAnswer> {
-    if (question.what === 'chunk') return this.#chunk(from, question.mark, question.n)
+  #answer(from: string, query: FetchQuery): Promise<FetchAnswer> {
+    if (query.what === 'chunk') return this.#chunk(from, query.mark, query.n)
     const pin = this.#pins.get(from)
     if (pin !== undefined) pin.lastUseMs = this.#options.clock.now()
-    return this.#entries(question.indexes)
+    return this.#entries(query.indexes)
   }
 
   async #chunk(from: string, mark: LogIndex, n: number): Promise<FetchAnswer> {
@@ -148,25 +148,25 @@ export class InstallSource {
   async #entries(indexes: readonly LogIndex[]): Promise<FetchAnswer> {
     const found: Entry[] = []
     let bytes = 0
-    let dealt = 0
-    while (dealt < indexes.length) {
+    let covered = 0
+    while (covered < indexes.length) {
       // An index without a neighbour is read alone, because old messages lie far apart.
-      const isRun = indexes[dealt + 1] === indexes[dealt]! + 1
-      const read = await this.#read(indexes[dealt]!, isRun ? FETCH_BYTES_MAX - bytes : 1)
+      const isRun = indexes[covered + 1] === indexes[covered]! + 1
+      const read = await this.#read(indexes[covered]!, isRun ? FETCH_BYTES_MAX - bytes : 1)
       // No entry from here on is held.
-      if (read.length === 0) dealt = indexes.length
+      if (read.length === 0) covered = indexes.length
       for (const entry of read) {
-        while (dealt < indexes.length && indexes[dealt]! < entry.index) dealt++
-        if (indexes[dealt] !== entry.index) continue
+        while (covered < indexes.length && indexes[covered]! < entry.index) covered++
+        if (indexes[covered] !== entry.index) continue
         if (found.length > 0 && bytes + entry.data.length > FETCH_BYTES_MAX) {
-          return { what: 'entries', dealt, entries: found }
+          return { what: 'entries', covered, entries: found }
         }
         found.push(entry)
         bytes += entry.data.length
-        dealt++
+        covered++
       }
     }
-    return { what: 'entries', dealt, entries: found }
+    return { what: 'entries', covered, entries: found }
   }
 
   /** Reads applied entries only. Entries above them are not known to be committed here. */

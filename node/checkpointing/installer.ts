@@ -42,7 +42,7 @@ export interface InstallerOptions extends CheckpointingBasics {
   readonly client: FetchClient
   readonly bodies: BodyFetcher
   readonly checkpoints: Pick<CheckpointStore, 'begin'>
-  readonly entries: Pick<EntryStore, 'missing' | 'keep'>
+  readonly entries: Pick<EntryStore, 'missing' | 'retain'>
   readonly checkpointer: Pick<Checkpointer, 'suspend' | 'adopt' | 'installed'>
   readonly driver: {
     status(): { readonly commitIndex: number }
@@ -76,7 +76,7 @@ export class Installer {
   }
 
   /** The mark that is being installed. */
-  get underWay(): SnapshotMark | undefined {
+  get inProgress(): SnapshotMark | undefined {
     return this.#current?.offer.mark
   }
 
@@ -147,7 +147,7 @@ export class Installer {
       }
       // Waits until the log has persisted this node's current term: the mark must not be durable before the term in
       // which it was committed.
-      await entries.keep([])
+      await entries.retain([])
       await writer.commit()
       checkpointer.adopt(staged.references)
       // If the log has caught up by itself at the last moment, it is kept, and the checkpoint serves the next start.
@@ -185,13 +185,13 @@ export class Installer {
   async #fetchChunks(offer: InstallOffer, reader: StateReader, writer: CheckpointWriter, signal: AbortSignal) {
     const { client } = this.#options
     const { from, mark } = offer
-    const ask = (n: number) => client.ask(from.id, { what: 'chunk', mark: mark.index, n }, signal)
-    const pulls = [ask(0)]
+    const request = (n: number) => client.request(from.id, { what: 'chunk', mark: mark.index, n }, signal)
+    const pulls = [request(0)]
     for (let n = 0; pulls.length > 0; n++) {
       const answer = await pulls.shift()
       if (answer?.what === 'gone') this.#refuse(offer)
       if (answer?.what !== 'chunk') return false
-      while (pulls.length < PULLS_MAX && n + pulls.length + 1 < answer.chunks) pulls.push(ask(n + pulls.length + 1))
+      while (pulls.length < PULLS_MAX && n + pulls.length + 1 < answer.chunks) pulls.push(request(n + pulls.length + 1))
       const isRead = this.#tryRead(offer, () => {
         reader.push(answer.bytes)
         return true

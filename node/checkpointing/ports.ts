@@ -7,7 +7,7 @@ import type { Checkpoints } from '../storage/store/checkpoints.ts'
 export type CheckpointStore = Pick<Checkpoints, 'current' | 'begin' | 'readChunk' | 'pin'>
 
 /** The entries that this node holds: those of its log, and retained ones. */
-export type EntryStore = Pick<GroupLog, 'readHeld' | 'missing' | 'keep'>
+export type EntryStore = Pick<GroupLog, 'readHeld' | 'missing' | 'retain'>
 
 /** Options that all parts get. */
 export interface CheckpointingBasics {

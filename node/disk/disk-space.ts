@@ -15,9 +15,9 @@ import type { Logger } from '../logging/logger.ts'
  */
 const HYSTERESIS = 0.25
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** Poll interval while the free space is near the reserve, because other processes may write to the disk too. */
-const NEAR_LOOK_MS = 100
+const NEAR_POLL_MS = 100
 /** The free space is near the reserve when it is less than this many times the reserve. */
 const NEAR = 4
 
@@ -32,7 +32,7 @@ const LARGE_COST = 2
  * The disk is polled early when this fraction of the space above the reserve may be used, so that the result arrives
  * before it is needed.
  */
-const LOOK_SHARE = 1 / 8
+const POLL_SHARE = 1 / 8
 
 export interface DiskSpaceOptions {
   readonly clock: Clock
@@ -45,7 +45,7 @@ export interface DiskSpaceOptions {
   /** Called at each poll that finds the disk full. */
   readonly onFull: () => void
   /** Called when the disk has free space again. */
-  readonly onRoom: () => void
+  readonly onFreed: () => void
 }
 
 export class DiskSpace {
@@ -54,9 +54,9 @@ export class DiskSpace {
   /** Bytes that had been written when the last poll began. */
   #writtenBefore = 0
   #isFull = false
-  #isLooking = false
+  #isPolling = false
   #isStopped = false
-  #cancelLook: (() => void) | undefined
+  #cancelPoll: (() => void) | undefined
 
   constructor(options: DiskSpaceOptions) {
     this.#options = options
@@ -74,7 +74,7 @@ export class DiskSpace {
     if (reserveBytes === 0) return false
     const cost = COST_MAX * (this.#options.writtenBytes() - this.#writtenBefore) + LARGE_COST * bytes
     const left = this.#freeBytes - reserveBytes
-    if (cost > LOOK_SHARE * left) this.#look()
+    if (cost > POLL_SHARE * left) this.#poll()
     return cost > left
   }
 
@@ -84,38 +84,38 @@ export class DiskSpace {
   }
 
   start(): void {
-    this.#look()
+    this.#poll()
   }
 
   stop(): void {
     this.#isStopped = true
-    this.#cancelLook?.()
+    this.#cancelPoll?.()
   }
 
-  #look(): void {
-    if (this.#isLooking || this.#isStopped) return
-    this.#isLooking = true
-    this.#cancelLook?.()
+  #poll(): void {
+    if (this.#isPolling || this.#isStopped) return
+    this.#isPolling = true
+    this.#cancelPoll?.()
     const written = this.#options.writtenBytes()
     // If the system does not report free space, nothing changes: writes will fail when the disk is full.
     const unknown = () => undefined
     this.#options
       .freeBytes()
-      .then((free) => this.#judge(free), unknown)
+      .then((free) => this.#update(free), unknown)
       .finally(() => {
         this.#writtenBefore = written
-        this.#isLooking = false
-        if (!this.#isStopped) this.#lookAgain()
+        this.#isPolling = false
+        if (!this.#isStopped) this.#schedulePoll()
       })
   }
 
-  #lookAgain(): void {
+  #schedulePoll(): void {
     const isNear = this.#freeBytes !== undefined && this.#freeBytes < NEAR * this.#options.reserveBytes()
-    this.#cancelLook = this.#options.clock.setTimer(isNear ? NEAR_LOOK_MS : LOOK_MS, () => this.#look())
+    this.#cancelPoll = this.#options.clock.setTimer(isNear ? NEAR_POLL_MS : POLL_MS, () => this.#poll())
   }
 
-  #judge(freeBytes: number): void {
-    const { logger, onFull, onRoom } = this.#options
+  #update(freeBytes: number): void {
+    const { logger, onFull, onFreed } = this.#options
     const reserveBytes = this.#options.reserveBytes()
     this.#freeBytes = freeBytes
     const isFull = freeBytes < (this.#isFull ? (1 + HYSTERESIS) * reserveBytes : reserveBytes)
@@ -125,7 +125,7 @@ export class DiskSpace {
     if (isFull) logger.error('the disk is nearly full: publishes are refused', { freeBytes, reserveBytes })
     else {
       logger.warn('the disk has room again: publishes are taken', { freeBytes, reserveBytes })
-      onRoom()
+      onFreed()
     }
   }
 }

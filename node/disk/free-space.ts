@@ -8,7 +8,7 @@ import type { Clock } from '../../raft/index.ts'
 import { diskReserveBytesMin, type NodeConfig } from '../config/config.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { SpaceInbox } from '../peers/ports.ts'
-import type { VolatileNote } from '../peers/request-codec.ts'
+import type { PeerNote } from '../peers/request-codec.ts'
 import { DiskSpace } from './disk-space.ts'
 import { PeerSpace, type PeerSpaceOptions } from './peer-space.ts'
 
@@ -45,9 +45,9 @@ export class FreeSpace implements SpaceInbox {
       writtenBytes,
       onFull: () => {
         onFull()
-        this.#tellAll(true)
+        this.#notifyAll(true)
       },
-      onRoom: () => this.#tellAll(false),
+      onFreed: () => this.#notifyAll(false),
     })
     this.peers = new PeerSpace({ clock, electorate })
   }
@@ -62,20 +62,20 @@ export class FreeSpace implements SpaceInbox {
   }
 
   /** Handles the disk reports of other nodes. */
-  onNotes(from: string, notes: readonly VolatileNote[]): void {
-    for (const note of notes) if (note.type === 'disk') this.peers.heard(from, note.isFull)
+  onNotes(from: string, notes: readonly PeerNote[]): void {
+    for (const note of notes) if (note.type === 'disk') this.peers.onReport(from, note.isFull)
   }
 
   /** There is a new route to the peer. The last note that it received on the previous route may be stale. */
   onRoute(peer: string): void {
-    this.#tell(peer, this.disk.isFull)
+    this.#notify(peer, this.disk.isFull)
   }
 
-  #tellAll(isFull: boolean): void {
-    for (const other of this.#options.others) this.#tell(other, isFull)
+  #notifyAll(isFull: boolean): void {
+    for (const other of this.#options.others) this.#notify(other, isFull)
   }
 
-  #tell(node: string, isFull: boolean): void {
+  #notify(node: string, isFull: boolean): void {
     this.#options.mesh.sendNotes(node, [{ type: 'disk', isFull }])
   }
 

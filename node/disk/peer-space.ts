@@ -11,7 +11,7 @@
 import { type Clock, type Electorate, type NodeId, reachedByQuorum } from '../../raft/index.ts'
 
 /** How long a report is valid, milliseconds: three disk polls. */
-const HOLDS_MS = 3_000
+const REPORT_TTL_MS = 3_000
 
 export interface PeerSpaceOptions {
   readonly clock: Clock
@@ -29,11 +29,11 @@ export class PeerSpace {
   }
 
   /** Records a node's disk report. */
-  heard(node: NodeId, isFull: boolean): void {
+  onReport(node: NodeId, isFull: boolean): void {
     this.#full.get(node)?.()
     this.#full.delete(node)
     if (!isFull) return
-    const cancel = this.#options.clock.setTimer(HOLDS_MS, () => this.#full.delete(node))
+    const cancel = this.#options.clock.setTimer(REPORT_TTL_MS, () => this.#full.delete(node))
     this.#full.set(node, cancel)
   }
 

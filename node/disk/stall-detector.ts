@@ -12,11 +12,11 @@ import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** A write is stalled if it was pending at this many consecutive polls. */
-const LOOKS_MAX = 5
+const POLLS_MAX = 5
 
-export interface WriteWatchOptions {
+export interface StallDetectorOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Number of the write in progress; undefined when there is none. */
@@ -26,38 +26,38 @@ export interface WriteWatchOptions {
 }
 
 export class WriteWatch {
-  readonly #options: WriteWatchOptions
+  readonly #options: StallDetectorOptions
   #seen: number | undefined
-  #looks = 0
+  #polls = 0
   #stop = () => {}
 
-  constructor(options: WriteWatchOptions) {
+  constructor(options: StallDetectorOptions) {
     this.#options = options
   }
 
   get isStill(): boolean {
-    return this.#looks >= LOOKS_MAX
+    return this.#polls >= POLLS_MAX
   }
 
   start(): void {
-    this.#stop = every(this.#options.clock, LOOK_MS, () => this.#look())
+    this.#stop = every(this.#options.clock, POLL_MS, () => this.#poll())
   }
 
   stop(): void {
     this.#stop()
   }
 
-  #look(): void {
+  #poll(): void {
     const { logger, onStill, pending } = this.#options
-    const wasStill = this.isStill
+    const wasStalled = this.isStill
     const write = pending()
-    this.#looks = write !== undefined && write === this.#seen ? this.#looks + 1 : 0
+    this.#polls = write !== undefined && write === this.#seen ? this.#polls + 1 : 0
     this.#seen = write
-    if (wasStill && !this.isStill) logger.warn('the log is written again')
-    if (!wasStill && this.isStill) {
+    if (wasStalled && !this.isStill) logger.warn('the log is written again')
+    if (!wasStalled && this.isStill) {
       const causes = 'the disk stands still, or other work takes all threads of this process (UV_THREADPOOL_SIZE)'
-      logger.error(`a write of the log does not come back: ${causes}`, { seconds: (LOOKS_MAX * LOOK_MS) / 1_000 })
+      logger.error(`a write of the log does not come back: ${causes}`, { seconds: (POLLS_MAX * POLL_MS) / 1_000 })
     }
-    if (this.isStill && this.#looks % LOOKS_MAX === 0) onStill()
+    if (this.isStill && this.#polls % POLLS_MAX === 0) onStill()
   }
 }

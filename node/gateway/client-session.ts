@@ -34,8 +34,8 @@ import type { FrameSocket } from '../net/frame-socket.ts'
 import { readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
 import { DeliveryPump } from './delivery-pump.ts'
 import type { Bindings } from './dispatch-topic.ts'
-import { QueryTurns } from './query-scheduler.ts'
-import { type Traffic, UnjudgedFrames } from './traffic.ts'
+import { QueryScheduler } from './query-scheduler.ts'
+import { type Traffic, UnconfirmedFrames } from './traffic.ts'
 
 /** Size limit of all frames but publishes: a full request with its envelope. */
 const SMALL_FRAME_BYTES_MAX = limits.smallFrameBytesMax + 64 * 1024
@@ -44,7 +44,7 @@ const SMALL_FRAME_BYTES_MAX = limits.smallFrameBytesMax + 64 * 1024
 const UNSENT_FACTOR_MAX = 4
 
 /** `Requests`: request-reply between clients, which bypasses the log. */
-export interface RequestDesk {
+export interface RequestHandler {
   ask(session: ClientSession, items: readonly RequestItem[]): void
   answer(items: readonly ReplyItem[]): void
   /** Reports requests that the client never received, because its socket closed first. */
@@ -52,7 +52,7 @@ export interface RequestDesk {
 }
 
 /** `Queries`: the queries that the node answers from its replica. */
-export interface QueryDesk {
+export interface QueryHandler {
   answer(session: ClientSession, query: Query): void
 }
 
@@ -65,8 +65,8 @@ export interface SessionOptions {
   readonly router: Router
   readonly bodies: Bodies
   readonly bindings: Bindings
-  readonly requests: RequestDesk
-  readonly queries: QueryDesk
+  readonly requests: RequestHandler
+  readonly queries: QueryHandler
   readonly traffic: Traffic
   readonly logger: Logger
   /** The active machine version. */
@@ -81,10 +81,10 @@ export class ClientSession {
   readonly user: User
   readonly socket: FrameSocket
   /** Spreads the answers to the client's queries over event-loop turns. */
-  readonly queryTurns: QueryTurns
+  readonly queryScheduler: QueryScheduler
   readonly #options: SessionOptions
   readonly #pump: DeliveryPump
-  readonly #unjudged: UnjudgedFrames
+  readonly #unconfirmed: UnconfirmedFrames
   /** The last sequence that came in order, over all connections of the session. */
   #lastSequence: number
   #confirmUpTo = 0
@@ -100,9 +100,9 @@ export class ClientSession {
     this.socket = socket
     this.#options = options
     this.#lastSequence = lastSequence
-    this.queryTurns = new QueryTurns(options.clock)
+    this.queryScheduler = new QueryScheduler(options.clock)
     this.#pump = new DeliveryPump(socket, options)
-    this.#unjudged = new UnjudgedFrames(options.traffic, () => options.clock.now())
+    this.#unconfirmed = new UnconfirmedFrames(options.traffic, () => options.clock.now())
   }
 
   /** Whether the user has the right now (node/auth/access.ts). */
@@ -122,7 +122,7 @@ export class ClientSession {
       case FrameKind.publish:
       case FrameKind.control:
       case FrameKind.settle:
-        return this.#passOn(frame)
+        return this.#submit(frame)
       case FrameKind.request:
         return this.#options.requests.ask(this, readRequests(frame))
       case FrameKind.reply:
@@ -142,7 +142,7 @@ export class ClientSession {
     }
   }
 
-  #passOn(frame: Uint8Array): void {
+  #submit(frame: Uint8Array): void {
     if (frame.length < LOG_HEADER_BYTES) throw new MeshError('Protocol', 'the log frame is cut short')
     if (frame.length > this.#logFrameBytesMax(frame[0]!)) throw tooLarge()
     const view = viewOf(frame)
@@ -166,7 +166,7 @@ export class ClientSession {
     // A frame after a gap is never applied, so the router would resend it forever.
     if (sequence > this.#lastSequence + 1) throw new MeshError('Protocol', 'the frame skips a sequence')
     const last = sequence + count - 1
-    if (frame[0] === FrameKind.publish && sequence > this.#lastSequence) this.#unjudged.add(sequence, count)
+    if (frame[0] === FrameKind.publish && sequence > this.#lastSequence) this.#unconfirmed.add(sequence, count)
     this.#lastSequence = Math.max(this.#lastSequence, last)
     this.#options.router.submitSequenced(session, last, frame)
   }
@@ -181,11 +181,11 @@ export class ClientSession {
     switch (effect.type) {
       case 'confirm':
         this.#confirmUpTo = effect.upTo
-        this.#unjudged.judge(effect.upTo)
+        this.#unconfirmed.confirm(effect.upTo)
         return this.#schedule()
       case 'outcome': {
         const { sequence, code } = effect.outcome
-        if (code !== undefined) this.#unjudged.refuse(sequence, code)
+        if (code !== undefined) this.#unconfirmed.refuse(sequence, code)
         return this.send(encodeSessionFrame(FrameKind.outcome, effect.outcome))
       }
       case 'settled':
@@ -213,7 +213,7 @@ export class ClientSession {
    */
   resumed(notice: Resumed): void {
     this.#confirmUpTo = 0
-    this.#unjudged.judge(notice.lastSequence)
+    this.#unconfirmed.confirm(notice.lastSequence)
     this.#pump.clear()
     this.send(encodeSessionFrame(FrameKind.resumed, notice))
   }

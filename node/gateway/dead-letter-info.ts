@@ -4,7 +4,7 @@ import { toldDestination } from '../../wire/model/destination.ts'
 import type { Death } from '../machine/index.ts'
 
 /** `error` is the error message of the record. `published`: the message as its publisher sent it, if known. */
-export function toldDeath(
+export function deadLetterInfo(
   { error: _error, from, to: _to, origin: _origin, owner: _owner, ...death }: Death,
   error: string | undefined,
   published?: Pick<OutgoingDelivery, 'topic' | 'exchange'>,
@@ -22,8 +22,8 @@ export function toldDeath(
 export function withDeaths(
   published: OutgoingDelivery,
   deaths: readonly Death[],
-  told: readonly ToldDeath[],
+  infos: readonly ToldDeath[],
 ): OutgoingDelivery {
   const to = deaths.find((death) => death.to !== undefined)?.to
-  return { ...published, ...(to !== undefined && { exchange: undefined, ...toldDestination(to) }), deaths: told }
+  return { ...published, ...(to !== undefined && { exchange: undefined, ...toldDestination(to) }), deaths: infos }
 }

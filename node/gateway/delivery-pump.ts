@@ -15,7 +15,7 @@ import { type Bodies, MessageReader } from '../group/body-reader.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Death, Effect } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
-import { toldDeath, withDeaths } from './dead-letter-info.ts'
+import { deadLetterInfo, withDeaths } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -35,7 +35,7 @@ export interface PumpOptions {
 }
 
 /** The unsent deliveries of one consumer. An outbox exists only while it has some. */
-interface Lane {
+interface Outbox {
   readonly effects: Deliver[]
   /** Number of rows of the first effect that are sent already. */
   sent: number
@@ -43,13 +43,13 @@ interface Lane {
   readonly errors: Map<string, string | undefined>
 }
 
-function placeOf({ index, position }: NonNullable<Death['error']>): string {
+function keyOf({ index, position }: NonNullable<Death['error']>): string {
   return `${index} ${position}`
 }
 
 /** The dead-letter records with their error messages, as clients receive them. */
-function told({ errors }: Lane, deaths: readonly Death[], published: OutgoingDelivery): ToldDeath[] {
-  return deaths.map((death) => toldDeath(death, death.error && errors.get(placeOf(death.error)), published))
+function deadLetterInfos({ errors }: Outbox, deaths: readonly Death[], published: OutgoingDelivery): ToldDeath[] {
+  return deaths.map((death) => deadLetterInfo(death, death.error && errors.get(keyOf(death.error)), published))
 }
 
 export class DeliveryPump {
@@ -57,9 +57,9 @@ export class DeliveryPump {
   readonly #options: PumpOptions
   readonly #bodies: Bodies
   readonly #reader = new MessageReader()
-  readonly #lanes = new Map<number, Lane>()
+  readonly #outboxes = new Map<number, Outbox>()
   /** Outboxes that are not waiting for a body, in round-robin order. */
-  #ready: Lane[] = []
+  #ready: Outbox[] = []
   /** Entries with errors of dead letters that no node has any more. */
   readonly #lostErrors = new Set<number>()
 
@@ -78,48 +78,48 @@ export class DeliveryPump {
   }
 
   push(effect: Deliver): void {
-    const known = this.#lanes.get(effect.consumer)
+    const known = this.#outboxes.get(effect.consumer)
     if (known !== undefined) {
       known.effects.push(effect)
       return
     }
-    const lane: Lane = { effects: [effect], sent: 0, errors: new Map() }
-    this.#lanes.set(effect.consumer, lane)
-    this.#ready.push(lane)
+    const outbox: Outbox = { effects: [effect], sent: 0, errors: new Map() }
+    this.#outboxes.set(effect.consumer, outbox)
+    this.#ready.push(outbox)
     this.#pump()
   }
 
   /** Drops the unsent deliveries of a cancelled consumer, which the client would ignore. */
   cancel(consumer: number): void {
-    const lane = this.#lanes.get(consumer)
-    if (lane === undefined) return
-    this.#lanes.delete(consumer)
-    this.#ready = this.#ready.filter((each) => each !== lane)
+    const outbox = this.#outboxes.get(consumer)
+    if (outbox === undefined) return
+    this.#outboxes.delete(consumer)
+    this.#ready = this.#ready.filter((each) => each !== outbox)
   }
 
   /** Drops all unsent deliveries, since all in-flight deliveries will be pushed again. */
   clear(): void {
-    this.#lanes.clear()
+    this.#outboxes.clear()
     this.#ready = []
   }
 
   #pump(): void {
     while (this.#socket.open && this.#socket.bufferedBytes <= this.#options.bufferBytesMax) {
-      const lane = this.#ready.shift()
-      if (lane === undefined) return
-      const { consumer } = lane.effects[0]!
-      if (!this.#sendSome(lane, lane.effects[0]!)) continue
-      if (lane.effects.length > 0) this.#ready.push(lane)
-      else this.#lanes.delete(consumer)
+      const outbox = this.#ready.shift()
+      if (outbox === undefined) return
+      const { consumer } = outbox.effects[0]!
+      if (!this.#sendSome(outbox, outbox.effects[0]!)) continue
+      if (outbox.effects.length > 0) this.#ready.push(outbox)
+      else this.#outboxes.delete(consumer)
     }
   }
 
   /**
    * Sends as many rows as are in memory and fit into one frame. Returns false when the first body has to be fetched.
    */
-  #sendSome(lane: Lane, effect: Deliver): boolean {
+  #sendSome(outbox: Outbox, effect: Deliver): boolean {
     const { bindings, clientFrameBytesMax, group, logger } = this.#options
-    const first = lane.sent
+    const first = outbox.sent
     const deliveries: OutgoingDelivery[] = []
     let bytes = 0
     let row = first
@@ -129,13 +129,14 @@ export class DeliveryPump {
       const entry = this.#bodies.get(effect.indexes[row]!)
       if (entry === undefined) break
       const deaths = effect.deaths?.[row]
-      if (deaths !== undefined && this.#missingError(lane, deaths) !== undefined) break
+      if (deaths !== undefined && this.#missingError(outbox, deaths) !== undefined) break
       const delivery = this.#reader.read(entry, effect.positions[row]!, effect.attempts[row]!)
       isCut = delivery === undefined
       if (delivery === undefined) break
       isTooLarge = delivery.message.length + REST_BYTES_MAX > clientFrameBytesMax
       if (isTooLarge) break
-      const whole = deaths === undefined ? delivery : withDeaths(delivery, deaths, told(lane, deaths, delivery))
+      const whole =
+        deaths === undefined ? delivery : withDeaths(delivery, deaths, deadLetterInfos(outbox, deaths, delivery))
       deliveries.push(effect.transferred?.[row] ? withDispatchTopic(bindings, effect.consumer, whole) : whole)
       bytes += delivery.message.length
       row++
@@ -154,45 +155,45 @@ export class DeliveryPump {
       // As in `#await`: the delivery was settled or expired long ago.
       row++
     } else if (row < effect.indexes.length) {
-      this.#await(lane, effect, row)
+      this.#await(outbox, effect, row)
       return false
     }
-    this.#passed(lane, row)
+    this.#passed(outbox, row)
     return true
   }
 
-  #await(lane: Lane, effect: Deliver, row: number): void {
+  #await(outbox: Outbox, effect: Deliver, row: number): void {
     const body = effect.indexes[row]!
     // The body is fetched last. It may be so large that it evicts the entries with the errors from the cache.
     const deaths = effect.deaths?.[row] ?? []
-    const index = this.#missingError(lane, deaths) ?? body
+    const index = this.#missingError(outbox, deaths) ?? body
     this.#bodies.fetch(index, (isHeld) => {
       if (!isHeld && index !== body) this.#lostErrors.add(index)
-      if (this.#lanes.get(effect.consumer) !== lane) return
+      if (this.#outboxes.get(effect.consumer) !== outbox) return
       // The delivery was settled or expired long ago, while this client did not read. It is skipped.
-      if (!isHeld && index === body) this.#passed(lane, lane.sent + 1)
-      if (lane.effects.length > 0) this.#ready.push(lane)
-      else this.#lanes.delete(effect.consumer)
+      if (!isHeld && index === body) this.#passed(outbox, outbox.sent + 1)
+      if (outbox.effects.length > 0) this.#ready.push(outbox)
+      else this.#outboxes.delete(effect.consumer)
       this.#pump()
     })
   }
 
   /** Reads the errors of these dead-letter records. Returns the first entry that has to be fetched for that. */
-  #missingError({ errors }: Lane, deaths: readonly Death[]): number | undefined {
+  #missingError({ errors }: Outbox, deaths: readonly Death[]): number | undefined {
     for (const { error } of deaths) {
-      if (error === undefined || this.#lostErrors.has(error.index) || errors.has(placeOf(error))) continue
+      if (error === undefined || this.#lostErrors.has(error.index) || errors.has(keyOf(error))) continue
       const entry = this.#bodies.get(error.index)
       if (entry === undefined) return error.index
-      errors.set(placeOf(error), this.#reader.readError(entry, error.position))
+      errors.set(keyOf(error), this.#reader.readError(entry, error.position))
     }
     return undefined
   }
 
-  #passed(lane: Lane, row: number): void {
-    lane.sent = row
-    lane.errors.clear()
-    if (row < lane.effects[0]!.indexes.length) return
-    lane.effects.shift()
-    lane.sent = 0
+  #passed(outbox: Outbox, row: number): void {
+    outbox.sent = row
+    outbox.errors.clear()
+    if (row < outbox.effects[0]!.indexes.length) return
+    outbox.effects.shift()
+    outbox.sent = 0
   }
 }

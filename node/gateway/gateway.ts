@@ -19,11 +19,11 @@ import type { ClientEffects } from '../group/ports.ts'
 import { tellAudit } from '../logging/audit.ts'
 import { type Attachment, type Boot, type Effect, encodeNodeCommand, type NodeCommand } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
-import { ClientSession, type RequestDesk } from './client-session.ts'
+import { ClientSession, type RequestHandler } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
 import { type CheckedHello, readHello } from './hello.ts'
 import { Listings } from './queries/listings.ts'
-import { type BackupDesk, Queries, type StatusReport } from './queries/queries.ts'
+import { type BackupProvider, Queries, type StatusReport } from './queries/queries.ts'
 import type { Traffic } from './traffic.ts'
 
 export interface GatewayOptions {
@@ -41,16 +41,16 @@ export interface GatewayOptions {
  * The higher parts of a node that the gateway calls. They are created after it, and accessed only once the node runs.
  */
 export interface GatewayNode {
-  readonly requests: RequestDesk
+  readonly requests: RequestHandler
   readonly report: StatusReport
-  readonly backups: BackupDesk
+  readonly backups: BackupProvider
 }
 
 /** Most bytes of hello frames over all pending handshakes. A hello lists all deliveries that its client holds. */
-export const GREETING_BYTES_MAX = 64 * 1024 * 1024
+export const HELLO_BYTES_MAX = 64 * 1024 * 1024
 
 /** A client that has sent its hello and waits for its session to be attached. */
-interface Greeting {
+interface Handshake {
   readonly socket: FrameSocket
   readonly user: User
   readonly hello: CheckedHello
@@ -65,8 +65,8 @@ export class Gateway implements ClientEffects {
   readonly #queries: Queries
   readonly #sockets = new Set<FrameSocket>()
   readonly #sessions = new Map<number, ClientSession>()
-  readonly #greetings = new Map<number, Greeting>()
-  #greetingBytes = 0
+  readonly #handshakes = new Map<number, Handshake>()
+  #helloBytes = 0
   /** Pending detach commands, by key. There is at most one for each attachment that the log records for this node. */
   readonly #detaching = new Map<string, Attachment>()
   /**
@@ -75,7 +75,7 @@ export class Gateway implements ClientEffects {
    */
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
   /** Set while the node drains its clients. */
-  #leaving: { readonly untilMs: number; readonly done: () => void } | undefined
+  #draining: { readonly untilMs: number; readonly done: () => void } | undefined
   readonly #endHeartbeats: () => void
   #nonces = 0
   #isFull = false
@@ -146,28 +146,28 @@ export class Gateway implements ClientEffects {
       socket.receive = () => {
         throw new MeshError('Protocol', 'a client may not send anything between its hello and the welcome')
       }
-      const letIn = (user: User) => this.#greet({ socket, user, hello: read(), bytes: frame.length })
+      const admit = (user: User) => this.#admit({ socket, user, hello: read(), bytes: frame.length })
       // Most logins are synchronous, so that slow password checks do not change their order.
       const user = access.recognise(credentials)
-      if (user !== undefined) return letIn(user)
+      if (user !== undefined) return admit(user)
       if (credentials.password === undefined) throw access.refusal(credentials, socket.address)
       access
         .authenticate(credentials, socket.address)
-        .then((user) => socket.open && letIn(user))
+        .then((user) => socket.open && admit(user))
         .catch((error: unknown) => socket.fail(error))
     }
     // This comes last, since a fault replaces `receive`: a hello that is already in transit must not open a session.
     if (this.#closed !== undefined) fault(socket, this.#closed.code, this.#closed.message)
   }
 
-  #greet(greeting: Greeting): void {
-    const { socket, bytes } = greeting
+  #admit(handshake: Handshake): void {
+    const { socket, bytes } = handshake
     // The socket may have opened before the node began to drain.
     if (this.#closed !== undefined) return fault(socket, this.#closed.code, this.#closed.message)
-    if (this.#greetingBytes + bytes > GREETING_BYTES_MAX) {
+    if (this.#helloBytes + bytes > HELLO_BYTES_MAX) {
       return fault(socket, 'Overloaded', 'too many clients are waiting for their sessions')
     }
-    this.#attach(greeting)
+    this.#attach(handshake)
   }
 
   /** Starts or resumes accepting clients. */
@@ -189,21 +189,21 @@ export class Gateway implements ClientEffects {
     const { clock } = this.#options
     this.#closed = { code: 'Draining', message: 'the node is about to stop' }
     return new Promise((resolve) => {
-      const cancel = clock.setTimer(graceMs, () => this.#leaving?.done())
+      const cancel = clock.setTimer(graceMs, () => this.#draining?.done())
       const done = () => {
         cancel()
-        this.#leaving = undefined
+        this.#draining = undefined
         resolve()
       }
-      this.#leaving = { untilMs: clock.now() + graceMs, done }
+      this.#draining = { untilMs: clock.now() + graceMs, done }
       for (const session of this.#sessions.values()) session.goodbye(graceMs)
-      this.#lookForRest()
+      this.#checkPending()
     })
   }
 
   /** Ends `drain` early, when the remaining clients have no node to move to. */
   endDrain(): void {
-    this.#leaving?.done()
+    this.#draining?.done()
   }
 
   /**
@@ -227,7 +227,7 @@ export class Gateway implements ClientEffects {
 
   /** Performs an effect if it is for a session of this boot of this node. */
   perform(effect: Effect): void {
-    this.#listings.stir()
+    this.#listings.wake()
     switch (effect.type) {
       case 'attachRefused':
         if (this.#isOwn(effect)) this.#refused(effect.nonce, effect.code, effect.message)
@@ -290,7 +290,7 @@ export class Gateway implements ClientEffects {
     this.#unclaimed = { upToNonce: this.#nonces, attachments: unclaimed }
     for (const effect of all) this.perform(effect)
     this.#checkLogins()
-    this.#lookForRest()
+    this.#checkPending()
   }
 
   /** After a change of users, disconnects the clients whose credentials are no longer valid. */
@@ -325,20 +325,20 @@ export class Gateway implements ClientEffects {
     return node === this.#options.boot.node && bootId === this.#options.boot.bootId
   }
 
-  #attach(greeting: Greeting): void {
+  #attach(handshake: Handshake): void {
     const { boot, config, group } = this.#options
-    const { name = '', session, connection, held = [] } = greeting.hello
+    const { name = '', session, connection, held = [] } = handshake.hello
     const nonce = ++this.#nonces
-    this.#greetings.set(nonce, greeting)
-    this.#greetingBytes += greeting.bytes
-    greeting.socket.onClose(() => {
+    this.#handshakes.set(nonce, handshake)
+    this.#helloBytes += handshake.bytes
+    handshake.socket.onClose(() => {
       // The command may still take effect. `#attached` then finds no pending handshake, and detaches the session.
-      if (this.#takeGreeting(nonce) !== undefined) group.router.done(`nonce ${nonce}`)
-      this.#lookForRest()
+      if (this.#takeHandshake(nonce) !== undefined) group.router.done(`nonce ${nonce}`)
+      this.#checkPending()
     })
     const { sessionLeaseMs: leaseMs, detachGraceMs } = config
-    const of = greeting.user.name === '' ? {} : { user: greeting.user.name }
-    const local = greeting.socket.isLocal === true && { isLocal: true }
+    const of = handshake.user.name === '' ? {} : { user: handshake.user.name }
+    const local = handshake.socket.isLocal === true && { isLocal: true }
     const command: NodeCommand =
       session === undefined
         ? { type: 'openSession', ...boot, nonce, connection, leaseMs, detachGraceMs, name, ...of, ...local }
@@ -346,11 +346,11 @@ export class Gateway implements ClientEffects {
     group.router.submitCommand(`nonce ${nonce}`, encodeNodeCommand(group.id.id, command))
   }
 
-  #takeGreeting(nonce: number): Greeting | undefined {
-    const greeting = this.#greetings.get(nonce)
-    if (greeting !== undefined) this.#greetingBytes -= greeting.bytes
-    this.#greetings.delete(nonce)
-    return greeting
+  #takeHandshake(nonce: number): Handshake | undefined {
+    const handshake = this.#handshakes.get(nonce)
+    if (handshake !== undefined) this.#helloBytes -= handshake.bytes
+    this.#handshakes.delete(nonce)
+    return handshake
   }
 
   #attached(effect: Extract<Effect, { type: 'attached' }>): void {
@@ -358,14 +358,14 @@ export class Gateway implements ClientEffects {
     const { machine, router } = group
     const { session, epoch } = effect.to
     router.done(`nonce ${effect.nonce}`)
-    const greeting = this.#takeGreeting(effect.nonce)
+    const handshake = this.#takeHandshake(effect.nonce)
     const current = this.#sessions.get(session)
     if (current?.attachment.epoch === epoch) return
-    if (greeting === undefined) return this.#detach(effect.to)
-    const { socket, user } = greeting
+    if (handshake === undefined) return this.#detach(effect.to)
+    const { socket, user } = handshake
     const ticket = this.#options.access.ticketFor(user)
-    const client = this.#makeSession(effect, greeting)
-    if (current !== undefined) dismiss(current, 'the session moved to another connection')
+    const client = this.#makeSession(effect, handshake)
+    if (current !== undefined) disconnect(current, 'the session moved to another connection')
     this.#sessions.set(session, client)
     router.open(session, epoch)
     socket.receive = (frame) => client.receive(frame)
@@ -395,12 +395,12 @@ export class Gateway implements ClientEffects {
     if (!this.#options.access.isCurrent(user)) return this.#checkLogins()
     // The first `attached` effect was lost when the machine's state was replaced. Deliveries since then had no socket.
     if (this.#isUnclaimed(effect.to)) for (const owed of machine.owed(session)) client.perform(owed)
-    if (this.#leaving !== undefined) client.goodbye(Math.max(0, this.#leaving.untilMs - this.#options.clock.now()))
+    if (this.#draining !== undefined) client.goodbye(Math.max(0, this.#draining.untilMs - this.#options.clock.now()))
   }
 
-  #makeSession({ to, lastSequence }: Extract<Effect, { type: 'attached' }>, greeting: Greeting): ClientSession {
+  #makeSession({ to, lastSequence }: Extract<Effect, { type: 'attached' }>, handshake: Handshake): ClientSession {
     const { access, bodies, clock, config, group, traffic } = this.#options
-    const { hello, socket, user } = greeting
+    const { hello, socket, user } = handshake
     return new ClientSession(to, user, lastSequence, socket, {
       access,
       clock,
@@ -425,8 +425,8 @@ export class Gateway implements ClientEffects {
 
   #refused(nonce: number, code: ErrorCode, message: string): void {
     this.#options.group.router.done(`nonce ${nonce}`)
-    const greeting = this.#greetings.get(nonce)
-    if (greeting !== undefined) fault(greeting.socket, code, message)
+    const handshake = this.#handshakes.get(nonce)
+    if (handshake !== undefined) fault(handshake.socket, code, message)
   }
 
   /** Submits a detach command for a session that has no socket here. */
@@ -447,9 +447,9 @@ export class Gateway implements ClientEffects {
       this.#options.group.router.close(session)
       this.#sessions.delete(session)
       if (effect.reason === 'closed') current?.socket.close(1000, 'session closed')
-      else if (current !== undefined) dismiss(current, `the session was detached: ${effect.reason}`)
+      else if (current !== undefined) disconnect(current, `the session was detached: ${effect.reason}`)
     }
-    this.#lookForRest()
+    this.#checkPending()
   }
 
   #resumed({ to, lastSequence, outcomes, consumers }: Extract<Effect, { type: 'resumed' }>): void {
@@ -460,14 +460,14 @@ export class Gateway implements ClientEffects {
   /**
    * After a handshake or a detach has ended: detaches unclaimed sessions, and completes the drain if nothing is left.
    */
-  #lookForRest(): void {
-    const [oldestNonce = Number.POSITIVE_INFINITY] = this.#greetings.keys()
+  #checkPending(): void {
+    const [oldestNonce = Number.POSITIVE_INFINITY] = this.#handshakes.keys()
     if (this.#unclaimed !== undefined && oldestNonce > this.#unclaimed.upToNonce) {
       const { attachments } = this.#unclaimed
       this.#unclaimed = undefined
       for (const to of attachments) if (!this.#sessions.has(to.session)) this.#detach(to)
     }
-    if (this.#sessions.size + this.#greetings.size + this.#detaching.size === 0) this.#leaving?.done()
+    if (this.#sessions.size + this.#handshakes.size + this.#detaching.size === 0) this.#draining?.done()
   }
 
   #heartbeat(): void {
@@ -483,7 +483,7 @@ export class Gateway implements ClientEffects {
     const { router } = this.#options.group
     for (const [id, session] of [...this.#sessions]) {
       if (!this.#isFull || !router.awaitsClient(id)) continue
-      dismiss(session, 'the node has no capacity for further frames of this connection')
+      disconnect(session, 'the node has no capacity for further frames of this connection')
       router.close(id)
     }
   }
@@ -494,7 +494,7 @@ function detachKey({ session, epoch }: Attachment): string {
 }
 
 /** Disconnects a client whose session no longer belongs to this socket, after flushing its pending frames. */
-function dismiss(session: ClientSession, message: string): void {
+function disconnect(session: ClientSession, message: string): void {
   session.flush()
   fault(session.socket, 'Connection', message)
 }

@@ -20,7 +20,7 @@ const hello = z.object({
 export type CheckedHello = Omit<Hello, keyof Credentials>
 
 /** A hello of which only the version was checked. */
-export interface Introduction {
+export interface UncheckedHello {
   readonly credentials: Credentials
   /** Checks the rest. Throws MeshError Protocol. */
   readonly read: () => CheckedHello
@@ -30,42 +30,42 @@ export interface Introduction {
  * Throws MeshError: Protocol or UnsupportedVersion. The caller checks the credentials before it reads anything long. So
  * an unauthenticated client cannot cause more work than it spent.
  */
-export function readHello(frame: Uint8Array): Introduction {
+export function readHello(frame: Uint8Array): UncheckedHello {
   if (frame[0] !== FrameKind.hello) throw new MeshError('Protocol', 'the first frame must be hello')
-  const said = decodeMap(frame)
-  if (said.version !== PROTOCOL_VERSION) {
-    if (typeof said.version !== 'number') throw new MeshError('Protocol', 'hello has no version')
+  const fields = decodeMap(frame)
+  if (fields.version !== PROTOCOL_VERSION) {
+    if (typeof fields.version !== 'number') throw new MeshError('Protocol', 'hello has no version')
     throw new MeshError(
       'UnsupportedVersion',
-      `the client speaks protocol version ${said.version}, this node version ${PROTOCOL_VERSION}`,
+      `the client speaks protocol version ${fields.version}, this node version ${PROTOCOL_VERSION}`,
     )
   }
-  const textOf = (field: keyof Credentials) => (typeof said[field] === 'string' ? said[field] : undefined)
+  const textOf = (field: keyof Credentials) => (typeof fields[field] === 'string' ? fields[field] : undefined)
   const credentials = {
     token: textOf('token'),
     user: textOf('user'),
     password: textOf('password'),
     ticket: textOf('ticket'),
   }
-  return { credentials, read: () => readRest(said) }
+  return { credentials, read: () => readRest(fields) }
 }
 
-function readRest(said: Record<string, unknown>): CheckedHello {
-  const parsed = hello.safeParse(said)
+function readRest(fields: Record<string, unknown>): CheckedHello {
+  const parsed = hello.safeParse(fields)
   const issue = parsed.error?.issues[0]
   if (issue !== undefined) throw new MeshError('Protocol', `hello: ${issue.path.join('.')}: ${issue.message}`)
-  return { version: PROTOCOL_VERSION, ...parsed.data, held: readHeld(said.held) } as CheckedHello
+  return { version: PROTOCOL_VERSION, ...parsed.data, held: readHeld(fields.held) } as CheckedHello
 }
 
 function decodeMap(frame: Uint8Array): Record<string, unknown> {
-  let said: unknown
+  let fields: unknown
   try {
-    said = decodeSessionFrame(frame)
+    fields = decodeSessionFrame(frame)
   } catch (error) {
     throw new MeshError('Protocol', 'hello is not valid MessagePack', { cause: error })
   }
-  if (typeof said !== 'object' || said === null) throw new MeshError('Protocol', 'hello is not a map')
-  return said as Record<string, unknown>
+  if (typeof fields !== 'object' || fields === null) throw new MeshError('Protocol', 'hello is not a map')
+  return fields as Record<string, unknown>
 }
 
 /** Checked by hand, because the list may be long. */

@@ -15,7 +15,7 @@ const ANSWER_BYTES_PER_TURN = limits.frameBytesTarget
 /** Answers a query, and returns the length of the answer in bytes. An error that it throws ends the process. */
 export type Answering = () => number
 
-export class QueryTurns {
+export class QueryScheduler {
   readonly #clock: Clock
   readonly #ready: Answering[] = []
   #open = 0

@@ -48,7 +48,7 @@ interface Frame {
 }
 
 /** The publish frames of one connection that the cluster has not applied yet, in the order of their sequences. */
-export class UnjudgedFrames {
+export class UnconfirmedFrames {
   readonly #traffic: Traffic
   readonly #now: () => number
   readonly #frames: Frame[] = []
@@ -73,13 +73,13 @@ export class UnjudgedFrames {
   }
 
   /** Records that the cluster has accepted or rejected all messages up to this sequence. */
-  judge(upTo: number): void {
-    let judged = 0
-    while (judged < this.#frames.length && this.#frames[judged]!.last <= upTo) {
-      const { first, last, refused, sinceMs } = this.#frames[judged++]!
+  confirm(upTo: number): void {
+    let applied = 0
+    while (applied < this.#frames.length && this.#frames[applied]!.last <= upTo) {
+      const { first, last, refused, sinceMs } = this.#frames[applied++]!
       this.#traffic.confirmed += last - first + 1 - refused
       this.#traffic.durations.published((this.#now() - sinceMs) / 1_000)
     }
-    if (judged > 0) this.#frames.splice(0, judged)
+    if (applied > 0) this.#frames.splice(0, applied)
   }
 }

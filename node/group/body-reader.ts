@@ -12,7 +12,7 @@ import { entryWallMs, positionFrame, positionMessage, StoredFrame } from '../mac
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
 /** Most bytes of entries that are cached after a read, for consumers that follow close behind. */
-const KEPT_BYTES_MAX = 16 * READ_BYTES_MAX
+const CACHE_BYTES_MAX = 16 * READ_BYTES_MAX
 /** Most reads at a time. With more, the log's syncs could queue behind them in the thread pool. */
 const READS_MAX = 2
 
@@ -34,8 +34,8 @@ export class Bodies {
   readonly #source: EntrySource
   readonly #onFailure: (error: unknown) => void
   readonly #readAhead = new ReadAhead()
-  readonly #kept = new Map<number, Entry>()
-  #keptBytes = 0
+  readonly #cache = new Map<number, Entry>()
+  #cacheBytes = 0
   /** The callbacks that wait for each entry, in request order. Each consumer that is attached here has one at most. */
   readonly #waiting = new Map<number, ((isHeld: boolean) => void)[]>()
   /** Entries that are being read. */
@@ -50,7 +50,7 @@ export class Bodies {
 
   /** Returns the entry if it is in memory. */
   get(index: number): Entry | undefined {
-    return this.#source.entry(index) ?? this.#kept.get(index)
+    return this.#source.entry(index) ?? this.#cache.get(index)
   }
 
   /**
@@ -104,7 +104,7 @@ export class Bodies {
   }
 
   #fetched(index: number, entries: readonly Entry[]): void {
-    for (const entry of entries) this.#keep(entry)
+    for (const entry of entries) this.#addToCache(entry)
     this.#reading.delete(index)
     if (entries[0]?.index === index) this.#settle(index, true)
     else this.#recover(index)
@@ -131,15 +131,15 @@ export class Bodies {
     for (const callback of callbacks) callback(isHeld)
   }
 
-  #keep(entry: Entry): void {
-    if (this.#kept.has(entry.index)) return
-    this.#kept.set(entry.index, entry)
-    this.#keptBytes += entry.data.length
+  #addToCache(entry: Entry): void {
+    if (this.#cache.has(entry.index)) return
+    this.#cache.set(entry.index, entry)
+    this.#cacheBytes += entry.data.length
     // A Map iterates in the order of insertion, so the first entry is the oldest.
-    for (const [index, oldest] of this.#kept) {
-      if (this.#keptBytes <= KEPT_BYTES_MAX || index === entry.index) return
-      this.#kept.delete(index)
-      this.#keptBytes -= oldest.data.length
+    for (const [index, oldest] of this.#cache) {
+      if (this.#cacheBytes <= CACHE_BYTES_MAX || index === entry.index) return
+      this.#cache.delete(index)
+      this.#cacheBytes -= oldest.data.length
     }
   }
 }

@@ -12,7 +12,7 @@ import { encodeNodeCommand, type Machine } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Proposer } from './proposer.ts'
 
-export interface NodeWatchOptions {
+export interface FailureDetectorOptions {
   readonly clock: Clock
   readonly group: number
   readonly machine: Machine
@@ -23,33 +23,33 @@ export interface NodeWatchOptions {
   readonly proposer: Pick<Proposer, 'gather'>
 }
 
-const LOOKS_PER_GRACE = 10
+const POLLS_PER_GRACE = 10
 
-export class NodeWatch {
-  readonly #options: NodeWatchOptions
+export class FailureDetector {
+  readonly #options: FailureDetectorOptions
   /** Since when each missing node cannot be reached, monotonic milliseconds. */
   readonly #missing = new Map<string, number>()
-  #cancelLooks: (() => void) | undefined
+  #stopPolling: (() => void) | undefined
 
-  constructor(options: NodeWatchOptions) {
+  constructor(options: FailureDetectorOptions) {
     this.#options = options
   }
 
   start(): void {
     this.stop()
     const { clock, graceMs } = this.#options
-    this.#cancelLooks = every(clock, Math.max(1, graceMs / LOOKS_PER_GRACE), () => this.#look())
+    this.#stopPolling = every(clock, Math.max(1, graceMs / POLLS_PER_GRACE), () => this.#poll())
     for (const node of this.#options.others) this.#detachLocalSessions(node)
   }
 
   stop(): void {
-    this.#cancelLooks?.()
-    this.#cancelLooks = undefined
+    this.#stopPolling?.()
+    this.#stopPolling = undefined
     this.#missing.clear()
   }
 
   onPeerDown(node: string): void {
-    if (this.#cancelLooks !== undefined) this.#detachLocalSessions(node)
+    if (this.#stopPolling !== undefined) this.#detachLocalSessions(node)
   }
 
   #detachLocalSessions(node: string): void {
@@ -60,7 +60,7 @@ export class NodeWatch {
     }
   }
 
-  #look(): void {
+  #poll(): void {
     const { clock, graceMs, group, machine, mesh, others, proposer } = this.#options
     const nowMs = clock.now()
     for (const node of others) {

@@ -27,7 +27,7 @@ import { type Boot, type Effect, encodeNodeCommand, Machine, type RestoredState 
 import type { Mesh } from '../peers/mesh.ts'
 import type { Identity } from '../storage/store/identity.ts'
 import { ClusterClock } from './cluster-clock.ts'
-import { NodeWatch } from './failure-detector.ts'
+import { FailureDetector } from './failure-detector.ts'
 import type { GroupNode, MemberRole } from './ports.ts'
 import { Proposer } from './proposer.ts'
 import { Router } from './router.ts'
@@ -70,7 +70,7 @@ const BARRIER_MS = 5_000
 /** Longest delay of a commit notice to nodes whose clients are not waiting for the commit. Milliseconds. */
 const COMMIT_NOTICE_MS = 10
 /** Poll interval for the new leader during a leadership transfer. Milliseconds. */
-const HANDOVER_LOOK_MS = 5
+const HANDOVER_POLL_MS = 5
 
 export class Group implements StateMachine {
   readonly id: GroupId
@@ -80,17 +80,17 @@ export class Group implements StateMachine {
   readonly router: Router
   readonly #options: GroupOptions
   readonly #node: GroupNode
-  readonly #watch: NodeWatch
+  readonly #failureDetector: FailureDetector
   readonly #clusterClock: ClusterClock
   readonly #endChecks: () => void
   #role: RoleChange = { role: 'follower', term: 0, leader: undefined, established: false }
   #registered = false
   /** The boot id is being raised. */
-  #isOutbidding = false
+  #isRaisingBootId = false
   #membership: Membership | undefined
   #membershipIndex: LogIndex = 0
   #member: MemberRole = 'none'
-  #isArrivalTold = false
+  #isArrivalLogged = false
 
   /** `node` has all its parts only when the constructors are done: nothing here may call them before `start`. */
   constructor(options: GroupOptions, node: GroupNode) {
@@ -126,7 +126,7 @@ export class Group implements StateMachine {
       mesh,
       node,
     })
-    this.#watch = new NodeWatch({
+    this.#failureDetector = new FailureDetector({
       clock,
       group: group.id,
       machine: this.machine,
@@ -138,7 +138,7 @@ export class Group implements StateMachine {
     this.#endChecks = every(clock, CHECK_MS, () => {
       this.router.resendStalled()
       this.#clusterClock.refresh()
-      this.proposer.lookAtClock()
+      this.proposer.checkClock()
     })
   }
 
@@ -221,17 +221,17 @@ export class Group implements StateMachine {
     const { recovered } = this.#options
     if (recovered !== undefined) this.#applyMembership(recovered.mark.membership)
     this.driver.start()
-    this.#tellStart()
+    this.#submitStarted()
   }
 
-  #tellStart(): void {
+  #submitStarted(): void {
     const { boot, group } = this.#options
     this.router.submitCommand('started', encodeNodeCommand(group.id, { type: 'nodeStarted', ...boot }))
   }
 
   stop(): void {
     this.#endChecks()
-    this.#watch.stop()
+    this.#failureDetector.stop()
     this.proposer.end()
     this.driver.stop()
   }
@@ -245,13 +245,13 @@ export class Group implements StateMachine {
     const deadlineMs = clock.now() + config.electionTimeoutMs
     const isOver = () => this.#role.role !== 'leader' && this.#role.leader !== undefined
     while (!isOver() && clock.now() < deadlineMs) {
-      await new Promise<void>((resolve) => void clock.setTimer(HANDOVER_LOOK_MS, resolve))
+      await new Promise<void>((resolve) => void clock.setTimer(HANDOVER_POLL_MS, resolve))
     }
   }
 
   /** The peer's process is down. */
   onPeerDown(peer: string): void {
-    this.#watch.onPeerDown(peer)
+    this.#failureDetector.onPeerDown(peer)
   }
 
   // ---- called by the driver
@@ -260,12 +260,12 @@ export class Group implements StateMachine {
     if (entry.type === EntryType.command) {
       const effects = this.machine.apply(entry.index, entry.term, entry.data)
       for (const effect of effects) this.#perform(effect)
-      if (this.#role.role === 'leader') this.#tellAwaited(effects)
+      if (this.#role.role === 'leader') this.#notifyAwaited(effects)
       if (!this.#registered) this.#register()
       this.#watchTimers()
     } else if (entry.type === EntryType.membership) {
       this.#applyMembership(entry)
-      this.#tellAll()
+      this.#notifyAll()
     }
     this.proposer.retry()
     this.#node.checkpointing.applied(entry.index, entry.data.length)
@@ -276,20 +276,20 @@ export class Group implements StateMachine {
    * changes that are not about messages, since an application may declare a queue through one node and use it through
    * another.
    */
-  #tellAwaited(effects: readonly Effect[]): void {
+  #notifyAwaited(effects: readonly Effect[]): void {
     const { boot } = this.#options
     let last = boot.node
     for (const effect of effects) {
-      if (!isAboutMessages(effect)) return this.#tellAll()
+      if (!isAboutMessages(effect)) return this.#notifyAll()
       const { node } = effect.to
       if (node === last) continue
       last = node
       if (node !== boot.node) this.driver.awaited(node)
     }
-    if (effects.length === 0) this.#tellAll()
+    if (effects.length === 0) this.#notifyAll()
   }
 
-  #tellAll(): void {
+  #notifyAll(): void {
     const { voters = [], votersOutgoing = [], learners = [] } = this.#membership ?? {}
     for (const { id } of [...voters, ...votersOutgoing, ...learners]) this.driver.awaited(id)
   }
@@ -308,8 +308,8 @@ export class Group implements StateMachine {
       this.#clusterClock.refresh()
       this.proposer.begin(this.machine)
       this.#watchTimers()
-      this.#watch.start()
-    } else if (!change.established) this.#watch.stop()
+      this.#failureDetector.start()
+    } else if (!change.established) this.#failureDetector.stop()
     this.#node.checkpointing.leaderChanged(change.leader)
     this.#node.admission.onRole(change)
   }
@@ -336,10 +336,10 @@ export class Group implements StateMachine {
     requests.perform(effect)
     if (effect.type === 'bootRefused') this.#bootRefused(effect)
     // Only the leader logs this, to avoid duplicates.
-    if (effect.type === 'failsOften' && this.#role.role === 'leader') this.#tellFailures(effect.queue, effect.failures)
+    if (effect.type === 'failsOften' && this.#role.role === 'leader') this.#logFailures(effect.queue, effect.failures)
   }
 
-  #tellFailures(queue: string, failures: number): void {
+  #logFailures(queue: string, failures: number): void {
     this.#options.config.logger.warn(
       `messages in the queue '${queue}' have failed ${failures} times, and come again without end; set maxAttempts of the queue to make dead letters of them`,
     )
@@ -352,11 +352,11 @@ export class Group implements StateMachine {
     if (!this.#registered && newest !== undefined) {
       // The data directory was emptied, and the clock is earlier than at a previous start. The rejection may arrive
       // twice, since this node resends its command.
-      if (this.#isOutbidding) return
-      this.#isOutbidding = true
+      if (this.#isRaisingBootId) return
+      this.#isRaisingBootId = true
       outbid(newest.bootId).then(() => {
-        this.#isOutbidding = false
-        this.#tellStart()
+        this.#isRaisingBootId = false
+        this.#submitStarted()
       }, onFatal)
       return
     }
@@ -390,7 +390,7 @@ export class Group implements StateMachine {
     const isOwn = (member: Member) => member.id === boot.node && member.incarnation === identity.incarnation
     const isVoter = voters.some(isOwn) || votersOutgoing.some(isOwn)
     this.#member = isVoter ? 'voter' : learners.some(isOwn) ? 'learner' : 'none'
-    if (!this.#isArrivalTold) this.#tellArrival(entry.index === 1 && isVoter, membership)
+    if (!this.#isArrivalLogged) this.#logArrival(entry.index === 1 && isVoter, membership)
     // Persist the cluster id, and that this data directory has been a member.
     identity.setClusterId(clusterId).then(() => mesh.clusterKnown(), onFatal)
     if (this.#member !== 'none') identity.markJoined().catch(onFatal)
@@ -401,8 +401,8 @@ export class Group implements StateMachine {
    * Logs the first membership of an empty data directory. Only an operator knows whether the node is new or its volume
    * is missing.
    */
-  #tellArrival(isFounder: boolean, { clusterId, voters }: Membership): void {
-    this.#isArrivalTold = true
+  #logArrival(isFounder: boolean, { clusterId, voters }: Membership): void {
+    this.#isArrivalLogged = true
     const { config, identity } = this.#options
     if (identity.founded) return
     const what = isFounder

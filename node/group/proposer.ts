@@ -41,7 +41,7 @@ const WAITING_BYTES_MAX = 256 * 1024 * 1024
  * Frames that the log rejected are proposed again after this delay at the latest, milliseconds. A failed leadership
  * transfer applies no entry that would trigger a retry.
  */
-const RETRY_PAUSE_MS = 100
+const RETRY_MS = 100
 
 /** The machine's time was `timeMs` when the monotonic clock read `sinceMs`. */
 interface TimeBase {
@@ -122,8 +122,8 @@ export class Proposer implements FrameInbox {
   }
 
   /** Re-arms the wall-clock timer in case the clock has jumped. Call about once a second. */
-  lookAtClock(): void {
-    this.#clockTimers.look()
+  checkClock(): void {
+    this.#clockTimers.rearm()
   }
 
   #schedule(): void {
@@ -168,7 +168,7 @@ export class Proposer implements FrameInbox {
   }
 
   #retryLater(): void {
-    this.#cancelRetry ??= this.#options.clock.setTimer(RETRY_PAUSE_MS, () => {
+    this.#cancelRetry ??= this.#options.clock.setTimer(RETRY_MS, () => {
       this.#cancelRetry = undefined
       this.retry()
     })

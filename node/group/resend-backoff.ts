@@ -4,13 +4,13 @@
  * transmit. So retransmissions do not overload a slow cluster.
  */
 
-const LOOKS_MAX = 16
+const CHECKS_MAX = 16
 /** The first wait is one check longer for each multiple of this size. */
-const BYTES_PER_LOOK = 4 * 1024 * 1024
+const BYTES_PER_CHECK = 4 * 1024 * 1024
 
-export class ResendPace {
+export class ResendBackoff {
   #head: Uint8Array | undefined
-  #pause = 1
+  #backoff = 1
   /** Checks until the head is resent. */
   #left = 1
 
@@ -22,19 +22,19 @@ export class ResendPace {
     if (head !== this.#head) {
       this.reset()
       this.#head = head
-      this.#left += Math.floor(((head?.length ?? 0) + (last?.length ?? 0)) / BYTES_PER_LOOK)
+      this.#left += Math.floor(((head?.length ?? 0) + (last?.length ?? 0)) / BYTES_PER_CHECK)
       return false
     }
     if (head === undefined || --this.#left > 0) return false
-    this.#pause = Math.min(2 * this.#pause, LOOKS_MAX)
-    this.#left = this.#pause
+    this.#backoff = Math.min(2 * this.#backoff, CHECKS_MAX)
+    this.#left = this.#backoff
     return true
   }
 
   /** Restarts the backoff after everything was resent. */
   reset(): void {
     this.#head = undefined
-    this.#pause = 1
+    this.#backoff = 1
     this.#left = 1
   }
 }

@@ -19,7 +19,7 @@ import type { Mesh } from '../peers/mesh.ts'
 import type { FrameSender } from '../peers/ports.ts'
 import type { ClientEffects } from './ports.ts'
 import type { Proposer } from './proposer.ts'
-import { ResendPace } from './resend-backoff.ts'
+import { ResendBackoff } from './resend-backoff.ts'
 import { SendWindow } from './send-window.ts'
 
 export interface RouterOptions {
@@ -51,13 +51,13 @@ interface SessionFrames {
   readonly settles: Map<number, Uint8Array>
   /** Gaps up to this sequence were already handled by a resend. Every frame after a lost one reports the same gap. */
   resentFrom: number
-  readonly sequencedPace: ResendPace
-  readonly settlesPace: ResendPace
+  readonly sequencedBackoff: ResendBackoff
+  readonly settlesBackoff: ResendBackoff
 }
 
 interface PendingCommand {
   readonly frame: Uint8Array
-  readonly pace: ResendPace
+  readonly backoff: ResendBackoff
 }
 
 export class Router implements FrameSender {
@@ -81,13 +81,13 @@ export class Router implements FrameSender {
   lead(leader: string | undefined): void {
     this.#leader = leader
     if (leader === undefined) return
-    for (const { frame, pace } of this.#commands.values()) {
-      pace.reset()
+    for (const { frame, backoff } of this.#commands.values()) {
+      backoff.reset()
       this.#send(frame)
     }
     for (const session of this.#sessions.values()) {
-      session.sequencedPace.reset()
-      session.settlesPace.reset()
+      session.sequencedBackoff.reset()
+      session.settlesBackoff.reset()
       this.#resend(session)
     }
   }
@@ -100,10 +100,10 @@ export class Router implements FrameSender {
   /** Resends the first and the last frame of each session that makes no progress. Called periodically. */
   resendStalled(): void {
     if (this.#leader === undefined) return
-    for (const { frame, pace } of this.#commands.values()) if (pace.isDue(frame)) this.#send(frame)
+    for (const { frame, backoff } of this.#commands.values()) if (backoff.isDue(frame)) this.#send(frame)
     for (const session of this.#sessions.values()) {
       const { sequenced, settles } = session
-      if (session.sequencedPace.isDue(sequenced[0]?.frame, sequenced.at(-1)?.frame)) {
+      if (session.sequencedBackoff.isDue(sequenced[0]?.frame, sequenced.at(-1)?.frame)) {
         // The frames that were resent after a gap may be lost as well.
         session.resentFrom = 0
         session.sent = Math.max(1, session.sent)
@@ -111,7 +111,7 @@ export class Router implements FrameSender {
         if (session.sent > 1) this.#sendSequenced(session, session.sent - 1)
       }
       const oldest = settles.values().next().value
-      if (oldest !== undefined && session.settlesPace.isDue(oldest)) {
+      if (oldest !== undefined && session.settlesBackoff.isDue(oldest)) {
         let newest = oldest
         for (const frame of settles.values()) newest = frame
         this.#sendEnds(oldest, newest)
@@ -122,9 +122,9 @@ export class Router implements FrameSender {
   /** Starts to accept frames of this session. */
   open(session: number, epoch: number): void {
     this.close(session)
-    const paces = { sequencedPace: new ResendPace(), settlesPace: new ResendPace() }
+    const backoffs = { sequencedBackoff: new ResendBackoff(), settlesBackoff: new ResendBackoff() }
     const sequenced = { sequenced: [], sent: 0, window: new SendWindow() }
-    this.#sessions.set(session, { epoch, ...sequenced, settles: new Map(), resentFrom: 0, ...paces })
+    this.#sessions.set(session, { epoch, ...sequenced, settles: new Map(), resentFrom: 0, ...backoffs })
   }
 
   /** Drops the pending frames of a session that is no longer attached here. The machine would reject them. */
@@ -171,7 +171,7 @@ export class Router implements FrameSender {
 
   /** Takes a node command, and holds it under `key` until `done(key)`. */
   submitCommand(key: string, frame: Uint8Array): void {
-    this.#commands.set(key, { frame, pace: new ResendPace() })
+    this.#commands.set(key, { frame, backoff: new ResendBackoff() })
     this.#send(frame)
   }
 

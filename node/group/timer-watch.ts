@@ -5,10 +5,10 @@
 import type { NodeClock } from '../base/clock.ts'
 
 /** The shortest delay, milliseconds. It limits timers to 100 entries a second, regardless of clients' settings. */
-const PAUSE_MS_MIN = 10
+const DELAY_MS_MIN = 10
 
 /** The longest delay before the timer is re-armed, milliseconds. `setTimeout` treats more than 24 days as 1 ms. */
-const PAUSE_MS_MAX = 3_600_000
+const DELAY_MS_MAX = 3_600_000
 
 export class TimerWatch {
   readonly #clock: NodeClock
@@ -34,7 +34,7 @@ export class TimerWatch {
   }
 
   /** Re-arms the timer in case the clock has jumped. */
-  look(): void {
+  rearm(): void {
     if (this.#cancel !== undefined) this.#arm(this.#dueMs)
   }
 
@@ -47,11 +47,11 @@ export class TimerWatch {
   #arm(dueMs: number): void {
     this.stop()
     this.#dueMs = dueMs
-    const pauseMs = Math.max(this.#clock.isVirtual ? 0 : PAUSE_MS_MIN, dueMs - this.#now())
-    const timerMs = this.#clock.isVirtual ? pauseMs : Math.min(pauseMs, PAUSE_MS_MAX)
+    const delayMs = Math.max(this.#clock.isVirtual ? 0 : DELAY_MS_MIN, dueMs - this.#now())
+    const timerMs = this.#clock.isVirtual ? delayMs : Math.min(delayMs, DELAY_MS_MAX)
     this.#cancel = this.#clock.setTimer(timerMs, () => {
       this.stop()
-      if (pauseMs > timerMs) this.#arm(dueMs)
+      if (delayMs > timerMs) this.#arm(dueMs)
       else this.#onDue()
     })
   }

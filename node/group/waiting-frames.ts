@@ -6,7 +6,7 @@ import { logHeader, viewOf } from '../../wire/frame.ts'
 import { limits } from '../../wire/limits.ts'
 
 /** A large frame that has waited this long has priority over all others, milliseconds. */
-const PATIENCE_MS = 1_000
+const LARGE_WAIT_MS_MAX = 1_000
 
 export class WaitingFrames {
   #small: Uint8Array[] = []
@@ -50,9 +50,9 @@ export class WaitingFrames {
    * Proposes the frames, an entry at a time, until the log accepts no more. `propose` returns whether it accepted them.
    */
   drain(propose: (frames: readonly Uint8Array[], bytes: number) => boolean, nowMs: number): void {
-    const isLate = this.#large.length > 0 && nowMs - this.#largeSinceMs >= PATIENCE_MS
+    const isLate = this.#large.length > 0 && nowMs - this.#largeSinceMs >= LARGE_WAIT_MS_MAX
     if (isLate && !this.#drainLarge(propose, nowMs)) return
-    const taken = drainLine(this.#small, propose)
+    const taken = drainList(this.#small, propose)
     for (let i = 0; i < taken; i++) this.#bytes -= this.#small[i]!.length
     this.#small.splice(0, taken)
     if (!isLate) this.#drainLarge(propose, nowMs)
@@ -60,7 +60,7 @@ export class WaitingFrames {
 
   /** Returns whether the log took the first large frame. */
   #drainLarge(propose: (frames: readonly Uint8Array[], bytes: number) => boolean, nowMs: number): boolean {
-    const taken = drainLine(this.#large, propose)
+    const taken = drainList(this.#large, propose)
     if (taken === 0) return false
     for (const frame of this.#large.splice(0, taken)) {
       this.#bytes -= frame.length
@@ -75,17 +75,17 @@ export class WaitingFrames {
 }
 
 /** Returns the number of frames that the log took. */
-function drainLine(
-  line: readonly Uint8Array[],
+function drainList(
+  list: readonly Uint8Array[],
   propose: (frames: readonly Uint8Array[], bytes: number) => boolean,
 ): number {
   let from = 0
-  while (from < line.length) {
+  while (from < list.length) {
     let to = from
     let bytes = 0
-    do bytes += line[to++]!.length
-    while (to < line.length && to - from < limits.entryFramesMax && bytes + line[to]!.length <= limits.frameBytesTarget)
-    if (!propose(line.slice(from, to), bytes)) break
+    do bytes += list[to++]!.length
+    while (to < list.length && to - from < limits.entryFramesMax && bytes + list[to]!.length <= limits.frameBytesTarget)
+    if (!propose(list.slice(from, to), bytes)) break
     from = to
   }
   return from

@@ -10,7 +10,7 @@
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
 
 /** Most bytes that are buffered for a blocked reader. */
-const KEPT_BYTES_MAX = 1024 * 1024
+const BUFFER_BYTES_MAX = 1024 * 1024
 /** Retry intervals in milliseconds: for a blocked reader, and for a failing output. */
 const READER_RETRY_MS = 100
 const FAILURE_RETRY_MS = 1_000
@@ -32,7 +32,7 @@ export interface LogOutputOptions {
   readonly onFailure?: (why: string) => void
 }
 
-interface Kept {
+interface BufferedLines {
   bytes: Uint8Array
   /** How many lines are lost if these bytes are never written. */
   readonly lines: number
@@ -40,8 +40,8 @@ interface Kept {
 
 export class LogOutput {
   readonly #options: LogOutputOptions
-  #kept: Kept[] = []
-  #keptBytes = 0
+  #buffered: BufferedLines[] = []
+  #bufferedBytes = 0
   #lost = 0
   #why = ''
   /** The output ends in the middle of a line. */
@@ -61,9 +61,10 @@ export class LogOutput {
     if (this.#lost > 0) this.flush()
     const bytes = Buffer.from(line)
     if (this.#lost > 0) this.#lost += 1
-    else if (this.#keptBytes > 0 && this.#keptBytes + bytes.length > KEPT_BYTES_MAX) this.#lose(1, 'nobody read them')
+    else if (this.#bufferedBytes > 0 && this.#bufferedBytes + bytes.length > BUFFER_BYTES_MAX)
+      this.#lose(1, 'nobody read them')
     else {
-      this.#keep({ bytes, lines: 1 })
+      this.#buffer({ bytes, lines: 1 })
       this.flush()
     }
   }
@@ -84,30 +85,30 @@ export class LogOutput {
 
   /** Returns false when nothing is left to write. */
   #writeNext(): boolean {
-    if (this.#kept.length === 0) {
+    if (this.#buffered.length === 0) {
       if (this.#lost === 0) return false
       const text = this.#describeLoss(this.#lost, this.#why)
-      this.#keep({ bytes: Buffer.from(this.#isTorn ? `\n${text}` : text), lines: this.#lost })
+      this.#buffer({ bytes: Buffer.from(this.#isTorn ? `\n${text}` : text), lines: this.#lost })
       this.#lost = 0
     }
-    const next = this.#kept[0]!
+    const next = this.#buffered[0]!
     const written = this.#options.write(next.bytes)
-    this.#keptBytes -= written
+    this.#bufferedBytes -= written
     this.#isTorn = written < next.bytes.length
     if (this.#isTorn) next.bytes = next.bytes.subarray(written)
-    else this.#kept.shift()
+    else this.#buffered.shift()
     return true
   }
 
-  #keep(kept: Kept): void {
-    this.#kept.push(kept)
-    this.#keptBytes += kept.bytes.length
+  #buffer(buffered: BufferedLines): void {
+    this.#buffered.push(buffered)
+    this.#bufferedBytes += buffered.bytes.length
   }
 
   #dropAll(code: string): void {
-    const lines = this.#kept.reduce((sum, kept) => sum + kept.lines, 0)
-    this.#kept = []
-    this.#keptBytes = 0
+    const lines = this.#buffered.reduce((sum, buffered) => sum + buffered.lines, 0)
+    this.#buffered = []
+    this.#bufferedBytes = 0
     this.#lose(lines, code)
     if (!this.#isFailing) this.#options.onFailure?.(code)
     this.#isFailing = true
@@ -140,7 +141,7 @@ export function standardOutput(): LogOutput {
 }
 
 function openOutput(descriptor: 1 | 2, onFailure?: (why: string) => void): LogOutput {
-  const own = withoutWaiting(descriptor)
+  const own = nonBlocking(descriptor)
   const output = new LogOutput({
     write: (bytes) => writeSync(own, bytes),
     later: (ms, callback) => void setTimeout(callback, ms).unref(),
@@ -163,7 +164,7 @@ function writeLast(output: LogOutput): void {
  * descriptor, such as the shell, expect it to block. Sockets and pipes of another user cannot be reopened, but Node
  * makes standard output and standard error non-blocking once their streams are used. Files never block on a reader.
  */
-function withoutWaiting(descriptor: 1 | 2): number {
+function nonBlocking(descriptor: 1 | 2): number {
   try {
     if (fstatSync(descriptor).isFile()) return descriptor
     return openSync(

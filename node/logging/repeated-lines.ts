@@ -9,14 +9,14 @@ import type { Clock } from '../../raft/index.ts'
 import type { LogFields, Logger } from './logger.ts'
 
 const MINUTE_MS = 60_000
-const PAUSE_MS_MAX = 5 * MINUTE_MS
+const INTERVAL_MS_MAX = 5 * MINUTE_MS
 /** Most distinct lines that are tracked at a time. Further lines are not deduplicated. */
 const LINES_MAX = 1_000
 
 interface Line {
   readonly write: (more: LogFields) => void
   repeated: number
-  pauseMs: number
+  intervalMs: number
   cancel: () => void
 }
 
@@ -43,7 +43,7 @@ export class RepeatedLines {
   #wrap(logger: Logger, prefix: string): Logger {
     const at = (level: 'warn' | 'error') => (message: string, fields?: LogFields) => {
       const key = `${prefix} ${level} ${message} ${textOf(fields)}`
-      this.#tell(key, (more) => logger[level](message, more === none ? fields : { ...fields, ...more }))
+      this.#log(key, (more) => logger[level](message, more === none ? fields : { ...fields, ...more }))
     }
     return {
       debug: (message, fields) => logger.debug(message, fields),
@@ -54,7 +54,7 @@ export class RepeatedLines {
     }
   }
 
-  #tell(key: string, write: (more: LogFields) => void): void {
+  #log(key: string, write: (more: LogFields) => void): void {
     const known = this.#lines.get(key)
     if (known !== undefined) {
       known.repeated += 1
@@ -62,20 +62,20 @@ export class RepeatedLines {
     }
     write(none)
     if (this.#lines.size >= LINES_MAX) return
-    const line: Line = { write, repeated: 0, pauseMs: MINUTE_MS, cancel: () => {} }
+    const line: Line = { write, repeated: 0, intervalMs: MINUTE_MS, cancel: () => {} }
     this.#lines.set(key, line)
     this.#watch(key, line)
   }
 
   #watch(key: string, line: Line): void {
-    line.cancel = this.#clock.setTimer(line.pauseMs, () => {
+    line.cancel = this.#clock.setTimer(line.intervalMs, () => {
       if (line.repeated === 0) {
         this.#lines.delete(key)
         return
       }
-      line.write({ repeated: `${line.repeated} times in ${line.pauseMs / MINUTE_MS} min` })
+      line.write({ repeated: `${line.repeated} times in ${line.intervalMs / MINUTE_MS} min` })
       line.repeated = 0
-      line.pauseMs = PAUSE_MS_MAX
+      line.intervalMs = INTERVAL_MS_MAX
       this.#watch(key, line)
     })
   }

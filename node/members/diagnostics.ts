@@ -9,11 +9,11 @@ import type { NodeConfig } from '../config/config.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
 import { lostMajority, type PeerDirectory } from './lost-voters.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** A cluster may be without a leader for this long before that is logged: an election takes a moment. */
 const LEADERLESS_MS = 5_000
 
-export interface ClusterWatchOptions {
+export interface DiagnosticsOptions {
   readonly clock: Clock
   readonly config: Pick<NodeConfig, 'id' | 'cluster' | 'logger'>
   readonly group: { readonly role: Pick<RoleChange, 'leader'>; readonly membership: Membership | undefined }
@@ -28,18 +28,18 @@ export interface ClusterWatchOptions {
 }
 
 export class ClusterWatch {
-  readonly #options: ClusterWatchOptions
+  readonly #options: DiagnosticsOptions
   #leaderlessSinceMs: number | undefined
   #end: (() => void) | undefined
 
-  constructor(options: ClusterWatchOptions) {
+  constructor(options: DiagnosticsOptions) {
     this.#options = options
   }
 
   start(): void {
-    this.#end = every(this.#options.clock, LOOK_MS, () => {
-      this.#lookForLeader()
-      this.#lookAtClock()
+    this.#end = every(this.#options.clock, POLL_MS, () => {
+      this.#checkLeader()
+      this.#checkClock()
     })
   }
 
@@ -65,7 +65,7 @@ export class ClusterWatch {
     return this.#options.founded || this.#options.group.membership !== undefined
   }
 
-  #lookForLeader(): void {
+  #checkLeader(): void {
     const { clock, config, connected, directoriesOf, group, newestMembership } = this.#options
     if (group.role.leader !== undefined) {
       this.#leaderlessSinceMs = undefined
@@ -93,7 +93,7 @@ export class ClusterWatch {
     )
   }
 
-  #lookAtClock(): void {
+  #checkClock(): void {
     const warning = clockWarning(this.#options.clockAheadMs())
     if (warning !== undefined) this.#options.config.logger.warn(warning)
   }

@@ -12,7 +12,7 @@ import type { VersionRegister } from '../group/ports.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** How long the leader waits after it last saw an older release, milliseconds. */
 export const RAISE_AFTER_MS = 60 * 60_000
 
@@ -58,7 +58,7 @@ export class MachineUpgrade implements VersionRegister {
   }
 
   start(): void {
-    this.#end = every(this.#options.clock, LOOK_MS, () => this.#look())
+    this.#end = every(this.#options.clock, POLL_MS, () => this.#poll())
   }
 
   stop(): void {
@@ -96,7 +96,7 @@ export class MachineUpgrade implements VersionRegister {
     return least
   }
 
-  #look(): void {
+  #poll(): void {
     const { clock, driver, inForce, logger, raiseAfterMs = RAISE_AFTER_MS } = this.#options
     const { role, established } = driver.status()
     const target = this.#allowedByAll(this.#members())

@@ -27,20 +27,20 @@ import type {
 import { MeshError } from '../../wire/errors.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { Standing } from '../peers/duplicate-id.ts'
+import type { Listing } from '../peers/duplicate-id.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
 import type { MemberRegister } from '../peers/ports.ts'
 import type { Replacement } from '../peers/replaced-codec.ts'
 
-const LOOK_MS = 500
+const POLL_MS = 500
 
 /**
  * Consecutive polls at which an incarnation must be seen before it replaces another. Two processes with one id must not
  * cause a replacement.
  */
-const LOOKS_MIN = 3
+const POLLS_MIN = 3
 
-export interface MembershipKeeperOptions {
+export interface MemberReplacerOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** This node's id. */
@@ -83,27 +83,27 @@ function membersOf(membership: Membership | undefined): readonly Member[] {
 }
 
 export class MembershipKeeper implements MemberRegister {
-  readonly #options: MembershipKeeperOptions
+  readonly #options: MemberReplacerOptions
   /** How often in a row each unlisted incarnation was seen, by id. */
-  readonly #seen = new Map<string, { readonly incarnation: string; looks: number }>()
+  readonly #seen = new Map<string, { readonly incarnation: string; polls: number }>()
   /** By node id: the last logged boot of a replaced data directory. */
-  readonly #turnedAway = new Map<string, number>()
+  readonly #loggedBoots = new Map<string, number>()
   #unaddressed: readonly string[] = []
   #end: (() => void) | undefined
 
-  constructor(options: MembershipKeeperOptions) {
+  constructor(options: MemberReplacerOptions) {
     this.#options = options
   }
 
   start(): void {
-    this.#end = every(this.#options.clock, LOOK_MS, () => this.#look())
+    this.#end = every(this.#options.clock, POLL_MS, () => this.#poll())
   }
 
   stop(): void {
     this.#end?.()
   }
 
-  standing({ node, incarnation }: PeerIdentity): Standing {
+  listing({ node, incarnation }: PeerIdentity): Listing {
     const listed = membersOf(this.#options.applied.membership).filter(({ id }) => id === node)
     if (listed.length === 0) return 'unknown'
     return listed.some((member) => member.incarnation === incarnation) ? 'listed' : 'unlisted'
@@ -117,13 +117,13 @@ export class MembershipKeeper implements MemberRegister {
     onFatal(new MeshError('Precondition', `${what}; remove or empty this one to have it taken in anew`))
   }
 
-  #look(): void {
+  #poll(): void {
     const { driver, logger } = this.#options
     const { role, established, membership } = driver.status()
-    this.#tellUnaddressed(membership)
+    this.#logUnaddressed(membership)
     if (role !== 'leader' || !established || membership === undefined) return this.#seen.clear()
     const listed = membersOf(membership)
-    this.#tellReplaced()
+    this.#notifyReplaced()
     const change = this.#addition(listed) ?? this.#replacement(membership.voters, membership.learners)
     if (change === undefined) return
     const done = driver.changeMembership(change)
@@ -142,8 +142,8 @@ export class MembershipKeeper implements MemberRegister {
       }
       const { incarnation } = peer
       const seen = this.#seen.get(id)
-      if (seen?.incarnation !== incarnation) this.#seen.set(id, { incarnation, looks: 1 })
-      else if (++seen.looks >= LOOKS_MIN) return { type: 'addLearner', member: { id, incarnation } }
+      if (seen?.incarnation !== incarnation) this.#seen.set(id, { incarnation, polls: 1 })
+      else if (++seen.polls >= POLLS_MIN) return { type: 'addLearner', member: { id, incarnation } }
     }
     return undefined
   }
@@ -168,12 +168,12 @@ export class MembershipKeeper implements MemberRegister {
   }
 
   /** Sent at every poll, because a notice may be lost. */
-  #tellReplaced(): void {
+  #notifyReplaced(): void {
     const { applied, mesh, own } = this.#options
     for (const id of new Set(membersOf(applied.membership).map((member) => member.id))) {
       if (id === own) continue
       for (const peer of mesh.identities(id)) {
-        const notice = this.turnAway(peer)
+        const notice = this.replacementNotice(peer)
         if (notice !== undefined) mesh.sendReplaced({ id, incarnation: peer.incarnation }, notice)
       }
     }
@@ -183,7 +183,7 @@ export class MembershipKeeper implements MemberRegister {
    * The notice for a directory that another one has replaced; undefined if it was not replaced, or if this node does
    * not lead. Logs once for each boot of such a node.
    */
-  turnAway(peer: PeerIdentity): Replacement | undefined {
+  replacementNotice(peer: PeerIdentity): Replacement | undefined {
     const { applied, driver, logger } = this.#options
     const { membership, membershipIndex: index } = applied
     const { role, established, membership: inForce } = driver.status()
@@ -193,15 +193,15 @@ export class MembershipKeeper implements MemberRegister {
     const successor = successorOf(peer, membership)
     if (successor === undefined || successorOf(peer, inForce) === undefined) return undefined
     const { bootId, incarnation, node, place } = peer
-    if (this.#turnedAway.get(node) !== bootId) {
-      this.#turnedAway.set(node, bootId)
+    if (this.#loggedBoots.get(node) !== bootId) {
+      this.#loggedBoots.set(node, bootId)
       const fields = { peer: node, incarnation, place, replacedBy: successor.incarnation }
       logger.warn('a directory that was replaced comes back, and is turned away', fields)
     }
     return { index, by: successor.incarnation }
   }
 
-  #tellUnaddressed(membership: Membership | undefined): void {
+  #logUnaddressed(membership: Membership | undefined): void {
     const { configured, logger } = this.#options
     const ids = unaddressed(membership, configured)
     const news = ids.filter((id) => !this.#unaddressed.includes(id))

@@ -15,7 +15,7 @@ import type { MachineUpgrade } from './machine-upgrade.ts'
 import { successorOf } from './member-replacer.ts'
 
 /** Poll interval for the progress of a change, milliseconds. */
-const LOOK_MS = 20
+const POLL_MS = 20
 
 export type MembershipOperation =
   /** Adds a learner. With `promote` it becomes a voter as soon as it has caught up. */
@@ -103,7 +103,7 @@ export class MembershipOperations {
   async #add(id: string, promote: boolean, deadlineMs: number): Promise<void> {
     const { applied, configured, own, peer } = this.#options
     // A node has no link to itself.
-    if (id === own) throw refusal('alreadyMember', 'addLearner', id)
+    if (id === own) throw rejection('alreadyMember', 'addLearner', id)
     if (!configured.includes(id)) {
       throw new MeshError(
         'NotFound',
@@ -142,14 +142,14 @@ export class MembershipOperations {
       check()
       const done = this.#options.driver.changeMembership(change)
       if (typeof done !== 'string') return this.#committed(change, deadlineMs)
-      if (done !== 'changePending' && done !== 'notCaughtUp') throw refusal(done, change.type, id)
+      if (done !== 'changePending' && done !== 'notCaughtUp') throw rejection(done, change.type, id)
       if (this.#options.clock.now() >= deadlineMs) throw new MeshError('Timeout', this.#waited(done, id), notApplied)
       await this.#pause()
     }
   }
 
-  #waited(refusal: ChangeRefusal, id: string): string {
-    if (refusal === 'changePending') return 'another change of members is still under way'
+  #waited(rejection: ChangeRefusal, id: string): string {
+    if (rejection === 'changePending') return 'another change of members is still under way'
     const peer = this.#options.driver.status().peers.find((each) => each.id === id && each.role === 'learner')
     return `'${id}' has not caught up with the log yet: it lacks ${peer?.lagEntries ?? 'all'} entries`
   }
@@ -199,7 +199,7 @@ export class MembershipOperations {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => void this.#options.clock.setTimer(LOOK_MS, resolve))
+    return new Promise((resolve) => void this.#options.clock.setTimer(POLL_MS, resolve))
   }
 }
 
@@ -222,7 +222,7 @@ function isDone(change: MembershipChange, applied: Membership | undefined): bool
 
 const notApplied = { outcome: 'not-applied' } as const
 
-function refusal(why: ChangeRefusal, change: MembershipChange['type'], id: string): MeshError {
+function rejection(why: ChangeRefusal, change: MembershipChange['type'], id: string): MeshError {
   switch (why) {
     case 'unknownMember':
       return new MeshError('NotFound', `'${id}' is not a member`)

@@ -22,7 +22,7 @@ const RESERVE_SHARE = 1 / 4
 const OTHERS_UNKNOWN = 48
 /** How long a count is valid, milliseconds. Sockets are counted one by one in between. */
 const COUNT_MS = 1_000
-const TELL_MS = 60_000
+const LOG_INTERVAL_MS = 60_000
 
 /** The most descriptors that this process may have open; undefined when no limit is known. */
 export function descriptorLimit(): number | undefined {
@@ -67,7 +67,7 @@ export async function openDescriptors(): Promise<number | undefined> {
   }
 }
 
-export interface DescriptorsOptions {
+export interface FileDescriptorsOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly connectionsMax: number
@@ -82,25 +82,25 @@ export interface DescriptorsOptions {
 }
 
 export class Descriptors {
-  readonly #options: DescriptorsOptions
+  readonly #options: FileDescriptorsOptions
   readonly #reserve: number
   /** Open descriptors that do not belong to accepted sockets. */
   #others = OTHERS_UNKNOWN
   #countedMs = Number.NEGATIVE_INFINITY
   #isCounting = false
-  readonly #tellFull: () => void
+  readonly #logFull: () => void
 
-  constructor(options: DescriptorsOptions) {
+  constructor(options: FileDescriptorsOptions) {
     this.#options = options
     const { clock, limit, logger, sockets } = options
-    this.#tellFull = atMostEvery(clock, TELL_MS, () =>
+    this.#logFull = atMostEvery(clock, LOG_INTERVAL_MS, () =>
       logger.warn('clients are sent elsewhere: the limit of open files is near', { limit, sockets: sockets() }),
     )
     this.#reserve = Math.min(RESERVE, Math.floor((options.limit ?? Number.POSITIVE_INFINITY) * RESERVE_SHARE))
   }
 
   /** How many sockets may be open before clients are rejected. */
-  get #room(): number {
+  get #capacity(): number {
     const { limit } = this.#options
     return limit === undefined ? Number.POSITIVE_INFINITY : Math.max(0, limit - this.#others - this.#reserve)
   }
@@ -109,12 +109,12 @@ export class Descriptors {
   async start(): Promise<void> {
     await this.#count()
     const { connectionsMax, limit, logger } = this.#options
-    if (this.#room >= connectionsMax) return
+    if (this.#capacity >= connectionsMax) return
     const advice = 'raise the limit (ulimit -n, LimitNOFILE of systemd) or lower connectionsMax'
     logger.warn(`the limit of open files allows fewer clients than connectionsMax: ${advice}`, {
       limit,
       connectionsMax,
-      clientsMax: this.#room,
+      clientsMax: this.#capacity,
     })
   }
 
@@ -123,8 +123,8 @@ export class Descriptors {
     const { clock, limit, sockets } = this.#options
     if (limit === undefined) return true
     if (clock.now() - this.#countedMs >= COUNT_MS) void this.#count()
-    if (sockets() <= this.#room) return true
-    this.#tellFull()
+    if (sockets() <= this.#capacity) return true
+    this.#logFull()
     return false
   }
 
@@ -138,6 +138,6 @@ export class Descriptors {
     if (open !== undefined) this.#others = Math.max(0, open - sockets())
     // Half of the reserve is for peers, probes and clients that are being sent to other nodes. The other half is for
     // files.
-    onCounted(this.#room + Math.ceil(this.#reserve / 2))
+    onCounted(this.#capacity + Math.ceil(this.#reserve / 2))
   }
 }

@@ -8,12 +8,12 @@ import { Dialing } from './handshake.ts'
 import { Link } from './link.ts'
 import type { MeshOptions, PeerSocket } from './mesh-options.ts'
 
-const PAUSE_MS_MIN = 20
-const PAUSE_MS_MAX = 1000
+const BACKOFF_MS_MIN = 20
+const BACKOFF_MS_MAX = 1000
 /** A link that lived this long is redialed without backoff. Milliseconds. */
 const LINK_MS_MIN = 1000
 /** Only a failure that lasts this long is logged, because members start one after the other. Milliseconds. */
-const PATIENCE_MS = 3_000
+const LOG_AFTER_MS = 3_000
 
 export interface DialerHandlers {
   onLink(link: Link): void
@@ -25,7 +25,7 @@ export class Dialer {
   readonly #peer: string
   readonly #url: string
   readonly #handlers: DialerHandlers
-  #pauseMs = PAUSE_MS_MIN
+  #backoffMs = BACKOFF_MS_MIN
   /** When the latest link was made, monotonic milliseconds. */
   #linkedAtMs = 0
   /** Set during a backoff. */
@@ -53,12 +53,12 @@ export class Dialer {
   /** Called when the link that this dialer made is closed. Dials again, at once if the link had lived for a while. */
   redial(): void {
     if (this.#options.clock.now() - this.#linkedAtMs < LINK_MS_MIN) return this.#retry()
-    this.#pauseMs = PAUSE_MS_MIN
+    this.#backoffMs = BACKOFF_MS_MIN
     this.#dial()
   }
 
   /** Ends the backoff early, because the peer is probably reachable now. */
-  hasten(): void {
+  dialNow(): void {
     if (this.#cancelTimer === undefined) return
     this.#cancelTimer()
     this.#dial()
@@ -70,28 +70,28 @@ export class Dialer {
     const { dial, handshakeTimeoutMs } = this.#options
     let linked = false
     dial(this.#url, handshakeTimeoutMs, {
-      onOpen: (socket) => this.#greet(socket, () => (linked = true)),
+      onOpen: (socket) => this.#handshake(socket, () => (linked = true)),
       onRefused: () => {
         if (!this.#stopped) this.#handlers.onRefused()
       },
       onClose: (why) => {
         if (linked) return
-        this.#tellFailure(why)
+        this.#logFailure(why)
         this.#retry()
       },
     })
   }
 
-  #tellFailure(why = ''): void {
+  #logFailure(why = ''): void {
     if (this.#stopped) return
     const { clock, logger } = this.#options
     this.#failingSinceMs ??= clock.now()
-    if (clock.now() - this.#failingSinceMs < PATIENCE_MS) return
+    if (clock.now() - this.#failingSinceMs < LOG_AFTER_MS) return
     const reason = why.replace(/^Error: /, '') || 'it closed the connection without giving a reason'
     logger.warn('cannot reach a member', { peer: this.#peer, url: this.#url, why: reason })
   }
 
-  #greet(socket: PeerSocket, onLinked: () => void): void {
+  #handshake(socket: PeerSocket, onLinked: () => void): void {
     const { clock, handshakeTimeoutMs, logger, pingIntervalMs } = this.#options
     const handshake = new Dialing(this.#options, this.#peer)
     const cancelTimer = clock.setTimer(handshakeTimeoutMs, () => socket.terminate())
@@ -122,8 +122,8 @@ export class Dialer {
   #retry(): void {
     if (this.#stopped) return
     const { clock, random } = this.#options
-    const pauseMs = this.#pauseMs * (0.5 + random() / 2)
-    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX)
-    this.#cancelTimer = clock.setTimer(pauseMs, () => this.#dial())
+    const backoffMs = this.#backoffMs * (0.5 + random() / 2)
+    this.#backoffMs = Math.min(2 * this.#backoffMs, BACKOFF_MS_MAX)
+    this.#cancelTimer = clock.setTimer(backoffMs, () => this.#dial())
   }
 }

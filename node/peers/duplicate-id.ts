@@ -15,11 +15,11 @@ import type { PeerIdentity } from './handshake.ts'
  * How this node's log lists a data directory. `listed`: the membership has this directory. `unlisted`: it has another
  * one under this id. `unknown`: this node does not know the members yet, or no member has this id.
  */
-export type Standing = 'listed' | 'unlisted' | 'unknown'
+export type Listing = 'listed' | 'unlisted' | 'unknown'
 
-export interface Claim {
+export interface Candidate {
   readonly identity: PeerIdentity
-  readonly standing: Standing
+  readonly listing: Listing
   /** The process is reachable at the member's configured address. Otherwise it has only dialed this node. */
   readonly isAtAddress: boolean
 }
@@ -32,9 +32,9 @@ export function isSameProcess(one: PeerIdentity, other: PeerIdentity): boolean {
 /**
  * Whether the new process replaces the running one at once. If not, it does so only if the running one is unresponsive.
  */
-export function goesBefore(newcomer: Claim, running: Claim): boolean {
-  const ranks = [newcomer, running].map(({ standing }) => (standing === 'listed' ? 1 : 0))
-  if (ranks[0] !== ranks[1]) return ranks[0]! > ranks[1]!
+export function hasPrecedence(newcomer: Candidate, running: Candidate): boolean {
+  const priorities = [newcomer, running].map(({ listing }) => (listing === 'listed' ? 1 : 0))
+  if (priorities[0] !== priorities[1]) return priorities[0]! > priorities[1]!
   return newcomer.isAtAddress && !running.isAtAddress
 }
 
@@ -43,6 +43,6 @@ export function goesBefore(newcomer: Claim, running: Claim): boolean {
  * directory passes this check; a process on another host with a copied `--id` does not. A directory that was once a
  * member is exempt, so that it can be notified of its replacement.
  */
-export function hasToAnswerFirst({ identity, standing, isAtAddress }: Claim): boolean {
-  return standing === 'unlisted' && !identity.joined && !isAtAddress
+export function needsAddressCheck({ identity, listing, isAtAddress }: Candidate): boolean {
+  return listing === 'unlisted' && !identity.joined && !isAtAddress
 }

@@ -7,7 +7,7 @@
  */
 
 export const PEER_VERSION = 3
-const PARCEL_HEADER_BYTES = 12
+const ENVELOPE_HEADER_BYTES = 12
 
 /** Never renumber: nodes of different versions talk to each other during a rolling upgrade. */
 export const ParcelKind = {
@@ -26,15 +26,15 @@ export const ParcelKind = {
   fetchResponse: 13,
   /** A log frame of a client or a node, on its way to the leader. */
   forward: 16,
-  volatileRequests: 17,
-  volatileReplies: 18,
+  requests: 17,
+  replies: 18,
   /** Notes: the handover of a pending request, the shutdown of a node, the state of a disk. */
-  volatileNotes: 19,
+  notes: 19,
   /** The leader notifies a node that another data directory has replaced its own. */
   replaced: 20,
 } as const
 
-export interface Parcel {
+export interface Envelope {
   readonly kind: number
   readonly flags: number
   readonly group: number
@@ -42,11 +42,11 @@ export interface Parcel {
   readonly payload: Uint8Array
 }
 
-type ParcelHead = Omit<Parcel, 'payload'>
+type EnvelopeHead = Omit<Envelope, 'payload'>
 
 /** Collects envelopes. The parts of a payload are copied once, by `take`. */
-export class ParcelWriter {
-  #parcels: { readonly head: ParcelHead; readonly payload: readonly Uint8Array[] }[] = []
+export class EnvelopeWriter {
+  #envelopes: { readonly head: EnvelopeHead; readonly payload: readonly Uint8Array[] }[] = []
   #bytes = 1
 
   get bytes(): number {
@@ -54,12 +54,12 @@ export class ParcelWriter {
   }
 
   get empty(): boolean {
-    return this.#parcels.length === 0
+    return this.#envelopes.length === 0
   }
 
-  add(head: ParcelHead, ...payload: readonly Uint8Array[]): void {
-    this.#parcels.push({ head, payload })
-    this.#bytes += PARCEL_HEADER_BYTES
+  add(head: EnvelopeHead, ...payload: readonly Uint8Array[]): void {
+    this.#envelopes.push({ head, payload })
+    this.#bytes += ENVELOPE_HEADER_BYTES
     for (const part of payload) this.#bytes += part.length
   }
 
@@ -69,18 +69,18 @@ export class ParcelWriter {
     const message = Buffer.allocUnsafe(this.#bytes)
     message[0] = PEER_VERSION
     let at = 1
-    for (const { head, payload } of this.#parcels) {
+    for (const { head, payload } of this.#envelopes) {
       const start = at
-      at += PARCEL_HEADER_BYTES
+      at += ENVELOPE_HEADER_BYTES
       for (const part of payload) {
         message.set(part, at)
         at += part.length
       }
       writeWord(message, start, head.kind | (head.flags << 8) | (head.group << 16))
       writeWord(message, start + 4, head.groupIncarnation)
-      writeWord(message, start + 8, at - start - PARCEL_HEADER_BYTES)
+      writeWord(message, start + 8, at - start - ENVELOPE_HEADER_BYTES)
     }
-    this.#parcels = []
+    this.#envelopes = []
     this.#bytes = 1
     return message
   }
@@ -90,12 +90,12 @@ export class ParcelWriter {
  * Reads the envelopes of a message in order. Their payloads are views of the message. Throws RangeError when the
  * message is truncated.
  */
-export function readParcels(message: Uint8Array, visit: (parcel: Parcel) => void): void {
+export function readEnvelopes(message: Uint8Array, visit: (envelope: Envelope) => void): void {
   const { length } = message
   if (message[0] !== PEER_VERSION) throw new RangeError('not a peer message')
   let at = 1
   while (at < length) {
-    const start = at + PARCEL_HEADER_BYTES
+    const start = at + ENVELOPE_HEADER_BYTES
     if (start > length) throw new RangeError('a parcel cut short')
     const end = start + readWord(message, at + 8)
     if (end > length) throw new RangeError('a parcel cut short')

@@ -19,7 +19,7 @@ export const FETCH_INDEXES_MAX = 1024
 /** The most bytes of bodies in one answer. A larger entry goes alone (trap 45). */
 export const FETCH_BYTES_MAX = 256 * 1024
 
-export type FetchQuestion =
+export type FetchQuery =
   /** Chunk `n` of the checkpoint whose mark has this index. */
   | { readonly what: 'chunk'; readonly mark: LogIndex; readonly n: number }
   /** These committed entries, in ascending order. */
@@ -33,12 +33,12 @@ export type FetchAnswer =
   /**
    * Covers the first `covered` of the requested indexes. The peer does not hold those that are missing from `entries`.
    */
-  | { readonly what: 'entries'; readonly dealt: number; readonly entries: readonly Entry[] }
+  | { readonly what: 'entries'; readonly covered: number; readonly entries: readonly Entry[] }
 
 export interface FetchRequest {
   /** Chosen by the requester. The answer has the same id. */
   readonly id: number
-  readonly question: FetchQuestion
+  readonly query: FetchQuery
 }
 
 export interface FetchResponse {
@@ -49,10 +49,8 @@ export interface FetchResponse {
 /** Numbers in an answer's header for each entry. */
 const ENTRY_FIELDS = 4
 
-export function encodeFetchRequest({ id, question }: FetchRequest): Uint8Array {
-  return encode(
-    question.what === 'chunk' ? [id, 'chunk', question.mark, question.n] : [id, 'entries', question.indexes],
-  )
+export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {
+  return encode(query.what === 'chunk' ? [id, 'chunk', query.mark, query.n] : [id, 'entries', query.indexes])
 }
 
 /** Throws RangeError or a MessagePack error. */
@@ -60,12 +58,12 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
   const [id, what, ...rest] = list(decode(payload))
   switch (what) {
     case 'chunk':
-      return { id: count(id), question: { what, mark: count(rest[0]), n: count(rest[1]) } }
+      return { id: count(id), query: { what, mark: count(rest[0]), n: count(rest[1]) } }
     case 'entries': {
       const indexes = list(rest[0]).map(count)
       if (indexes.length > FETCH_INDEXES_MAX) throw new RangeError('more entries asked for than allowed')
       if (indexes.some((index, i) => i > 0 && index <= indexes[i - 1]!)) throw new RangeError('indexes out of order')
-      return { id: count(id), question: { what, indexes } }
+      return { id: count(id), query: { what, indexes } }
     }
     default:
       throw new RangeError('a question of an unknown kind')
@@ -76,18 +74,18 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
 export function encodeFetchResponse({ id, answer }: FetchResponse): Uint8Array[] {
   switch (answer.what) {
     case 'chunk':
-      return behindHeader([id, 'chunk', answer.chunks], [answer.bytes])
+      return withHeader([id, 'chunk', answer.chunks], [answer.bytes])
     case 'gone':
-      return behindHeader([id, 'gone'], [])
+      return withHeader([id, 'gone'], [])
     case 'entries': {
       const rows = answer.entries.flatMap(({ index, term, type, data }) => [index, term, type, data.length])
       const bodies = answer.entries.map(({ data }) => data)
-      return behindHeader([id, 'entries', answer.dealt, ...rows], bodies)
+      return withHeader([id, 'entries', answer.covered, ...rows], bodies)
     }
   }
 }
 
-function behindHeader(header: readonly unknown[], bodies: readonly Uint8Array[]): Uint8Array[] {
+function withHeader(header: readonly unknown[], bodies: readonly Uint8Array[]): Uint8Array[] {
   const encoded = encode(header)
   const length = new Uint8Array(4)
   viewOf(length).setUint32(0, encoded.length, true)
@@ -107,8 +105,8 @@ export function decodeFetchResponse(payload: Uint8Array): FetchResponse {
     case 'gone':
       return { id: count(id), answer: { what } }
     case 'entries': {
-      const [dealt, ...rows] = rest.map(count)
-      return { id: count(id), answer: { what, dealt: count(dealt), entries: readEntries(rows, bytes) } }
+      const [covered, ...rows] = rest.map(count)
+      return { id: count(id), answer: { what, covered: count(covered), entries: readEntries(rows, bytes) } }
     }
     default:
       throw new RangeError('an answer of an unknown kind')

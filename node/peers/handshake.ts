@@ -100,27 +100,27 @@ export class Acceptance {
   accept(answer: Uint8Array): { peer: PeerIdentity; reply: Uint8Array } {
     const { cluster, secret } = this.#options
     const self = { ...this.#options.self }
-    const said = fields(answer)
-    const who = nameOf(said.node)
-    if (said.version !== PEER_VERSION) {
-      throw new Error(`${who} speaks peer version ${String(said.version)}, and not ${PEER_VERSION}`)
+    const received = fields(answer)
+    const who = nameOf(received.node)
+    if (received.version !== PEER_VERSION) {
+      throw new Error(`${who} speaks peer version ${String(received.version)}, and not ${PEER_VERSION}`)
     }
-    if (said.cluster !== cluster) {
-      throw new Error(`${who} belongs to cluster '${String(said.cluster)}', and '${self.node}' to '${cluster}'`)
+    if (received.cluster !== cluster) {
+      throw new Error(`${who} belongs to cluster '${String(received.cluster)}', and '${self.node}' to '${cluster}'`)
     }
-    if (said.to !== self.node)
-      throw new Error(`${who} was looking for node '${String(said.to)}', this is '${self.node}'`)
-    const peer = identity(said)
-    const nonces = [this.#nonce, String(said.nonce)]
+    if (received.to !== self.node)
+      throw new Error(`${who} was looking for node '${String(received.to)}', this is '${self.node}'`)
+    const peer = identity(received)
+    const nonces = [this.#nonce, String(received.nonce)]
     const known = new Set([trimmed(secret), secret])
     const common = [...known].find((each) =>
-      isProof(said.proof, proof(each, 'dialer', cluster, nonces, peer, self.node)),
+      isProof(received.proof, proof(each, 'dialer', cluster, nonces, peer, self.node)),
     )
     if (common === undefined) throw new Error(`${who} does not know the cluster secret`)
     checkCluster(self, peer)
     checkMachine(self, peer)
     const own = proof(common, 'acceptor', cluster, nonces, self, peer.node)
-    return { peer, reply: encode({ ...spoken(this.#options, self, peer.node), proof: own }) }
+    return { peer, reply: encode({ ...toWire(this.#options, self, peer.node), proof: own }) }
   }
 }
 
@@ -141,22 +141,23 @@ export class Dialing {
   answer(challenge: Uint8Array): Uint8Array {
     const { cluster, secret } = this.#options
     const self = { ...this.#options.self }
-    const asked = fields(challenge)
-    this.#secret = asked.trims === true ? trimmed(secret) : secret
-    if (asked.version !== PEER_VERSION) throw new Error(`peer version ${String(asked.version)} is not ${PEER_VERSION}`)
-    this.#nonces = [String(asked.nonce), this.#nonce]
+    const challenged = fields(challenge)
+    this.#secret = challenged.trims === true ? trimmed(secret) : secret
+    if (challenged.version !== PEER_VERSION)
+      throw new Error(`peer version ${String(challenged.version)} is not ${PEER_VERSION}`)
+    this.#nonces = [String(challenged.nonce), this.#nonce]
     const own = proof(this.#secret, 'dialer', cluster, this.#nonces, self, this.#to)
-    const said = spoken(this.#options, self, this.#to)
-    return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...said, proof: own })
+    const sent = toWire(this.#options, self, this.#to)
+    return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...sent, proof: own })
   }
 
   /** Returns the acceptor's identity. Throws an Error that says what is wrong. */
   complete(reply: Uint8Array): PeerIdentity {
     const { cluster, self } = this.#options
-    const said = fields(reply)
-    const peer = identity(said)
+    const received = fields(reply)
+    const peer = identity(received)
     if (peer.node !== this.#to) throw new Error(`dialed '${this.#to}' but '${peer.node}' answered`)
-    if (!isProof(said.proof, proof(this.#secret, 'acceptor', cluster, this.#nonces, peer, self.node))) {
+    if (!isProof(received.proof, proof(this.#secret, 'acceptor', cluster, this.#nonces, peer, self.node))) {
       throw new Error(`${nameOf(peer.node)} does not know the cluster secret`)
     }
     checkCluster(self, peer)
@@ -170,20 +171,20 @@ function proof(
   side: 'dialer' | 'acceptor',
   cluster: string,
   nonces: readonly string[],
-  speaker: PeerIdentity,
-  listener: string,
+  sender: PeerIdentity,
+  receiver: string,
 ): string {
-  const { node, incarnation, bootId, clusterId = null, joined } = speaker
-  const said = [side, cluster, ...nonces, node, incarnation, bootId, clusterId, joined, listener]
-  return createHmac('sha256', secret).update(JSON.stringify(said)).digest('hex')
+  const { node, incarnation, bootId, clusterId = null, joined } = sender
+  const signed = [side, cluster, ...nonces, node, incarnation, bootId, clusterId, joined, receiver]
+  return createHmac('sha256', secret).update(JSON.stringify(signed)).digest('hex')
 }
 
 /**
  * The identity in its wire form: MessagePack has a nil, but no undefined. Earlier versions ignore the fields that are
  * not part of the proof.
  */
-function spoken({ knownBootOf }: HandshakeOptions, self: PeerIdentity, listener: string): object {
-  const knownBoot = knownBootOf?.(listener)
+function toWire({ knownBootOf }: HandshakeOptions, self: PeerIdentity, receiver: string): object {
+  const knownBoot = knownBootOf?.(receiver)
   return { ...self, clusterId: self.clusterId ?? null, ...(knownBoot !== undefined && { knownBoot }) }
 }
 
@@ -208,8 +209,8 @@ function checkMachine(own: PeerIdentity, peer: PeerIdentity): void {
   }
 }
 
-function isProof(said: unknown, expected: string): boolean {
-  const given = Buffer.from(typeof said === 'string' ? said : '')
+function isProof(received: unknown, expected: string): boolean {
+  const given = Buffer.from(typeof received === 'string' ? received : '')
   const wanted = Buffer.from(expected)
   return given.length === wanted.length && timingSafeEqual(given, wanted)
 }
@@ -227,8 +228,8 @@ function nameOf(node: unknown): string {
   return typeof node === 'string' && /^[\w-]{1,63}$/.test(node) ? `node '${node}'` : 'a node without a name'
 }
 
-function identity(said: Record<string, unknown>): PeerIdentity {
-  const { node, incarnation, bootId, clusterId, joined, place, machine, knownBoot } = said
+function identity(received: Record<string, unknown>): PeerIdentity {
+  const { node, incarnation, bootId, clusterId, joined, place, machine, knownBoot } = received
   if (
     typeof node !== 'string' ||
     typeof incarnation !== 'string' ||
@@ -250,8 +251,8 @@ function identity(said: Record<string, unknown>): PeerIdentity {
   }
 }
 
-function readMachine(said: unknown): PeerIdentity['machine'] {
-  const { known, allowed, inForce } = (said ?? {}) as MachineVersions
+function readMachine(received: unknown): PeerIdentity['machine'] {
+  const { known, allowed, inForce } = (received ?? {}) as MachineVersions
   return [known, allowed, inForce].every(Number.isSafeInteger) ? { known, allowed, inForce } : undefined
 }
 

@@ -3,7 +3,7 @@
  */
 import { atTurnEnd } from '../../client/ws/flush-queue.ts'
 import { limits } from '../../wire/limits.ts'
-import { ParcelWriter } from './envelope.ts'
+import { EnvelopeWriter } from './envelope.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { PeerSocket } from './mesh-options.ts'
 
@@ -21,7 +21,7 @@ const REFUSED = 1008
 export class Link {
   readonly peer: PeerIdentity
   readonly #socket: PeerSocket
-  readonly #writer = new ParcelWriter()
+  readonly #writer = new EnvelopeWriter()
   #scheduled = false
 
   constructor(peer: PeerIdentity, socket: PeerSocket) {
@@ -41,7 +41,7 @@ export class Link {
     return this.#socket.clockOffsetMs
   }
 
-  write(add: (writer: ParcelWriter) => void): void {
+  write(add: (writer: EnvelopeWriter) => void): void {
     add(this.#writer)
     if (this.#writer.bytes >= MESSAGE_BYTES_TARGET) this.#flush()
     else if (!this.#scheduled) {
@@ -71,7 +71,7 @@ export class Link {
   }
 
   /** Whether the process at the other end responds within `timeoutMs`. */
-  answers(timeoutMs: number, done: (isAlive: boolean) => void): void {
+  ping(timeoutMs: number, done: (isAlive: boolean) => void): void {
     this.#socket.answers(timeoutMs, done)
   }
 

@@ -12,8 +12,8 @@
  */
 import type { Member, Message, Transport } from '../../raft/index.ts'
 import { Dialer } from './dialer.ts'
-import { type Claim, goesBefore, hasToAnswerFirst, isSameProcess } from './duplicate-id.ts'
-import { ParcelKind, readParcels } from './envelope.ts'
+import { type Candidate, hasPrecedence, isSameProcess, needsAddressCheck } from './duplicate-id.ts'
+import { ParcelKind, readEnvelopes } from './envelope.ts'
 import {
   decodeFetchRequest,
   decodeFetchResponse,
@@ -36,12 +36,12 @@ import {
   encodeNotes,
   encodeReplies,
   encodeRequests,
-  type VolatileNote,
-  type VolatileReply,
-  type VolatileRequest,
+  type PeerNote,
+  type PeerReply,
+  type PeerRequest,
 } from './request-codec.ts'
 
-type Way = 'dialed' | 'accepted'
+type Direction = 'dialed' | 'accepted'
 
 interface Peer {
   readonly id: string
@@ -81,10 +81,10 @@ const FETCH_BUFFER_BYTES_MAX = 2 * 1024 * 1024
 /**
  * How often an unverified process may dial in before it is rejected. With its backoff this takes a third of a second.
  */
-const CALLS_MAX = 6
+const DIAL_INS_MAX = 6
 
 /** A process that does not respond for this long is displaced by a new one with the same id. Milliseconds. */
-const ANSWER_MS = 500
+const PING_TIMEOUT_MS = 500
 
 export class Mesh implements Transport {
   readonly #options: MeshOptions
@@ -97,10 +97,10 @@ export class Mesh implements Transport {
   constructor(given: MeshOptions) {
     const options = { ...given, knownBootOf: (node: string) => this.#node.doubting.knownBootOf(node) }
     this.#options = options
-    this.#listener = new Listener(options, (link) => this.#meet(link, 'accepted'))
+    this.#listener = new Listener(options, (link) => this.#onLink(link, 'accepted'))
     for (const [id, url] of options.peers) {
       const dialer = new Dialer(options, id, url, {
-        onLink: (link) => this.#meet(link, 'dialed'),
+        onLink: (link) => this.#onLink(link, 'dialed'),
         onRefused: () => this.#refused(id),
       })
       const links = { dialed: undefined, accepted: undefined }
@@ -194,16 +194,16 @@ export class Mesh implements Transport {
   }
 
   /** Returns false when no link to the node is available. The same holds for replies and notes. */
-  sendRequests(to: string, requests: readonly VolatileRequest[]): boolean {
-    return this.#sendBulk(to, ParcelKind.volatileRequests, encodeRequests(requests))
+  sendRequests(to: string, requests: readonly PeerRequest[]): boolean {
+    return this.#sendBulk(to, ParcelKind.requests, encodeRequests(requests))
   }
 
-  sendReplies(to: string, replies: readonly VolatileReply[]): boolean {
-    return this.#sendBulk(to, ParcelKind.volatileReplies, encodeReplies(replies))
+  sendReplies(to: string, replies: readonly PeerReply[]): boolean {
+    return this.#sendBulk(to, ParcelKind.replies, encodeReplies(replies))
   }
 
-  sendNotes(to: string, notes: readonly VolatileNote[]): boolean {
-    return this.#sendBulk(to, ParcelKind.volatileNotes, encodeNotes(notes))
+  sendNotes(to: string, notes: readonly PeerNote[]): boolean {
+    return this.#sendBulk(to, ParcelKind.notes, encodeNotes(notes))
   }
 
   /** Returns false when there is no link to the node, or its send buffer is full. The same holds for responses. */
@@ -244,7 +244,7 @@ export class Mesh implements Transport {
   }
 
   /** Handles a new link. It is used once no other process with the same id has precedence. */
-  #meet(link: Link, way: Way): void {
+  #onLink(link: Link, direction: Direction): void {
     if (this.#isStopped) return link.close()
     const peer = this.#peers.get(link.peer.node)
     if (peer === undefined) {
@@ -252,103 +252,104 @@ export class Mesh implements Transport {
       link.close()
       return
     }
-    const rival = this.#links(peer.id).find((other) => !isSameProcess(other.peer, link.peer))
-    const newcomer = this.#claim(peer, link, way)
-    if (rival !== undefined) {
-      const running = this.#claim(peer, rival, rival === peer.dialed ? 'dialed' : 'accepted')
-      if (!goesBefore(newcomer, running)) return this.#ask(peer, link, way, rival)
-      this.#dismiss(peer, rival, link)
-      return this.#meet(link, way)
+    const existing = this.#links(peer.id).find((other) => !isSameProcess(other.peer, link.peer))
+    const newcomer = this.#candidate(peer, link, direction)
+    if (existing !== undefined) {
+      const running = this.#candidate(peer, existing, existing === peer.dialed ? 'dialed' : 'accepted')
+      if (!hasPrecedence(newcomer, running)) return this.#probeExisting(peer, link, direction, existing)
+      this.#displace(peer, existing, link)
+      return this.#onLink(link, direction)
     }
-    if (hasToAnswerFirst(newcomer)) {
-      peer.dialer.hasten()
+    if (needsAddressCheck(newcomer)) {
+      peer.dialer.dialNow()
       if (peer.caller === undefined || !isSameProcess(peer.caller, link.peer)) peer.calls = 0
       peer.caller = link.peer
       // An emptied member dials in before it can be dialed. Only a process that keeps dialing in runs at another
       // address.
-      if (++peer.calls < CALLS_MAX) return link.close()
-      this.#refuse(peer, link, way, `'${peer.id}' is another directory, and yours does not answer at ${peer.url}`)
-    } else this.#adopt(peer, link, way)
+      if (++peer.calls < DIAL_INS_MAX) return link.close()
+      this.#refuse(peer, link, direction, `'${peer.id}' is another directory, and yours does not answer at ${peer.url}`)
+    } else this.#adopt(peer, link, direction)
   }
 
-  #claim(peer: Peer, { peer: identity }: Link, way: Way): Claim {
-    const isAtAddress = way === 'dialed' || (peer.dialed !== undefined && isSameProcess(peer.dialed.peer, identity))
-    return { identity, standing: this.#node.keeper.standing(identity), isAtAddress }
+  #candidate(peer: Peer, { peer: identity }: Link, direction: Direction): Candidate {
+    const isAtAddress =
+      direction === 'dialed' || (peer.dialed !== undefined && isSameProcess(peer.dialed.peer, identity))
+    return { identity, listing: this.#node.keeper.listing(identity), isAtAddress }
   }
 
   /**
    * Pauses the new link and pings the existing one. A responsive process stays; otherwise its link is stale and is
    * replaced.
    */
-  #ask(peer: Peer, link: Link, way: Way, rival: Link): void {
+  #probeExisting(peer: Peer, link: Link, direction: Direction, existing: Link): void {
     link.pause()
-    rival.answers(ANSWER_MS, (isAlive) => {
+    existing.ping(PING_TIMEOUT_MS, (isAlive) => {
       link.resume()
       if (!link.open) {
-        if (way === 'dialed') peer.dialer.redial()
-      } else if (isAlive && this.#links(peer.id).includes(rival)) {
-        const { incarnation, place = 'another place' } = rival.peer
-        this.#refuse(peer, link, way, `'${peer.id}' runs already: directory ${incarnation}, ${place}`)
+        if (direction === 'dialed') peer.dialer.redial()
+      } else if (isAlive && this.#links(peer.id).includes(existing)) {
+        const { incarnation, place = 'another place' } = existing.peer
+        this.#refuse(peer, link, direction, `'${peer.id}' runs already: directory ${incarnation}, ${place}`)
       } else {
-        this.#dismiss(peer, rival, link)
-        this.#meet(link, way)
+        this.#displace(peer, existing, link)
+        this.#onLink(link, direction)
       }
     })
   }
 
   /** Rejects the link of a displaced process, and names its successor in the reason. */
-  #dismiss(peer: Peer, link: Link, successor: Link): void {
-    for (const way of ['dialed', 'accepted'] as const) {
-      if (peer[way] !== link) continue
-      peer[way] = undefined
+  #displace(peer: Peer, link: Link, successor: Link): void {
+    for (const direction of ['dialed', 'accepted'] as const) {
+      if (peer[direction] !== link) continue
+      peer[direction] = undefined
       const { incarnation, place = 'another place' } = successor.peer
-      this.#refuse(peer, link, way, `'${peer.id}' is directory ${incarnation} now, ${place}`)
+      this.#refuse(peer, link, direction, `'${peer.id}' is directory ${incarnation} now, ${place}`)
     }
   }
 
   /** Rejects a link. Both sides log the reason, since an operator may read either log. */
-  #refuse(peer: Peer, link: Link, way: Way, why: string): void {
+  #refuse(peer: Peer, link: Link, direction: Direction, why: string): void {
     const { node, incarnation, place } = link.peer
     if (peer.refused === undefined || !isSameProcess(peer.refused, link.peer)) {
       peer.refused = link.peer
       const fields = { peer: node, directory: incarnation, place, why }
       this.#options.logger.warn('refused a second process with the name of a member', fields)
     }
-    const notice = this.#node.keeper.turnAway(link.peer)
+    const notice = this.#node.keeper.replacementNotice(link.peer)
     if (notice !== undefined) this.#writeReplaced(link, notice)
-    if (way === 'dialed') link.onClose(() => peer.dialer.redial())
+    if (direction === 'dialed') link.onClose(() => peer.dialer.redial())
     link.refuse(why)
   }
 
-  #adopt(peer: Peer, link: Link, way: Way): void {
+  #adopt(peer: Peer, link: Link, direction: Direction): void {
     // An older link of the same process may be half-open.
-    peer[way]?.close()
-    peer[way] = link
+    peer[direction]?.close()
+    peer[direction] = link
     link.onClose((why) => {
-      if (peer[way] !== link) return
-      peer[way] = undefined
-      this.#tellRefusal(peer, why)
-      if (way === 'dialed') peer.dialer.redial()
-      if (this.connected(peer.id)) this.#tellRoute(peer.id)
+      if (peer[direction] !== link) return
+      peer[direction] = undefined
+      this.#logRejection(peer, why)
+      if (direction === 'dialed') peer.dialer.redial()
+      if (this.connected(peer.id)) this.#notifyRoute(peer.id)
       else this.#node.requests.onLost(peer.id)
     })
     if (link.peer.knownBoot !== undefined) this.#node.doubting.onKnownBoot(peer.id, link.peer.knownBoot)
     link.onMessage((message) => this.#receive(message, link.peer))
-    this.#options.logger.debug('peer link open', { peer: peer.id, way })
+    this.#options.logger.debug('peer link open', { peer: peer.id, way: direction })
     peer.down = false
     this.#node.group.driver.peerUp(peer.id)
-    this.#tellRoute(peer.id)
+    this.#notifyRoute(peer.id)
   }
 
   /** Notifies the parts of the node that bulk traffic has a new route to this peer. */
-  #tellRoute(peer: string): void {
+  #notifyRoute(peer: string): void {
     const { checkpointing, group, space } = this.#node
     space.onRoute(peer)
     group.router.onRoute(peer)
     checkpointing.onRoute()
   }
 
-  #tellRefusal(peer: Peer, why: string): void {
+  #logRejection(peer: Peer, why: string): void {
     if (why === '' || why === peer.why) return
     peer.why = why
     this.#options.logger.warn('a peer refuses this node', { peer: peer.id, url: peer.url, why })
@@ -373,28 +374,28 @@ export class Mesh implements Transport {
       to: self.node,
       toIncarnation: self.incarnation,
     }
-    readParcels(message, (parcel) => {
-      if (parcel.group !== group.id || parcel.groupIncarnation !== group.incarnation) return
-      switch (parcel.kind) {
+    readEnvelopes(message, (envelope) => {
+      if (envelope.group !== group.id || envelope.groupIncarnation !== group.incarnation) return
+      switch (envelope.kind) {
         case ParcelKind.forward:
-          return node.group.proposer.gather(parcel.payload)
-        case ParcelKind.volatileRequests:
-          return node.requests.onRequests(peer.node, decodeRequests(parcel.payload))
-        case ParcelKind.volatileReplies:
-          return node.requests.onReplies(decodeReplies(parcel.payload))
-        case ParcelKind.volatileNotes: {
-          const notes = decodeNotes(parcel.payload)
+          return node.group.proposer.gather(envelope.payload)
+        case ParcelKind.requests:
+          return node.requests.onRequests(peer.node, decodeRequests(envelope.payload))
+        case ParcelKind.replies:
+          return node.requests.onReplies(decodeReplies(envelope.payload))
+        case ParcelKind.notes: {
+          const notes = decodeNotes(envelope.payload)
           node.space.onNotes(peer.node, notes)
           return node.requests.onNotes(peer.node, notes)
         }
         case ParcelKind.replaced:
-          return node.keeper.onReplaced(decodeReplacement(parcel.payload))
+          return node.keeper.onReplaced(decodeReplacement(envelope.payload))
         case ParcelKind.fetchRequest:
-          return node.checkpointing.onFetchRequest(peer.node, decodeFetchRequest(parcel.payload))
+          return node.checkpointing.onFetchRequest(peer.node, decodeFetchRequest(envelope.payload))
         case ParcelKind.fetchResponse:
-          return node.checkpointing.onFetchResponse(peer.node, decodeFetchResponse(parcel.payload))
+          return node.checkpointing.onFetchResponse(peer.node, decodeFetchResponse(envelope.payload))
         default: {
-          const raftMessage = readRaftMessage(parcel, ends)
+          const raftMessage = readRaftMessage(envelope, ends)
           if (raftMessage === undefined) return
           if (raftMessage.type === 'voteRequest') onVoteRequest?.(raftMessage)
           node.group.driver.receive(raftMessage)

@@ -24,23 +24,23 @@ export class PeerClocks {
 
   /** Sends this node's time to a peer and records the peer's, until the socket closes. */
   exchange(socket: WebSocket): void {
-    const tell = () => {
+    const send = () => {
       if (socket.readyState === socket.OPEN) socket.ping(`clock ${this.#wallNow()}`)
     }
-    const timer = setInterval(tell, INTERVAL_MS)
-    socket.on('ping', (text) => this.heard(socket, text.toString('latin1')))
+    const timer = setInterval(send, INTERVAL_MS)
+    socket.on('ping', (text) => this.onPing(socket, text.toString('latin1')))
     socket.once('close', () => {
       clearInterval(timer)
       this.#samples.delete(socket)
     })
-    tell()
+    send()
   }
 
-  heard(socket: object, text: string): void {
-    const said = /^clock (\d{1,15})$/.exec(text)?.[1]
-    if (said === undefined) return
+  onPing(socket: object, text: string): void {
+    const time = /^clock (\d{1,15})$/.exec(text)?.[1]
+    if (time === undefined) return
     const samples = this.#samples.get(socket) ?? []
-    this.#samples.set(socket, [...samples.slice(1 - SAMPLES_MAX), Number(said) - this.#now()])
+    this.#samples.set(socket, [...samples.slice(1 - SAMPLES_MAX), Number(time) - this.#now()])
   }
 
   /**
@@ -68,7 +68,7 @@ export class PeerClocks {
 /** The warning for operators if the clock is this far ahead; undefined when there is nothing to warn of. */
 export function clockWarning(aheadMs: number | undefined): string | undefined {
   if (aheadMs === undefined || Math.abs(aheadMs) <= TOLERANCE_MS) return undefined
-  const way = aheadMs > 0 ? 'ahead of' : 'behind'
+  const direction = aheadMs > 0 ? 'ahead of' : 'behind'
   // In whole seconds, so that the text stays the same as long as the difference does.
-  return `this machine's clock is ${Math.round(Math.abs(aheadMs) / 1_000)} s ${way} those of the other members`
+  return `this machine's clock is ${Math.round(Math.abs(aheadMs) / 1_000)} s ${direction} those of the other members`
 }

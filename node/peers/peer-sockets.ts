@@ -13,7 +13,7 @@ import type { DialHandlers, PeerSocket } from './mesh-options.ts'
 import type { PeerClocks } from './peer-clocks.ts'
 
 /** Error codes for an address family that this host lacks. No connection was attempted then. */
-const UNASKED = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
+const UNSUPPORTED_FAMILY = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
 
 /**
  * Whether no process listens at any address of the name that was dialed. If the addresses failed in different ways, `code` is that of
@@ -21,7 +21,10 @@ const UNASKED = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
  */
 export function isRefusal(error: Error): boolean {
   const codes = (error instanceof AggregateError ? error.errors : [error]).map(({ code }) => code)
-  return codes.includes('ECONNREFUSED') && codes.every((code) => code === 'ECONNREFUSED' || UNASKED.includes(code))
+  return (
+    codes.includes('ECONNREFUSED') &&
+    codes.every((code) => code === 'ECONNREFUSED' || UNSUPPORTED_FAMILY.includes(code))
+  )
 }
 
 /** How the members of a cluster use TLS with each other. */
@@ -41,16 +44,11 @@ export interface PeerSurroundings {
 }
 
 /** Dials the node at `url`. Gives up after `timeoutMs` without a response. */
-export function dialPeer(
-  url: string,
-  timeoutMs: number,
-  handlers: DialHandlers,
-  surroundings: PeerSurroundings = {},
-): void {
-  if (surroundings.tls?.plain !== 'allow') return dial(url, timeoutMs, handlers, surroundings)
+export function dialPeer(url: string, timeoutMs: number, handlers: DialHandlers, options: PeerSurroundings = {}): void {
+  if (options.tls?.plain !== 'allow') return dial(url, timeoutMs, handlers, options)
   // While the cluster migrates to TLS, a member may or may not use it, regardless of its URL.
-  dial(withScheme('wss', url), timeoutMs, handlers, surroundings, () =>
-    dial(withScheme('ws', url), timeoutMs, handlers, surroundings),
+  dial(withScheme('wss', url), timeoutMs, handlers, options, () =>
+    dial(withScheme('ws', url), timeoutMs, handlers, options),
   )
 }
 
@@ -78,13 +76,13 @@ function dial(
     handlers.onOpen(new PeerFrameSocket(dialing, response.socket, false, { clocks })),
   )
   dialing.once('close', (_code, reason) => {
-    if (onPlain !== undefined && failure !== undefined && speaksNoTls(failure)) return onPlain()
+    if (onPlain !== undefined && failure !== undefined && isPlaintextPeer(failure)) return onPlain()
     handlers.onClose(failure === undefined ? reason.toString() : describe(failure))
   })
 }
 
 /** Whether the other end responded to the ClientHello with something other than TLS. */
-function speaksNoTls({ message }: Error): boolean {
+function isPlaintextPeer({ message }: Error): boolean {
   return /wrong version number|packet length too long/i.test(message)
 }
 

@@ -3,11 +3,11 @@
  * created before these parts, and receives the whole node (`NodeCore`) when it starts.
  */
 import type { RaftDriver } from '../../raft/index.ts'
-import type { Standing } from './duplicate-id.ts'
+import type { Listing } from './duplicate-id.ts'
 import type { FetchRequest, FetchResponse } from './fetch-codec.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { Replacement } from './replaced-codec.ts'
-import type { VolatileNote, VolatileReply, VolatileRequest } from './request-codec.ts'
+import type { PeerNote, PeerReply, PeerRequest } from './request-codec.ts'
 
 export interface MeshNode {
   readonly group: {
@@ -38,9 +38,9 @@ export interface FrameSender {
 
 /** `Requests`. */
 export interface RequestInbox {
-  onRequests(from: string, requests: readonly VolatileRequest[]): void
-  onReplies(replies: readonly VolatileReply[]): void
-  onNotes(from: string, notes: readonly VolatileNote[]): void
+  onRequests(from: string, requests: readonly PeerRequest[]): void
+  onReplies(replies: readonly PeerReply[]): void
+  onNotes(from: string, notes: readonly PeerNote[]): void
   /** No link to the peer is left. */
   onLost(peer: string): void
 }
@@ -55,7 +55,7 @@ export interface FetchInbox {
 
 /** `FreeSpace`. */
 export interface SpaceInbox {
-  onNotes(from: string, notes: readonly VolatileNote[]): void
+  onNotes(from: string, notes: readonly PeerNote[]): void
   /** There is a new route to this peer. The last note that it received on the previous route may be stale. */
   onRoute(peer: string): void
 }
@@ -63,9 +63,9 @@ export interface SpaceInbox {
 /** `MemberReplacer`. */
 export interface MemberRegister {
   /** How this node's log lists the data directory of a connecting peer. */
-  standing(peer: PeerIdentity): Standing
+  listing(peer: PeerIdentity): Listing
   /** Called when a link is rejected. Returns a notice for the peer if another data directory has replaced its own. */
-  turnAway(peer: PeerIdentity): Replacement | undefined
+  replacementNotice(peer: PeerIdentity): Replacement | undefined
   /** Handles the leader's notice that another data directory has replaced this node's. */
   onReplaced(notice: Replacement): void
 }

@@ -19,7 +19,7 @@ import {
 } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
-import { type Parcel, ParcelKind, type ParcelWriter } from './envelope.ts'
+import { type Envelope, type EnvelopeWriter, ParcelKind } from './envelope.ts'
 
 const KNOWS_RECEIVER = 1
 const APPEND_HEADER_BYTES = 36
@@ -27,7 +27,7 @@ const ENTRY_HEADER_BYTES = 13
 const APPEND_RESPONSE_BYTES = 41
 
 /** Entries are copied out of a message that is more than this many times as large as they are. */
-const COMPANY_MAX = 8
+const OVERHEAD_FACTOR_MAX = 8
 
 /** The two ends of the link on which a message travels. */
 export interface LinkEnds {
@@ -37,7 +37,7 @@ export interface LinkEnds {
   readonly toIncarnation: string
 }
 
-export function writeRaftMessage(writer: ParcelWriter, group: GroupId, message: Message): void {
+export function writeRaftMessage(writer: EnvelopeWriter, group: GroupId, message: Message): void {
   const head = {
     kind: ParcelKind[message.type],
     flags: message.toIncarnation === '' ? 0 : KNOWS_RECEIVER,
@@ -108,13 +108,13 @@ function appendHeader({ term, prevIndex, prevTerm, commit, entries }: AppendRequ
  * Throws RangeError or a MessagePack error when the payload does not match its kind. Returns undefined for kinds that
  * are not Raft's.
  */
-export function readRaftMessage(parcel: Parcel, ends: LinkEnds): Message | undefined {
+export function readRaftMessage(parcel: Envelope, ends: LinkEnds): Message | undefined {
   const { payload } = parcel
   const view = viewOf(payload)
   const toIncarnation = (parcel.flags & KNOWS_RECEIVER) === 0 ? '' : ends.toIncarnation
   const index = (i: number) => integer(view.getFloat64(8 * i, true))
   const { from, fromIncarnation, to } = ends
-  const envelope = { from, fromIncarnation, to, toIncarnation }
+  const addressing = { from, fromIncarnation, to, toIncarnation }
   // Every publish causes the first two kinds. They are built field by field, since a spread is several times slower.
   switch (parcel.kind) {
     case ParcelKind.appendRequest:
@@ -145,16 +145,16 @@ export function readRaftMessage(parcel: Parcel, ends: LinkEnds): Message | undef
         success: view.getUint8(APPEND_RESPONSE_BYTES - 1) === 1,
       }
     case ParcelKind.heartbeat:
-      return { type: 'heartbeat', ...envelope, term: index(0), commit: index(1), round: index(2), trusted: index(3) }
+      return { type: 'heartbeat', ...addressing, term: index(0), commit: index(1), round: index(2), trusted: index(3) }
     case ParcelKind.heartbeatResponse:
-      return { type: 'heartbeatResponse', ...envelope, term: index(0), round: index(1), doubt: index(2) }
+      return { type: 'heartbeatResponse', ...addressing, term: index(0), round: index(1), doubt: index(2) }
     case ParcelKind.voteRequest:
-      return readVoteRequest(payload, envelope)
+      return readVoteRequest(payload, addressing)
     case ParcelKind.voteResponse: {
       const [term, pre, granted, doubt, asked] = decode(payload) as unknown[]
       return {
         type: 'voteResponse',
-        ...envelope,
+        ...addressing,
         term: integer(term),
         pre: pre === true,
         granted: granted === true,
@@ -164,29 +164,29 @@ export function readRaftMessage(parcel: Parcel, ends: LinkEnds): Message | undef
     }
     case ParcelKind.readRequest: {
       const [term, requestId] = decode(payload) as unknown[]
-      return { type: 'readRequest', ...envelope, term: integer(term), requestId: integer(requestId) }
+      return { type: 'readRequest', ...addressing, term: integer(term), requestId: integer(requestId) }
     }
     case ParcelKind.readResponse: {
       const [term, requestId, at] = decode(payload) as unknown[]
       const answer = { term: integer(term), requestId: integer(requestId), index: at === -1 ? -1 : integer(at) }
-      return { type: 'readResponse', ...envelope, ...answer }
+      return { type: 'readResponse', ...addressing, ...answer }
     }
     case ParcelKind.installRequest:
-      return readInstallRequest(payload, envelope)
+      return readInstallRequest(payload, addressing)
     case ParcelKind.timeoutNow: {
       const [term] = decode(payload) as unknown[]
-      return { type: 'timeoutNow', ...envelope, term: integer(term) }
+      return { type: 'timeoutNow', ...addressing, term: integer(term) }
     }
     default:
       return undefined
   }
 }
 
-function readVoteRequest(payload: Uint8Array, envelope: LinkEnds): VoteRequest {
+function readVoteRequest(payload: Uint8Array, addressing: LinkEnds): VoteRequest {
   const [term, pre, lastIndex, lastTerm, bootstrap, transfer, doubt] = decode(payload) as unknown[]
   return {
     type: 'voteRequest',
-    ...envelope,
+    ...addressing,
     term: integer(term),
     pre: pre === true,
     lastIndex: integer(lastIndex),
@@ -197,12 +197,12 @@ function readVoteRequest(payload: Uint8Array, envelope: LinkEnds): VoteRequest {
   }
 }
 
-function readInstallRequest(payload: Uint8Array, envelope: LinkEnds): InstallRequest {
+function readInstallRequest(payload: Uint8Array, addressing: LinkEnds): InstallRequest {
   const [term, index, lastTerm, memberIndex, memberTerm, data] = decode(payload) as unknown[]
   if (!(data instanceof Uint8Array)) throw new RangeError('an install request without a membership')
   return {
     type: 'installRequest',
-    ...envelope,
+    ...addressing,
     term: integer(term),
     index: integer(index),
     lastTerm: integer(lastTerm),
@@ -220,7 +220,7 @@ function readEntries(payload: Uint8Array, view: DataView, prevIndex: number): En
   const count = view.getUint32(32, true)
   const dataAt = APPEND_HEADER_BYTES + ENTRY_HEADER_BYTES * count
   if (dataAt > payload.length) throw new RangeError('an append request cut short')
-  const bodies = withoutCompany(payload.subarray(dataAt))
+  const bodies = copyIfSmall(payload.subarray(dataAt))
   const entries: Entry[] = []
   let data = 0
   for (let i = 0, at = APPEND_HEADER_BYTES; i < count; i++, at += ENTRY_HEADER_BYTES) {
@@ -239,8 +239,8 @@ function readEntries(payload: Uint8Array, view: DataView, prevIndex: number): En
  * entries are copied when they are a small part of their message, for example when batched with requests and replies.
  * Several full appends in one message are not copied.
  */
-function withoutCompany(bodies: Uint8Array): Uint8Array {
-  return COMPANY_MAX * bodies.length < bodies.buffer.byteLength ? new Uint8Array(bodies) : bodies
+function copyIfSmall(bodies: Uint8Array): Uint8Array {
+  return OVERHEAD_FACTOR_MAX * bodies.length < bodies.buffer.byteLength ? new Uint8Array(bodies) : bodies
 }
 
 function isEntryType(type: number): type is EntryType {

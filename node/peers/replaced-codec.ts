@@ -19,8 +19,8 @@ export function encodeReplacement({ index, by }: Replacement): Uint8Array {
 
 /** Throws an Error for anything else, also for bytes that are not MessagePack. */
 export function decodeReplacement(payload: Uint8Array): Replacement {
-  const said = decode(payload)
-  const [index, by] = Array.isArray(said) ? said : []
+  const decoded = decode(payload)
+  const [index, by] = Array.isArray(decoded) ? decoded : []
   if (!Number.isSafeInteger(index) || typeof by !== 'string') throw new Error('not a notice of a replacement')
   return { index, by }
 }

@@ -8,8 +8,8 @@ import { readThrownFacts, type ThrownFacts } from '../../wire/frames/session.ts'
 import { readValue } from '../../wire/values/value-reader.ts'
 
 /** A request on its way to a responder's node. */
-export interface VolatileRequest {
-  readonly asker: number
+export interface PeerRequest {
+  readonly requester: number
   readonly request: number
   /** The reply must carry the same nonce, or it is ignored. */
   readonly nonce: number
@@ -22,8 +22,8 @@ export interface VolatileRequest {
   readonly message: Uint8Array
 }
 
-export interface VolatileReply {
-  readonly asker: number
+export interface PeerReply {
+  readonly requester: number
   readonly request: number
   /** The nonce that came with the request. */
   readonly nonce: number
@@ -45,11 +45,11 @@ export interface VolatileReply {
 }
 
 /** A notification between nodes. Notes stay in order with requests and replies. */
-export type VolatileNote =
+export type PeerNote =
   /** The requester has moved to the receiver of this note. That node waits for the reply from now on. */
   | {
       readonly type: 'waits'
-      readonly asker: number
+      readonly requester: number
       readonly request: number
       readonly nonce: number
       readonly topic: string
@@ -62,26 +62,26 @@ export type VolatileNote =
       readonly node: string
     }
   /** The sender is about to stop: no more requests (1), no more replies (2). */
-  | { readonly type: 'parting'; readonly stage: PartingStage }
+  | { readonly type: 'parting'; readonly stage: HandoverStage }
   /** Acknowledges `parting`, after all messages that were sent before. */
-  | { readonly type: 'partingSeen'; readonly stage: PartingStage }
+  | { readonly type: 'partingSeen'; readonly stage: HandoverStage }
   /** The sender's disk is nearly full, or has free space again. The note is repeated while the disk is nearly full. */
   | { readonly type: 'disk'; readonly isFull: boolean }
 
-export type PartingStage = 1 | 2
+export type HandoverStage = 1 | 2
 
-export function encodeRequests(requests: readonly VolatileRequest[]): Uint8Array {
+export function encodeRequests(requests: readonly PeerRequest[]): Uint8Array {
   return encodeRows(
-    requests.map((r) => [r.asker, r.request, r.nonce, r.responder, r.topic, r.message, r.epoch, r.origin]),
+    requests.map((r) => [r.requester, r.request, r.nonce, r.responder, r.topic, r.message, r.epoch, r.origin]),
   )
 }
 
 /** Throws RangeError or a MessagePack error. */
-export function decodeRequests(payload: Uint8Array): VolatileRequest[] {
-  return rows(payload).map(([asker, request, nonce, responder, topic, message, epoch, origin]) => {
+export function decodeRequests(payload: Uint8Array): PeerRequest[] {
+  return rows(payload).map(([requester, request, nonce, responder, topic, message, epoch, origin]) => {
     if (!(message instanceof Uint8Array)) throw new RangeError('a request without a message')
     return {
-      asker: count(asker),
+      requester: count(requester),
       request: count(request),
       nonce: count(nonce),
       responder: count(responder),
@@ -93,10 +93,10 @@ export function decodeRequests(payload: Uint8Array): VolatileRequest[] {
   })
 }
 
-export function encodeReplies(replies: readonly VolatileReply[]): Uint8Array {
+export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
   return encodeRows(
     replies.map((r) => [
-      r.asker,
+      r.requester,
       r.request,
       r.nonce,
       r.message,
@@ -112,9 +112,9 @@ export function encodeReplies(replies: readonly VolatileReply[]): Uint8Array {
 }
 
 /** Throws RangeError or a MessagePack error. */
-export function decodeReplies(payload: Uint8Array): VolatileReply[] {
-  return rows(payload).map(([asker, request, nonce, message, code, error, unseen, checked, epoch, thrown]) => ({
-    asker: count(asker),
+export function decodeReplies(payload: Uint8Array): PeerReply[] {
+  return rows(payload).map(([requester, request, nonce, message, code, error, unseen, checked, epoch, thrown]) => ({
+    requester: count(requester),
     request: count(request),
     nonce: count(nonce),
     message: message instanceof Uint8Array ? message : null,
@@ -127,13 +127,13 @@ export function decodeReplies(payload: Uint8Array): VolatileReply[] {
   }))
 }
 
-export function encodeNotes(notes: readonly VolatileNote[]): Uint8Array {
+export function encodeNotes(notes: readonly PeerNote[]): Uint8Array {
   return encodeRows(
     notes.map((note) =>
       note.type === 'waits'
         ? [
             note.type,
-            note.asker,
+            note.requester,
             note.request,
             note.nonce,
             note.topic,
@@ -151,7 +151,7 @@ export function encodeNotes(notes: readonly VolatileNote[]): Uint8Array {
 }
 
 /** Throws RangeError or a MessagePack error. */
-export function decodeNotes(payload: Uint8Array): VolatileNote[] {
+export function decodeNotes(payload: Uint8Array): PeerNote[] {
   return rows(payload).map((row) => {
     const [type] = row
     if (type === 'parting' || type === 'partingSeen') {
@@ -161,10 +161,10 @@ export function decodeNotes(payload: Uint8Array): VolatileNote[] {
     }
     if (type === 'disk') return { type, isFull: row[1] === true }
     if (type !== 'waits') throw new RangeError('a note of unknown type')
-    const [, asker, request, nonce, topic, message, remainingMs, attempts, responder, node] = row
+    const [, requester, request, nonce, topic, message, remainingMs, attempts, responder, node] = row
     return {
       type,
-      asker: count(asker),
+      requester: count(requester),
       request: count(request),
       nonce: count(nonce),
       topic: text(topic),

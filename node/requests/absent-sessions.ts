@@ -7,7 +7,7 @@ import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 
 /** Poll interval while there are absent sessions. Milliseconds. */
-const LOOK_MS = 50
+const POLL_MS = 50
 
 export interface AbsentSessionsOptions {
   readonly clock: Clock
@@ -27,7 +27,7 @@ interface Absence {
 export class AbsentSessions {
   readonly #options: AbsentSessionsOptions
   readonly #absences = new Map<number, Absence>()
-  #endLooks: (() => void) | undefined
+  #stopPolling: (() => void) | undefined
 
   constructor(options: AbsentSessionsOptions) {
     this.#options = options
@@ -39,13 +39,13 @@ export class AbsentSessions {
   detached(session: number, isOver: boolean): void {
     const { clock, graceMs } = this.#options
     const nowMs = clock.now()
-    this.#absences.set(session, { sinceMs: nowMs, goneMs: nowMs + (isOver ? LOOK_MS : graceMs), isGone: false })
-    this.#endLooks ??= every(clock, LOOK_MS, () => this.#look())
+    this.#absences.set(session, { sinceMs: nowMs, goneMs: nowMs + (isOver ? POLL_MS : graceMs), isGone: false })
+    this.#stopPolling ??= every(clock, POLL_MS, () => this.#poll())
   }
 
   attached(session: number): void {
     this.#absences.delete(session)
-    this.#rest()
+    this.#stopIfIdle()
   }
 
   /** Whether the session was detached so recently that it is expected back. */
@@ -57,10 +57,10 @@ export class AbsentSessions {
 
   stop(): void {
     this.#absences.clear()
-    this.#rest()
+    this.#stopIfIdle()
   }
 
-  #look(): void {
+  #poll(): void {
     const { clock, expectedMs, onGone } = this.#options
     const nowMs = clock.now()
     const gone = new Set<number>()
@@ -71,13 +71,13 @@ export class AbsentSessions {
       }
       if (absence.isGone && nowMs - absence.sinceMs >= expectedMs) this.#absences.delete(session)
     }
-    this.#rest()
+    this.#stopIfIdle()
     if (gone.size > 0) onGone(gone)
   }
 
-  #rest(): void {
+  #stopIfIdle(): void {
     if (this.#absences.size > 0) return
-    this.#endLooks?.()
-    this.#endLooks = undefined
+    this.#stopPolling?.()
+    this.#stopPolling = undefined
   }
 }

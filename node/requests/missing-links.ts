@@ -23,7 +23,7 @@ export class MissingLinks {
   readonly #options: MissingLinksOptions
   /** Until when each link is awaited. */
   readonly #untilMs = new Map<string, number>()
-  #endLooks: (() => void) | undefined
+  #stopPolling: (() => void) | undefined
   #onNone = () => {}
 
   constructor(options: MissingLinksOptions) {
@@ -35,7 +35,7 @@ export class MissingLinks {
     const { clock, mesh, waitMs } = this.#options
     if (mesh.connected(node)) return
     this.#untilMs.set(node, clock.now() + waitMs)
-    this.#endLooks ??= every(clock, POLL_MS, () => this.#poll())
+    this.#stopPolling ??= every(clock, POLL_MS, () => this.#poll())
   }
 
   get nodes(): string[] {
@@ -71,8 +71,8 @@ export class MissingLinks {
 
   #stopIfIdle(): void {
     if (this.#untilMs.size > 0) return
-    this.#endLooks?.()
-    this.#endLooks = undefined
+    this.#stopPolling?.()
+    this.#stopPolling = undefined
     this.#onNone()
   }
 }

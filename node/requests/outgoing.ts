@@ -7,37 +7,37 @@
 import { atTurnEnd } from '../../client/ws/flush-queue.ts'
 import { inFrames, rowBytes } from '../../wire/frames/split.ts'
 import type { Mesh } from '../peers/mesh.ts'
-import type { VolatileReply, VolatileRequest } from '../peers/request-codec.ts'
-import type { Farewell } from './shutdown-handover.ts'
+import type { PeerReply, PeerRequest } from '../peers/request-codec.ts'
+import type { ShutdownHandover } from './shutdown-handover.ts'
 
 /** `Requests`. */
-export interface UnsentDesk {
+export interface UnsentHandler {
   /** No link is available to the destination of this request. */
-  unsentRequest(request: VolatileRequest): void
-  unsentReply(node: string, reply: VolatileReply): void
+  unsentRequest(request: PeerRequest): void
+  unsentReply(node: string, reply: PeerReply): void
 }
 
 export interface OutgoingOptions {
   readonly mesh: Pick<Mesh, 'sendReplies' | 'sendRequests'>
-  readonly farewell: Farewell
-  readonly unsent: UnsentDesk
+  readonly handover: ShutdownHandover
+  readonly unsent: UnsentHandler
 }
 
 export class Outgoing {
   readonly #options: OutgoingOptions
-  #requests = new Map<string, VolatileRequest[]>()
-  #replies = new Map<string, VolatileReply[]>()
+  #requests = new Map<string, PeerRequest[]>()
+  #replies = new Map<string, PeerReply[]>()
   #scheduled = false
 
   constructor(options: OutgoingOptions) {
     this.#options = options
   }
 
-  request(node: string, request: VolatileRequest): void {
+  request(node: string, request: PeerRequest): void {
     this.#gather(this.#requests, node, request)
   }
 
-  reply(node: string, reply: VolatileReply): void {
+  reply(node: string, reply: PeerReply): void {
     this.#gather(this.#replies, node, reply)
   }
 
@@ -60,11 +60,11 @@ export class Outgoing {
   }
 
   #sendReplies(): void {
-    const { farewell, mesh, unsent } = this.#options
+    const { handover, mesh, unsent } = this.#options
     const replies = this.#replies
     this.#replies = new Map()
     for (const [node, all] of replies) {
-      const takesReplies = farewell.stageOf(node) < 2
+      const takesReplies = handover.stageOf(node) < 2
       for (const rows of inFrames(all, replyBytes)) {
         if (!takesReplies || !mesh.sendReplies(node, rows)) for (const row of rows) unsent.unsentReply(node, row)
       }
@@ -86,6 +86,6 @@ export function requestBytes(request: { readonly topic: string; readonly message
   return rowBytes(request.message, request.topic)
 }
 
-function replyBytes({ message, error, thrown }: VolatileReply): number {
+function replyBytes({ message, error, thrown }: PeerReply): number {
   return rowBytes(message, error, thrown?.name)
 }

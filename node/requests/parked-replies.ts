@@ -10,13 +10,13 @@ import { every } from '../base/clock.ts'
 import type { Attachment } from '../machine/index.ts'
 
 /** Most memory that all parked items of a node may take, bytes. */
-export const STRAYS_BYTES_MAX = 32 * 1024 * 1024
+export const PARKED_BYTES_MAX = 32 * 1024 * 1024
 /** Memory overhead of a parked item, bytes. */
-const STRAY_BYTES = 256
+const ITEM_BYTES = 256
 /** Poll interval for expired items, while any are parked. Milliseconds. */
-const LOOK_MS = 50
+const POLL_MS = 50
 
-export interface Stray {
+export interface ParkedItem {
   /** Length of its message. */
   readonly bytes: number
   readonly expiresMs: number
@@ -24,11 +24,11 @@ export interface Stray {
   expire(): void
 }
 
-export class Strays {
+export class ParkedReplies {
   readonly #clock: Clock
-  readonly #bySession = new Map<number, Stray[]>()
+  readonly #bySession = new Map<number, ParkedItem[]>()
   #bytes = 0
-  #endLooks: (() => void) | undefined
+  #stopPolling: (() => void) | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -38,14 +38,14 @@ export class Strays {
     return this.#bytes
   }
 
-  hold(session: number, stray: Stray): void {
-    const bytes = STRAY_BYTES + stray.bytes
-    if (this.#bytes + bytes > STRAYS_BYTES_MAX) return stray.expire()
+  hold(session: number, item: ParkedItem): void {
+    const bytes = ITEM_BYTES + item.bytes
+    if (this.#bytes + bytes > PARKED_BYTES_MAX) return item.expire()
     this.#bytes += bytes
     const held = this.#bySession.get(session)
-    if (held === undefined) this.#bySession.set(session, [stray])
-    else held.push(stray)
-    this.#endLooks ??= every(this.#clock, LOOK_MS, () => this.#look())
+    if (held === undefined) this.#bySession.set(session, [item])
+    else held.push(item)
+    this.#stopPolling ??= every(this.#clock, POLL_MS, () => this.#poll())
   }
 
   /** Sessions that have parked items. */
@@ -55,39 +55,39 @@ export class Strays {
 
   /** Releases the items of a session that has been attached or reattached. */
   attached(to: Attachment): void {
-    const strays = this.#bySession.get(to.session)
-    if (strays === undefined) return
+    const items = this.#bySession.get(to.session)
+    if (items === undefined) return
     this.#bySession.delete(to.session)
-    for (const stray of strays) this.#bytes -= STRAY_BYTES + stray.bytes
-    this.#rest()
-    for (const stray of strays) stray.arrive(to)
+    for (const item of items) this.#bytes -= ITEM_BYTES + item.bytes
+    this.#stopIfIdle()
+    for (const item of items) item.arrive(to)
   }
 
   stop(): void {
-    this.#endLooks?.()
-    this.#endLooks = undefined
+    this.#stopPolling?.()
+    this.#stopPolling = undefined
     this.#bySession.clear()
     this.#bytes = 0
   }
 
-  #look(): void {
+  #poll(): void {
     const nowMs = this.#clock.now()
-    const over: Stray[] = []
-    for (const [session, strays] of this.#bySession) {
-      const left = strays.filter((stray) => stray.expiresMs > nowMs)
-      if (left.length === strays.length) continue
-      for (const stray of strays) if (stray.expiresMs <= nowMs) over.push(stray)
+    const over: ParkedItem[] = []
+    for (const [session, items] of this.#bySession) {
+      const left = items.filter((item) => item.expiresMs > nowMs)
+      if (left.length === items.length) continue
+      for (const item of items) if (item.expiresMs <= nowMs) over.push(item)
       if (left.length > 0) this.#bySession.set(session, left)
       else this.#bySession.delete(session)
     }
-    for (const stray of over) this.#bytes -= STRAY_BYTES + stray.bytes
-    this.#rest()
-    for (const stray of over) stray.expire()
+    for (const item of over) this.#bytes -= ITEM_BYTES + item.bytes
+    this.#stopIfIdle()
+    for (const item of over) item.expire()
   }
 
-  #rest(): void {
+  #stopIfIdle(): void {
     if (this.#bySession.size > 0) return
-    this.#endLooks?.()
-    this.#endLooks = undefined
+    this.#stopPolling?.()
+    this.#stopPolling = undefined
   }
 }

@@ -5,13 +5,13 @@
 export interface RequestAddress {
   /** The node that waits for the reply. */
   readonly node: string
-  readonly asker: number
+  readonly requester: number
   readonly request: number
   readonly nonce: number
 }
 
-export function writeToken({ node, asker, request, nonce }: RequestAddress): string {
-  return `${asker}:${request}:${nonce}:${node}`
+export function writeToken({ node, requester, request, nonce }: RequestAddress): string {
+  return `${requester}:${request}:${nonce}:${node}`
 }
 
 const DIGITS_MAX = 16
@@ -23,10 +23,10 @@ export function readToken(token: string): RequestAddress | undefined {
   const third = token.indexOf(':', second + 1)
   const node = token.slice(third + 1)
   if (first < 0 || second < 0 || third < 0 || node === '' || node.includes(':')) return undefined
-  const asker = readNumber(token, 0, first)
+  const requester = readNumber(token, 0, first)
   const request = readNumber(token, first + 1, second)
   const nonce = readNumber(token, second + 1, third)
-  return asker < 0 || request < 0 || nonce < 0 ? undefined : { node, asker, request, nonce }
+  return requester < 0 || request < 0 || nonce < 0 ? undefined : { node, requester, request, nonce }
 }
 
 /**

@@ -23,22 +23,22 @@ import { limits } from '../../wire/limits.ts'
 import { topicProblem } from '../../wire/model/names.ts'
 import { missingRight } from '../../wire/model/rights.ts'
 import { every } from '../base/clock.ts'
-import type { ClientSession, RequestDesk } from '../gateway/client-session.ts'
+import type { ClientSession, RequestHandler } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Group } from '../group/group.ts'
 import type { SessionWatcher } from '../group/ports.ts'
 import { type Attachment, type Effect, mintedAt } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { RequestInbox } from '../peers/ports.ts'
-import type { VolatileNote, VolatileReply, VolatileRequest } from '../peers/request-codec.ts'
+import type { PeerNote, PeerReply, PeerRequest } from '../peers/request-codec.ts'
 import { AbsentSessions } from './absent-sessions.ts'
 import { MissingLinks } from './missing-links.ts'
-import { Outgoing, requestBytes, type UnsentDesk } from './outgoing.ts'
-import { Strays } from './parked-replies.ts'
-import { Choice } from './responder-picker.ts'
-import { type ReplyDesk, Responders } from './responders.ts'
-import { HeldRequests } from './retry-queue.ts'
-import { Farewell } from './shutdown-handover.ts'
+import { Outgoing, requestBytes, type UnsentHandler } from './outgoing.ts'
+import { ParkedReplies } from './parked-replies.ts'
+import { ResponderPicker } from './responder-picker.ts'
+import { type ReplySender, Responders } from './responders.ts'
+import { RetryQueue } from './retry-queue.ts'
+import { ShutdownHandover } from './shutdown-handover.ts'
 import { Waiting, WaitingRequests } from './waiting-requests.ts'
 
 /** A node forgets an unanswered request after this time, since clients wait no longer. Milliseconds. */
@@ -50,13 +50,13 @@ const SWEEP_MS = 1_000
  * or reconnects is back by then. The wait is at most `RESPONDER_WAIT_SHARE` of the requester's timeout, so that the
  * requester still learns that the request was not delivered.
  */
-const PATIENCE_MS = 3_000
-const PATIENCE_SHARE = 0.8
+const RESPONDER_WAIT_MS = 3_000
+const RESPONDER_WAIT_SHARE = 0.8
 /** The longest time that a node parks a reply whose requester is moving or unreachable, milliseconds. */
 const BETWEEN_NODES_MS = 10_000
 
 /** A reply that this node has held before keeps its deadline. Other nodes do not get this field. */
-type HeldReply = VolatileReply & { readonly untilMs?: number }
+type HeldReply = PeerReply & { readonly untilMs?: number }
 
 export interface RequestsOptions {
   /** This node's id. */
@@ -71,14 +71,14 @@ export interface RequestsOptions {
   readonly mesh: Pick<Mesh, 'connected' | 'sendNotes' | 'sendReplies' | 'sendRequests'>
 }
 
-export class Requests implements RequestDesk, RequestInbox, SessionWatcher, ReplyDesk, UnsentDesk {
+export class Requests implements RequestHandler, RequestInbox, SessionWatcher, ReplySender, UnsentHandler {
   readonly #options: RequestsOptions
   readonly #waiting = new WaitingRequests()
-  readonly #strays: Strays
-  readonly #farewell: Farewell
-  readonly #choice: Choice
+  readonly #parked: ParkedReplies
+  readonly #handover: ShutdownHandover
+  readonly #picker: ResponderPicker
   readonly #absent: AbsentSessions
-  readonly #held: HeldRequests
+  readonly #retries: RetryQueue
   readonly #missingLinks: MissingLinks
   /** When sessions were attached here, if that was less than `BETWEEN_NODES_MS` ago. */
   readonly #arrivedMs = new Map<number, number>()
@@ -92,42 +92,42 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     const { clock, gateway, group, mesh, node } = options
     const { machine } = group
     this.#options = options
-    this.#strays = new Strays(clock)
-    this.#farewell = new Farewell({ clock, mesh })
-    this.#out = new Outgoing({ mesh, farewell: this.#farewell, unsent: this })
-    this.#choice = new Choice(machine, this.#farewell)
+    this.#parked = new ParkedReplies(clock)
+    this.#handover = new ShutdownHandover({ clock, mesh })
+    this.#out = new Outgoing({ mesh, handover: this.#handover, unsent: this })
+    this.#picker = new ResponderPicker(machine, this.#handover)
     this.#responders = new Responders({
       node,
       machine,
       clock,
       gateway,
-      choice: this.#choice,
-      strays: this.#strays,
+      picker: this.#picker,
+      parked: this.#parked,
       out: this.#out,
       requests: this,
     })
     this.#absent = new AbsentSessions({
       clock,
       graceMs: options.graceMs,
-      expectedMs: PATIENCE_MS,
+      expectedMs: RESPONDER_WAIT_MS,
       onGone: (sessions) => this.#respondersGone(sessions),
     })
-    this.#held = new HeldRequests(clock, (...held) => this.#retryHeld(...held))
+    this.#retries = new RetryQueue(clock, (...held) => this.#retryHeld(...held))
     const onLinked = (linked: string) => this.#catchUp(linked)
     this.#missingLinks = new MissingLinks({ clock, mesh, waitMs: BETWEEN_NODES_MS, onLinked })
     this.#endSweeps = every(clock, SWEEP_MS, () => this.#sweep(clock.now()))
   }
 
   #sweep(nowMs: number): void {
-    this.#waiting.sweep(nowMs, (asker) => this.#isOver(asker))
+    this.#waiting.sweep(nowMs, (requester) => this.#isOver(requester))
     for (const [session, atMs] of this.#arrivedMs) if (nowMs - atMs >= BETWEEN_NODES_MS) this.#arrivedMs.delete(session)
   }
 
   stop(): void {
     this.#endSweeps()
-    this.#strays.stop()
+    this.#parked.stop()
     this.#absent.stop()
-    this.#held.stop()
+    this.#retries.stop()
     this.#missingLinks.stop()
   }
 
@@ -140,21 +140,21 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     const missing = this.#missingLinks.nodes
     if (missing.length > 0) await this.#missingLinks.linked()
     const all = [...new Set([...nodes, ...missing])]
-    await this.#farewell.leave(all)
+    await this.#handover.leave(all)
     // Replies were forwarded until just now. They must arrive before the links close.
     this.#out.flush()
-    await this.#farewell.repeat(all)
+    await this.#handover.repeat(all)
   }
 
   /** Handles the requests of a client of this node. */
   ask(session: ClientSession, items: readonly RequestItem[]): void {
-    const asker = session.attachment.session
+    const requester = session.attachment.session
     const nowMs = this.#options.clock.now()
     for (const item of items) {
       const [request, topic, timeoutMs, message] = item
       // A request without a topic and a timeout cancels the earlier request with this number.
       if (timeoutMs === 0 && topic === '') {
-        this.#waiting.delete(asker, request)
+        this.#waiting.delete(requester, request)
         continue
       }
       const problem = this.#problem(session, item)
@@ -164,9 +164,10 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
       }
       const expiresMs = nowMs + Math.min(timeoutMs, REQUEST_MS_MAX)
       const waiting = new Waiting(topic, message, expiresMs)
-      if (!this.#waiting.add(asker, request, waiting)) {
+      if (!this.#waiting.add(requester, request, waiting)) {
         session.replied([request, null, 'Overloaded', 'too many requests are waiting for replies'])
-      } else if (!this.#tryResponder(asker, request, waiting, nowMs)) this.#lookAgain(asker, request, waiting)
+      } else if (!this.#tryResponder(requester, request, waiting, nowMs))
+        this.#pickAfterBarrier(requester, request, waiting)
     }
   }
 
@@ -181,39 +182,39 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /** Handles requests from another node for responders that are attached here. */
-  onRequests(from: string, requests: readonly VolatileRequest[]): void {
-    for (const request of requests) this.#responders.ask(request.origin || from, request)
+  onRequests(from: string, requests: readonly PeerRequest[]): void {
+    for (const request of requests) this.#responders.deliver(request.origin || from, request)
   }
 
   /** Handles replies from another node for requesters that are, or recently were, attached here. */
-  onReplies(replies: readonly VolatileReply[]): void {
+  onReplies(replies: readonly PeerReply[]): void {
     for (const reply of replies) this.#receive(reply)
   }
 
-  onNotes(from: string, notes: readonly VolatileNote[]): void {
-    const askers = new Set<number>()
+  onNotes(from: string, notes: readonly PeerNote[]): void {
+    const requesters = new Set<number>()
     for (const note of notes) {
       if (note.type === 'waits') {
         this.#takeOver(note)
-        askers.add(note.asker)
-      } else if (note.type !== 'disk') this.#farewell.receive(from, note, () => this.#out.flush())
+        requesters.add(note.requester)
+      } else if (note.type !== 'disk') this.#handover.receive(from, note, () => this.#out.flush())
     }
-    for (const asker of askers) this.#tookOver(asker)
+    for (const requester of requesters) this.#tookOver(requester)
   }
 
   /**
    * Called after a requester's pending requests were handed over to this node. Their replies may already be here, and
    * the requester may have moved again.
    */
-  #tookOver(asker: number): void {
+  #tookOver(requester: number): void {
     const { group, node } = this.#options
-    const at = group.machine.session(asker)?.attachment
-    if (at?.node === node) return this.#strays.attached(at)
+    const at = group.machine.session(requester)?.attachment
+    if (at?.node === node) return this.#parked.attached(at)
     // Only an up-to-date replica can distinguish a requester that has left from one that is still to arrive.
     group.barrier().then(
       () => {
-        const to = group.machine.session(asker)?.attachment
-        if (to !== undefined) this.#sendOn(to)
+        const to = group.machine.session(requester)?.attachment
+        if (to !== undefined) this.#forward(to)
       },
       () => {},
     )
@@ -230,25 +231,25 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   #attached(to: Attachment): void {
     this.#absent.attached(to.session)
     if (to.node === this.#options.node) this.#arrivedMs.set(to.session, this.#options.clock.now())
-    this.#sendOn(to)
+    this.#forward(to)
   }
 
   /** There is a link to the node now. Sends what was held for its sessions. */
   #catchUp(node: string): void {
-    for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#sendOn(to)
+    for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#forward(to)
   }
 
   /** Where the sessions are attached for which this node holds anything. */
   #attachmentsOfHeld(): Attachment[] {
     const { machine } = this.#options.group
-    const sessions = new Set([...this.#waiting.askers(), ...this.#strays.sessions()])
+    const sessions = new Set([...this.#waiting.requesters(), ...this.#parked.sessions()])
     return [...sessions].flatMap((session) => machine.session(session)?.attachment ?? [])
   }
 
   /** Forwards everything that this node holds for a session to the node where it is attached. */
-  #sendOn(to: Attachment): void {
+  #forward(to: Attachment): void {
     if (to.node !== this.#options.node) this.#handWaiting(to)
-    this.#strays.attached(to)
+    this.#parked.attached(to)
   }
 
   /** A later state has replaced the machine's. Sessions may have been attached elsewhere meanwhile. */
@@ -262,25 +263,25 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
    * requests it is unknown whether they were delivered.
    */
   onLost(node: string): void {
-    const hasLeft = this.#farewell.stageOf(node) > 0
-    this.#farewell.lost(node)
-    for (const [asker, request, waiting] of this.#waiting.filter((each) => each.node === node)) {
+    const hasLeft = this.#handover.stageOf(node) > 0
+    this.#handover.lost(node)
+    for (const [requester, request, waiting] of this.#waiting.filter((each) => each.node === node)) {
       const responder = this.#options.group.machine.session(waiting.responder)
       const at = responder?.attachment?.node ?? ''
       if (responder !== undefined && (hasLeft || (at !== '' && at !== node))) waiting.node = at
-      else this.#lost(asker, request, `the responder's node ${node} cannot be reached`)
+      else this.#lost(requester, request, `the responder's node ${node} cannot be reached`)
     }
   }
 
   /** Fails the requests of responders that did not come back. Whether they were processed is unknown. */
   #respondersGone(sessions: ReadonlySet<number>): void {
-    for (const [asker, request] of this.#waiting.filter(({ responder }) => sessions.has(responder))) {
-      this.#lost(asker, request, 'the responder was lost before it answered')
+    for (const [requester, request] of this.#waiting.filter(({ responder }) => sessions.has(responder))) {
+      this.#lost(requester, request, 'the responder was lost before it answered')
     }
   }
 
-  #lost(asker: number, request: number, problem: string): void {
-    this.#finish({ asker, request, nonce: 0, message: null, code: 'Connection', error: problem })
+  #lost(requester: number, request: number, problem: string): void {
+    this.#finish({ requester, request, nonce: 0, message: null, code: 'Connection', error: problem })
   }
 
   /** Tracks a responder that is already detached, since no further effect will report that. */
@@ -310,27 +311,27 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   }
 
   /** Picks a responder and sends the request. Returns false when no responder is available. */
-  #tryResponder(asker: number, request: number, waiting: Waiting, nowMs = this.#options.clock.now()): boolean {
+  #tryResponder(requester: number, request: number, waiting: Waiting, nowMs = this.#options.clock.now()): boolean {
     const { mintNonce, node } = this.#options
     const { message, topic } = waiting
     if (message === undefined) return false
     const nonce = mintNonce()
-    const to = this.#choice.pick(waiting, nonce, nowMs)
+    const to = this.#picker.pick(waiting, nonce, nowMs)
     if (to === undefined) return false
     waiting.sentTo(to, nonce)
-    const sent = { asker, request, nonce, responder: to.session, epoch: to.epoch, origin: '', topic, message }
-    if (to.node === node) this.#responders.ask(node, sent)
+    const sent = { requester, request, nonce, responder: to.session, epoch: to.epoch, origin: '', topic, message }
+    if (to.node === node) this.#responders.deliver(node, sent)
     else this.#out.request(to.node, sent)
     return true
   }
 
-  #lookAgain(asker: number, request: number, waiting: Waiting): void {
+  #pickAfterBarrier(requester: number, request: number, waiting: Waiting): void {
     this.#options.group.barrier().then(
       () => {
-        if (this.#waiting.get(asker, request) !== waiting || this.#tryResponder(asker, request, waiting)) return
-        if (this.#mayWait(waiting)) return this.#held.hold(asker, request, waiting)
+        if (this.#waiting.get(requester, request) !== waiting || this.#tryResponder(requester, request, waiting)) return
+        if (this.#mayWait(waiting)) return this.#retries.hold(requester, request, waiting)
         const error = `nobody responds to '${waiting.topic}'`
-        this.#finish({ asker, request, nonce: 0, message: null, code: 'NoResponders', error })
+        this.#finish({ requester, request, nonce: 0, message: null, code: 'NoResponders', error })
       },
       // Without a quorum it is unknown whether there is a responder. The requester's own timeout applies.
       () => {},
@@ -342,30 +343,31 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     const { clock, group } = this.#options
     const { machine } = group
     const nowMs = clock.now()
-    waiting.patientUntilMs ??= nowMs + Math.min(PATIENCE_MS, PATIENCE_SHARE * (waiting.expiresMs - nowMs))
-    if (waiting.message === undefined || nowMs >= waiting.patientUntilMs) return false
+    waiting.retryUntilMs ??= nowMs + Math.min(RESPONDER_WAIT_MS, RESPONDER_WAIT_SHARE * (waiting.expiresMs - nowMs))
+    if (waiting.message === undefined || nowMs >= waiting.retryUntilMs) return false
     // The responders that are attached have temporarily rejected the request, or their node is about to stop.
     if (machine.listeners(waiting.topic).length > 0) return true
     return machine.detachedListeners(waiting.topic).some((session) => this.#absent.isExpected(session))
   }
 
-  #retryHeld(asker: number, request: number, waiting: Waiting): boolean {
-    if (this.#waiting.get(asker, request) !== waiting || this.#tryResponder(asker, request, waiting)) return true
+  #retryHeld(requester: number, request: number, waiting: Waiting): boolean {
+    if (this.#waiting.get(requester, request) !== waiting || this.#tryResponder(requester, request, waiting))
+      return true
     if (this.#mayWait(waiting)) return false
-    this.#lookAgain(asker, request, waiting)
+    this.#pickAfterBarrier(requester, request, waiting)
     return true
   }
 
-  reply(node: string, reply: VolatileReply): void {
+  reply(node: string, reply: PeerReply): void {
     if (node === this.#options.node) this.#receive(reply)
     else this.#out.reply(node, reply)
   }
 
   /** Handles a reply for a requester of this node. */
   #receive(reply: HeldReply): void {
-    const { asker, request } = reply
-    if (reply.checked) return this.#tell(reply)
-    const waiting = this.#waiting.get(asker, request)
+    const { requester, request } = reply
+    if (reply.checked) return this.#deliver(reply)
+    const waiting = this.#waiting.get(requester, request)
     if (waiting === undefined) {
       if (!this.#follow(reply) && this.#mayBeEarly(reply)) this.#hold(reply)
       return
@@ -374,30 +376,30 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     if (reply.nonce !== waiting.nonce) return
     if (!reply.unseen) return this.#finish(reply)
     waiting.refused(this.#options.clock.now())
-    this.#lookAgain(asker, request, waiting)
+    this.#pickAfterBarrier(requester, request, waiting)
   }
 
   /**
    * Whether the request of a reply may still wait at another node, which will hand it over. Otherwise the reply is
    * late, and must not use up the capacity for parked replies.
    */
-  #mayBeEarly({ asker, epoch }: VolatileReply): boolean {
+  #mayBeEarly({ requester, epoch }: PeerReply): boolean {
     const { machine, ready } = this.#options.group
     // A node that has only just started does not know yet where the requester is.
     if (!ready) return true
-    if (this.#isOver(asker)) return false
-    return epoch !== undefined || this.#arrivedMs.has(asker) || machine.session(asker)?.attachment === undefined
+    if (this.#isOver(requester)) return false
+    return epoch !== undefined || this.#arrivedMs.has(requester) || machine.session(requester)?.attachment === undefined
   }
 
-  #finish(reply: VolatileReply): void {
-    this.#waiting.delete(reply.asker, reply.request)
-    this.#tell(reply)
+  #finish(reply: PeerReply): void {
+    this.#waiting.delete(reply.requester, reply.request)
+    this.#deliver(reply)
   }
 
   /** Delivers a verified reply to its requester, on whichever node that is. */
-  #tell(reply: VolatileReply): void {
-    const { asker, request, message, code, error, thrown } = reply
-    const session = this.#options.gateway.session(asker)
+  #deliver(reply: PeerReply): void {
+    const { requester, request, message, code, error, thrown } = reply
+    const session = this.#options.gateway.session(requester)
     if (session?.socket.open) {
       if (code === undefined) session.replied([request, message])
       else session.replied(thrown === undefined ? [request, null, code, error] : [request, null, code, error, thrown])
@@ -411,9 +413,9 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
    * Forwards a reply if this node knows where its requester has moved. Forwarding cannot loop, since epochs only
    * increase.
    */
-  #follow(reply: VolatileReply): boolean {
+  #follow(reply: PeerReply): boolean {
     const { group, node } = this.#options
-    const at = group.machine.session(reply.asker)?.attachment
+    const at = group.machine.session(reply.requester)?.attachment
     if (at === undefined || at.node === node || at.epoch <= (reply.epoch ?? 0)) return false
     this.#out.reply(at.node, { ...reply, epoch: at.epoch })
     return true
@@ -425,7 +427,7 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     // The message is copied out of its frame, which may be far larger than the size that is charged for it.
     const isCopied = message === null || given.untilMs !== undefined
     const reply = isCopied ? { ...given, untilMs } : { ...given, untilMs, message: new Uint8Array(message) }
-    this.#strays.hold(reply.asker, {
+    this.#parked.hold(reply.requester, {
       bytes: message?.length ?? 0,
       expiresMs: untilMs,
       arrive: ({ node, epoch }) => {
@@ -439,13 +441,13 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
   /** Hands the session's waiting requests to its new node. Requests that cannot be handed over yet wait here. */
   #handWaiting(to: Attachment): void {
     const nowMs = this.#options.clock.now()
-    const notes: Extract<VolatileNote, { type: 'waits' }>[] = []
+    const notes: Extract<PeerNote, { type: 'waits' }>[] = []
     for (const [request, waiting] of this.#waiting.of(to.session)) {
       const { topic, nonce, responder, node, message = null, expiresMs } = waiting
       const remainingMs = Math.max(0, expiresMs - nowMs)
       notes.push({
         type: 'waits',
-        asker: to.session,
+        requester: to.session,
         request,
         nonce,
         topic,
@@ -462,25 +464,25 @@ export class Requests implements RequestDesk, RequestInbox, SessionWatcher, Repl
     }
   }
 
-  #takeOver(note: Extract<VolatileNote, { type: 'waits' }>): void {
-    const { asker, request, nonce, topic, message, remainingMs, attempts, responder, node } = note
+  #takeOver(note: Extract<PeerNote, { type: 'waits' }>): void {
+    const { requester, request, nonce, topic, message, remainingMs, attempts, responder, node } = note
     const waiting = new Waiting(topic, message ?? undefined, this.#options.clock.now() + remainingMs)
     Object.assign(waiting, { nonce, responder, node })
-    if (!this.#waiting.add(asker, request, waiting)) {
-      const error = 'the asker has moved to a node where too many requests are waiting already'
-      this.#finish({ asker, request, nonce, message: null, code: 'Connection', error })
-    } else if (attempts === 0) this.#lookAgain(asker, request, waiting)
+    if (!this.#waiting.add(requester, request, waiting)) {
+      const error = 'the requester has moved to a node where too many requests are waiting already'
+      this.#finish({ requester, request, nonce, message: null, code: 'Connection', error })
+    } else if (attempts === 0) this.#pickAfterBarrier(requester, request, waiting)
     else this.#watch(responder)
   }
 
   /** The request was not delivered, so the requester's node may pick another responder. */
-  unsentRequest({ asker, request, nonce, origin }: VolatileRequest): void {
-    this.reply(origin || this.#options.node, { asker, request, nonce, message: null, unseen: true })
+  unsentRequest({ requester, request, nonce, origin }: PeerRequest): void {
+    this.reply(origin || this.#options.node, { requester, request, nonce, message: null, unseen: true })
   }
 
   /** Sends a reply to its requester's new node if that is known. Otherwise parks it. */
-  unsentReply(unreached: string, reply: VolatileReply): void {
-    const at = this.#options.group.machine.session(reply.asker)?.attachment
+  unsentReply(unreached: string, reply: PeerReply): void {
+    const at = this.#options.group.machine.session(reply.requester)?.attachment
     if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {
       return this.reply(at.node, { ...reply, epoch: at.epoch })
     }

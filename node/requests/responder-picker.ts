@@ -7,22 +7,22 @@
  */
 import { Rounds } from '../../wire/collections/shuffled-round-robin.ts'
 import type { Attachment, Listener, Machine } from '../machine/index.ts'
-import type { Farewell } from './shutdown-handover.ts'
+import type { ShutdownHandover } from './shutdown-handover.ts'
 import type { Waiting } from './waiting-requests.ts'
 
-interface Share {
+interface Rotation {
   readonly rounds: Rounds<Listener>
   readonly sessions: ReadonlySet<number>
 }
 
-export class Choice {
+export class ResponderPicker {
   readonly #machine: Machine
-  readonly #farewell: Farewell
-  readonly #shares = new WeakMap<readonly Listener[], Share>()
+  readonly #handover: ShutdownHandover
+  readonly #rotations = new WeakMap<readonly Listener[], Rotation>()
 
-  constructor(machine: Machine, farewell: Farewell) {
+  constructor(machine: Machine, handover: ShutdownHandover) {
     this.#machine = machine
-    this.#farewell = farewell
+    this.#handover = handover
   }
 
   /**
@@ -33,9 +33,9 @@ export class Choice {
   pick(waiting: Waiting, drawn: number, nowMs: number): Attachment | undefined {
     const listeners = this.#machine.listeners(waiting.topic)
     if (listeners.length === 0) return undefined
-    if (!this.#farewell.isAnyone && !waiting.wasRefused) return this.#shareOf(listeners).rounds.next(drawn).to
+    if (!this.#handover.isAnyStopping && !waiting.wasRefused) return this.#rotationOf(listeners).rounds.next(drawn).to
     const willing = listeners.filter(({ to }) => {
-      return this.#farewell.stageOf(to.node) === 0 && !waiting.isRefusedBy(to.epoch, nowMs)
+      return this.#handover.stageOf(to.node) === 0 && !waiting.isRefusedBy(to.epoch, nowMs)
     })
     return willing.length === 0 ? undefined : willing[drawn % willing.length]!.to
   }
@@ -43,15 +43,15 @@ export class Choice {
   /** Whether the session responds to the topic, as far as this replica knows. */
   responds(session: number, topic: string): boolean {
     const listeners = this.#machine.listeners(topic)
-    return listeners.length > 0 && this.#shareOf(listeners).sessions.has(session)
+    return listeners.length > 0 && this.#rotationOf(listeners).sessions.has(session)
   }
 
-  #shareOf(listeners: readonly Listener[]): Share {
-    let share = this.#shares.get(listeners)
-    if (share === undefined) {
-      share = { rounds: new Rounds(listeners), sessions: new Set(listeners.map(({ session }) => session)) }
-      this.#shares.set(listeners, share)
+  #rotationOf(listeners: readonly Listener[]): Rotation {
+    let rotation = this.#rotations.get(listeners)
+    if (rotation === undefined) {
+      rotation = { rounds: new Rounds(listeners), sessions: new Set(listeners.map(({ session }) => session)) }
+      this.#rotations.set(listeners, rotation)
     }
-    return share
+    return rotation
   }
 }

@@ -8,11 +8,11 @@ import type { Clock } from '../../raft/index.ts'
 import type { ReplyItem, RequestedItem } from '../../wire/frames/session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { type Machine, mintedAt } from '../machine/index.ts'
-import type { VolatileReply, VolatileRequest } from '../peers/request-codec.ts'
+import type { PeerReply, PeerRequest } from '../peers/request-codec.ts'
 import type { Outgoing } from './outgoing.ts'
-import type { Strays } from './parked-replies.ts'
+import type { ParkedReplies } from './parked-replies.ts'
 import { readToken, writeToken } from './request-token.ts'
-import type { Choice } from './responder-picker.ts'
+import type { ResponderPicker } from './responder-picker.ts'
 
 /**
  * The longest time that a request waits here for its responder to be attached, milliseconds. This happens when this
@@ -21,9 +21,9 @@ import type { Choice } from './responder-picker.ts'
 const BEHIND_MS = 500
 
 /** `Requests`. */
-export interface ReplyDesk {
+export interface ReplySender {
   /** Sends the reply to the node that waits for it, which may be this one. */
-  reply(node: string, reply: VolatileReply): void
+  reply(node: string, reply: PeerReply): void
 }
 
 export interface RespondersOptions {
@@ -32,10 +32,10 @@ export interface RespondersOptions {
   readonly machine: Machine
   readonly clock: Clock
   readonly gateway: Pick<Gateway, 'session'>
-  readonly choice: Choice
-  readonly strays: Strays
+  readonly picker: ResponderPicker
+  readonly parked: ParkedReplies
   readonly out: Outgoing
-  readonly requests: ReplyDesk
+  readonly requests: ReplySender
 }
 
 export class Responders {
@@ -49,21 +49,22 @@ export class Responders {
    * Delivers a request to its responder if that is attached here. No responder has received it before. `origin` is the
    * node that waits for the reply.
    */
-  ask(origin: string, request: VolatileRequest): void {
-    const { asker, nonce, responder, epoch, topic, message } = request
-    const { choice, clock, gateway, machine, node, out, requests, strays } = this.#options
+  deliver(origin: string, request: PeerRequest): void {
+    const { requester, nonce, responder, epoch, topic, message } = request
+    const { picker, clock, gateway, machine, node, out, requests, parked } = this.#options
     const session = gateway.session(responder)
     // A client whose responder for a topic was cancelled gets no more requests on that topic.
-    if (session?.takesRequests && choice.responds(responder, topic)) {
-      session.requested([writeToken({ node: origin, asker, request: request.request, nonce }), topic, message])
+    if (session?.takesRequests && picker.responds(responder, topic)) {
+      session.requested([writeToken({ node: origin, requester, request: request.request, nonce }), topic, message])
       return
     }
-    const refuse = () => requests.reply(origin, { asker, request: request.request, nonce, message: null, unseen: true })
+    const refuse = () =>
+      requests.reply(origin, { requester, request: request.request, nonce, message: null, unseen: true })
     const at = machine.session(responder)?.attachment
     if (machine.appliedIndex < mintedAt(epoch)) {
       const expiresMs = clock.now() + BEHIND_MS
-      const arrive = () => this.ask(origin, request)
-      strays.hold(responder, { bytes: message.length, expiresMs, arrive, expire: refuse })
+      const arrive = () => this.deliver(origin, request)
+      parked.hold(responder, { bytes: message.length, expiresMs, arrive, expire: refuse })
     } else if (at !== undefined && at.epoch > epoch && at.node !== node) {
       out.request(at.node, { ...request, origin, epoch: at.epoch })
     } else refuse()
@@ -74,8 +75,8 @@ export class Responders {
     for (const [token, message, error, about] of items) {
       const to = readToken(token)
       if (to === undefined) continue
-      const { asker, request, nonce } = to
-      const reply = { asker, request, nonce, message }
+      const { requester, request, nonce } = to
+      const reply = { requester, request, nonce, message }
       if (message !== null) this.#options.requests.reply(to.node, reply)
       else if (about?.unseen) this.#options.requests.reply(to.node, { ...reply, unseen: true })
       else {
@@ -88,8 +89,8 @@ export class Responders {
   /** Reports requests that a client of this node never received, because its socket closed first. */
   unseen(items: readonly RequestedItem[]): void {
     for (const [token] of items) {
-      const { node, asker, request, nonce } = readToken(token)!
-      this.#options.requests.reply(node, { asker, request, nonce, message: null, unseen: true })
+      const { node, requester, request, nonce } = readToken(token)!
+      this.#options.requests.reply(node, { requester, request, nonce, message: null, unseen: true })
     }
   }
 }

@@ -8,40 +8,40 @@ import { every } from '../base/clock.ts'
 import type { Waiting } from './waiting-requests.ts'
 
 /** Retry interval, milliseconds. */
-const LOOK_MS = 20
+const RETRY_MS = 20
 
-export class HeldRequests {
+export class RetryQueue {
   readonly #clock: Clock
   /** Returns true when the request need not be held any longer. */
-  readonly #retry: (asker: number, request: number, waiting: Waiting) => boolean
-  readonly #held = new Map<Waiting, readonly [asker: number, request: number]>()
-  #endLooks: (() => void) | undefined
+  readonly #retry: (requester: number, request: number, waiting: Waiting) => boolean
+  readonly #held = new Map<Waiting, readonly [requester: number, request: number]>()
+  #stopPolling: (() => void) | undefined
 
-  constructor(clock: Clock, retry: (asker: number, request: number, waiting: Waiting) => boolean) {
+  constructor(clock: Clock, retry: (requester: number, request: number, waiting: Waiting) => boolean) {
     this.#clock = clock
     this.#retry = retry
   }
 
-  hold(asker: number, request: number, waiting: Waiting): void {
-    this.#held.set(waiting, [asker, request])
-    this.#endLooks ??= every(this.#clock, LOOK_MS, () => this.#look())
+  hold(requester: number, request: number, waiting: Waiting): void {
+    this.#held.set(waiting, [requester, request])
+    this.#stopPolling ??= every(this.#clock, RETRY_MS, () => this.#poll())
   }
 
   stop(): void {
     this.#held.clear()
-    this.#rest()
+    this.#stopIfIdle()
   }
 
-  #look(): void {
-    for (const [waiting, [asker, request]] of this.#held) {
-      if (this.#retry(asker, request, waiting)) this.#held.delete(waiting)
+  #poll(): void {
+    for (const [waiting, [requester, request]] of this.#held) {
+      if (this.#retry(requester, request, waiting)) this.#held.delete(waiting)
     }
-    this.#rest()
+    this.#stopIfIdle()
   }
 
-  #rest(): void {
+  #stopIfIdle(): void {
     if (this.#held.size > 0) return
-    this.#endLooks?.()
-    this.#endLooks = undefined
+    this.#stopPolling?.()
+    this.#stopPolling = undefined
   }
 }

@@ -11,56 +11,56 @@
  */
 import type { Clock } from '../../raft/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
-import type { PartingStage, VolatileNote } from '../peers/request-codec.ts'
+import type { HandoverStage, PeerNote } from '../peers/request-codec.ts'
 
-export type FarewellNote = Extract<VolatileNote, { type: 'parting' | 'partingSeen' }>
+export type HandoverNote = Extract<PeerNote, { type: 'parting' | 'partingSeen' }>
 
 /** The time that the peers have to acknowledge one stage, milliseconds. */
 const CONFIRM_MS = 500
 
-export interface FarewellOptions {
+export interface ShutdownHandoverOptions {
   readonly clock: Clock
   readonly mesh: Pick<Mesh, 'sendNotes'>
 }
 
-export class Farewell {
-  readonly #options: FarewellOptions
+export class ShutdownHandover {
+  readonly #options: ShutdownHandoverOptions
   /** The stage that each leaving node has reached. */
-  readonly #others = new Map<string, PartingStage>()
+  readonly #others = new Map<string, HandoverStage>()
   /** Peers that have not acknowledged this node's own stage yet. */
   readonly #unconfirmed = new Set<string>()
-  #own: PartingStage | 0 = 0
+  #own: HandoverStage | 0 = 0
   #onConfirmed = () => {}
 
-  constructor(options: FarewellOptions) {
+  constructor(options: ShutdownHandoverOptions) {
     this.#options = options
   }
 
   /** The stage that the node has reached; 0 if it is not stopping. */
-  stageOf(node: string): PartingStage | 0 {
+  stageOf(node: string): HandoverStage | 0 {
     return this.#others.get(node) ?? 0
   }
 
   /** Whether any other node is stopping. */
-  get isAnyone(): boolean {
+  get isAnyStopping(): boolean {
     return this.#others.size > 0
   }
 
   /** Runs both stages with these nodes. Never rejects. */
   async leave(nodes: readonly string[]): Promise<void> {
-    await this.#tell(nodes, 1)
-    await this.#tell(nodes, 2)
+    await this.#announce(nodes, 1)
+    await this.#announce(nodes, 2)
   }
 
   /**
    * Repeats the last stage. Resolves when the nodes have acknowledged it, and so have received all earlier messages.
    */
   repeat(nodes: readonly string[]): Promise<void> {
-    return this.#tell(nodes, 2)
+    return this.#announce(nodes, 2)
   }
 
   /** Handles another node's note. `settle` is called before the acknowledgement, to flush everything for that node. */
-  receive(from: string, { type, stage }: FarewellNote, settle: () => void): void {
+  receive(from: string, { type, stage }: HandoverNote, settle: () => void): void {
     if (type === 'partingSeen') {
       if (stage === this.#own) this.#confirmed(from)
       return
@@ -76,7 +76,7 @@ export class Farewell {
     this.#confirmed(node)
   }
 
-  #tell(nodes: readonly string[], stage: PartingStage): Promise<void> {
+  #announce(nodes: readonly string[], stage: HandoverStage): Promise<void> {
     this.#own = stage
     return new Promise((resolve) => {
       const cancel = this.#options.clock.setTimer(CONFIRM_MS, () => this.#onConfirmed())
@@ -92,7 +92,7 @@ export class Farewell {
     })
   }
 
-  #send(node: string, note: FarewellNote): boolean {
+  #send(node: string, note: HandoverNote): boolean {
     return this.#options.mesh.sendNotes(node, [note])
   }
 

@@ -25,7 +25,7 @@ export class Waiting {
   /** Epoch of the responder's attachment. */
   epoch = 0
   /** The search for another responder ends at this time. Unset while there was always a responder. */
-  patientUntilMs: number | undefined
+  retryUntilMs: number | undefined
   /** Only the responder of the current attempt knows it. A reply with another nonce is ignored. */
   nonce = 0
   /** When each rejection expires, by the epoch of the responder's attachment. */
@@ -81,14 +81,14 @@ export class Waiting {
 
 const nowhere: Attachment = { node: '', session: 0, epoch: 0, bootId: 0 }
 
-interface Asker {
+interface Requester {
   readonly requests: NumberTable<Waiting>
   bytes: number
 }
 
 export class WaitingRequests {
   /** By session, then by the requester's request number. */
-  readonly #askers = new Map<number, Asker>()
+  readonly #requesters = new Map<number, Requester>()
   #bytes = 0
 
   /** Memory that the requests take, bytes. */
@@ -96,68 +96,69 @@ export class WaitingRequests {
     return this.#bytes
   }
 
-  get(asker: number, request: number): Waiting | undefined {
-    return this.#askers.get(asker)?.requests.get(request)
+  get(requester: number, request: number): Waiting | undefined {
+    return this.#requesters.get(requester)?.requests.get(request)
   }
 
   /**
    * Adds a request, and replaces an older one of the same number. Returns false when a limit is reached; nothing has
    * changed then.
    */
-  add(asker: number, request: number, waiting: Waiting): boolean {
-    const known = this.#askers.get(asker)
+  add(requester: number, request: number, waiting: Waiting): boolean {
+    const known = this.#requesters.get(requester)
     const more = waiting.bytes
     if (this.#bytes + more > NODE_BYTES_MAX) return false
     if (known !== undefined) {
       if (known.requests.size >= REQUESTS_PER_SESSION_MAX || known.bytes + more > SESSION_BYTES_MAX) return false
-      this.delete(asker, request)
+      this.delete(requester, request)
     }
-    const { requests } = this.#charge(asker, more)
+    const { requests } = this.#charge(requester, more)
     requests.set(request, waiting)
     return true
   }
 
-  delete(asker: number, request: number): void {
-    const waiting = this.#askers.get(asker)?.requests.delete(request)
-    if (waiting !== undefined) this.#charge(asker, -waiting.bytes)
+  delete(requester: number, request: number): void {
+    const waiting = this.#requesters.get(requester)?.requests.delete(request)
+    if (waiting !== undefined) this.#charge(requester, -waiting.bytes)
   }
 
   /** Forgets requests that have expired or whose requester's session has ended, and frees the frames of the others. */
-  sweep(nowMs: number, isGone: (asker: number) => boolean): void {
-    for (const [asker, { requests }] of this.#askers) {
-      const isOver = isGone(asker)
+  sweep(nowMs: number, isGone: (requester: number) => boolean): void {
+    for (const [requester, { requests }] of this.#requesters) {
+      const isOver = isGone(requester)
       for (const [request, waiting] of requests.entries()) {
-        if (isOver || waiting.expiresMs <= nowMs) this.delete(asker, request)
+        if (isOver || waiting.expiresMs <= nowMs) this.delete(requester, request)
         else waiting.ownMessage()
       }
-      if (requests.size === 0) this.#askers.delete(asker)
+      if (requests.size === 0) this.#requesters.delete(requester)
     }
   }
 
   /** All requests for which `isWanted` returns true. */
-  filter(isWanted: (waiting: Waiting) => boolean): [asker: number, request: number, waiting: Waiting][] {
+  filter(isWanted: (waiting: Waiting) => boolean): [requester: number, request: number, waiting: Waiting][] {
     const found: [number, number, Waiting][] = []
-    for (const [asker, { requests }] of this.#askers) {
-      for (const [request, waiting] of requests.entries()) if (isWanted(waiting)) found.push([asker, request, waiting])
+    for (const [requester, { requests }] of this.#requesters) {
+      for (const [request, waiting] of requests.entries())
+        if (isWanted(waiting)) found.push([requester, request, waiting])
     }
     return found
   }
 
   /** Sessions that wait for replies, or did until recently. */
-  askers(): Iterable<number> {
-    return this.#askers.keys()
+  requesters(): Iterable<number> {
+    return this.#requesters.keys()
   }
 
   /** All waiting requests of one session. */
-  of(asker: number): [request: number, waiting: Waiting][] {
-    return this.#askers.get(asker)?.requests.entries() ?? []
+  of(requester: number): [request: number, waiting: Waiting][] {
+    return this.#requesters.get(requester)?.requests.entries() ?? []
   }
 
-  #charge(asker: number, bytes: number): Asker {
-    let charged = this.#askers.get(asker)
+  #charge(requester: number, bytes: number): Requester {
+    let charged = this.#requesters.get(requester)
     if (charged === undefined) {
       charged = { requests: new NumberTable(), bytes: 0 }
-      this.#askers.set(asker, charged)
+      this.#requesters.set(requester, charged)
     }
     charged.bytes += bytes
     this.#bytes += bytes

@@ -22,7 +22,7 @@ import { PlacementBuilder } from './log/log-index.ts'
 import type { LogReader } from './log/log-reader.ts'
 import { RECORD_HEADER_BYTES } from './log/record.ts'
 import type { SegmentCatalog } from './log/segment-catalog.ts'
-import { CutSurvey } from './reclaim-estimate.ts'
+import { ReclaimEstimate } from './reclaim-estimate.ts'
 
 /** A segment is rewritten when less than this share of its bytes is needed. */
 const SPARSE_SHARE = 0.4
@@ -55,7 +55,7 @@ export interface CompactionPlan {
   /** Returns true when a newer plan waits: no more segments are rewritten for this one. */
   readonly isSuperseded?: () => boolean
   /** The disk is nearly full: every unneeded file is deleted, and none becomes a spare. */
-  readonly isShortOfRoom?: boolean
+  readonly isLowOnSpace?: boolean
 }
 
 export interface CompactionResult {
@@ -97,7 +97,7 @@ export class Compaction {
   #bytesFreed = 0
   #bytesCopied = 0
   /** The cutter and the reclaim estimate of the group. Undefined if nothing may be cut. */
-  #cutting: { readonly log: GroupLog; readonly cutter: EntryCutter; readonly survey: CutSurvey } | undefined
+  #cutting: { readonly log: GroupLog; readonly cutter: EntryCutter; readonly estimate: ReclaimEstimate } | undefined
 
   constructor(log: CompactedLog) {
     this.#log = log
@@ -112,7 +112,7 @@ export class Compaction {
     await target.compact(firstIndex, checkpointIndex, { live, keepFrom: end })
     await this.#removeUnused(end)
     const cutter = plan.cutter?.(live)
-    if (cutter !== undefined) await this.#survey(target, cutter, end)
+    if (cutter !== undefined) await this.#estimate(target, cutter, end)
     const isOver = () => this.#log.isEnding || (plan.isSuperseded?.() === true && this.#pace.mayEnd())
     const tried = new Set<number>()
     while (!isOver()) {
@@ -130,21 +130,21 @@ export class Compaction {
     }
   }
 
-  async #survey(log: GroupLog, cutter: EntryCutter, end: number): Promise<void> {
+  async #estimate(log: GroupLog, cutter: EntryCutter, end: number): Promise<void> {
     const uses = await this.#use()
-    const survey = new CutSurvey(log, cutter, this.#log)
-    this.#cutting = { log, cutter, survey }
-    await survey.count(
+    const estimate = new ReclaimEstimate(log, cutter, this.#log)
+    this.#cutting = { log, cutter, estimate }
+    await estimate.count(
       this.#log.catalog.before(end).filter(({ sequence, bytes }) => {
-        const { log = 0, kept = 0 } = uses.get(sequence) ?? {}
-        return log === 0 && kept >= bytes * SPARSE_SHARE
+        const { log = 0, retained = 0 } = uses.get(sequence) ?? {}
+        return log === 0 && retained >= bytes * SPARSE_SHARE
       }),
     )
   }
 
   /** Reads entries of further segments. Returns whether one of these segments is worth rewriting. */
   async #findsMore(end: number): Promise<boolean> {
-    const read = await this.#cutting?.survey.readMore()
+    const read = await this.#cutting?.estimate.readMore()
     if (read === undefined || read.length === 0) return false
     const sparse = new Set(await this.#sparse(end))
     return read.some((sequence) => sparse.has(sequence))
@@ -186,8 +186,8 @@ export class Compaction {
     const uses = await this.#use()
     const shares = new Map<number, number>()
     for (const { sequence, bytes } of catalog.before(end)) {
-      const { log, kept } = uses.get(sequence) ?? { log: 0, kept: 0 }
-      const needed = kept - (this.#cutting?.survey.savedIn(sequence) ?? 0)
+      const { log, retained } = uses.get(sequence) ?? { log: 0, retained: 0 }
+      const needed = retained - (this.#cutting?.estimate.savedIn(sequence) ?? 0)
       const isSparse = needed < bytes * SPARSE_SHARE || catalog.isSuspect(sequence)
       if (log === 0 && isSparse) shares.set(sequence, needed / bytes)
     }
@@ -203,7 +203,7 @@ export class Compaction {
       const segments = new Map(victims.map((sequence): [number, LogIndex[]] => [sequence, []]))
       let from: LogIndex | undefined = 0
       await this.#log.repeat(() => {
-        from = log.held.findKept(segments, from!, ROWS_PER_STEP)
+        from = log.held.findRetained(segments, from!, ROWS_PER_STEP)
         return from !== undefined
       })
       all.push({ log, segments })
@@ -218,7 +218,7 @@ export class Compaction {
     end: number,
     isOver: () => boolean,
   ): Promise<void> {
-    const rows = keptIn(victims, found)
+    const rows = retainedIn(victims, found)
     for (let piece = nextPiece(rows, this.#pace.pieceBytes); !isOver(); ) {
       const startedAt = this.#log.now()
       const written = await Promise.all(
@@ -243,7 +243,7 @@ interface Row {
 }
 
 /** The rows of one segment after the other, with `undefined` after each segment. */
-function* keptIn(victims: readonly number[], found: readonly Found[]): Generator<Row | undefined, undefined> {
+function* retainedIn(victims: readonly number[], found: readonly Found[]): Generator<Row | undefined, undefined> {
   for (const sequence of victims) {
     for (const { log, segments } of found) {
       for (const index of segments.get(sequence) as LogIndex[]) yield { log, sequence, index }
@@ -275,7 +275,7 @@ function nextPiece(rows: Iterator<Row | undefined>, bytesMin: number): Piece {
       segments++
       continue
     }
-    const place = row.log.held.keptPlace(row.index)
+    const place = row.log.held.retainedPlace(row.index)
     if (place?.sequence !== row.sequence) continue
     bytes += RECORD_HEADER_BYTES + place.bodyBytes
     const placement = places.get(row.log) ?? new PlacementBuilder()

@@ -18,7 +18,7 @@ import { DamagedLogError, IdentityError, isSystemError, StorageFailedError } fro
 import { ensureDirectory } from './files/directories.ts'
 import type { Files } from './files/files.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
-import { setAside } from './start/quarantine.ts'
+import { quarantine } from './start/quarantine.ts'
 import { findMisfit } from './start/reconcile.ts'
 import type { RecoveryReport } from './start/recovery-report.ts'
 import { isSoleVoter, newestMembership } from './start/sole-voter.ts'
@@ -28,7 +28,7 @@ import { type DoubtMark, Doubts } from './store/doubts.ts'
 import { Identity, type IdentityOptions } from './store/identity.ts'
 import { openSegmentManifest } from './store/segment-manifest.ts'
 import type { Store } from './store/store.ts'
-import { ListedStore } from './store/verified-store.ts'
+import { VerifiedStore } from './store/verified-store.ts'
 import { Wal, type WalOptions } from './wal.ts'
 
 export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'mintIncarnation' | 'wallNow'> {
@@ -112,7 +112,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   // A directory that cannot be listed is missing, or fails below with a better error.
   if (!isRestore) checkRestored(dataDir, await files.list(dataDir).catch(() => []))
   try {
-    return await openOrSetAside(options)
+    return await openOrQuarantine(options)
   } catch (cause) {
     throw isSystemError(cause)
       ? new StorageFailedError(`the data directory ${dataDir} cannot be opened`, { cause })
@@ -120,13 +120,13 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   }
 }
 
-async function openOrSetAside(options: StorageOptions): Promise<NodeStorage> {
+async function openOrQuarantine(options: StorageOptions): Promise<NodeStorage> {
   const { acceptLoss, alone, dataDir, files, wallNow } = options
   try {
     return await openParts(options, 'the store was gone')
   } catch (error) {
     if (!isStoreDamaged(error) || (alone && acceptLoss !== true)) throw error
-    const lost = await setAside(files, dataDir, wallNow(), ['store'])
+    const lost = await quarantine(files, dataDir, wallNow(), ['store'])
     return openParts(options, `the store was damaged: it is set aside in ${lost}`)
   }
 }
@@ -151,7 +151,7 @@ async function openParts(options: StorageOptions, loss: string): Promise<NodeSto
 export async function openStore(options: Pick<StorageOptions, 'openStore' | 'dataDir'>): Promise<Store> {
   const store = await options.openStore(storagePlaces(options.dataDir).store)
   try {
-    return await ListedStore.open(store)
+    return await VerifiedStore.open(store)
   } catch (error) {
     await store.close()
     throw error
@@ -210,10 +210,10 @@ class Opening {
     this.#doubts = await Doubts.open(this.#store)
     this.#checkpoints = await Checkpoints.open(this.#store, clock)
     this.#identity = await this.#openIdentity()
-    const judge = (report: RecoveryReport) => this.#judge(report)
-    const wal = await openLog(this.#options, this.#store, this.#identity, this.#checkpoints, judge)
+    const onDamage = (report: RecoveryReport) => this.#onDamage(report)
+    const wal = await openLog(this.#options, this.#store, this.#identity, this.#checkpoints, onDamage)
     try {
-      await this.#fitTogether(wal)
+      await this.#reconcile(wal)
       await this.#identity.markLogBegun()
       await this.#checkCluster()
     } catch (error) {
@@ -238,7 +238,7 @@ class Opening {
       get doubt() {
         return doubts.mark
       },
-      outbid: (bootId) => this.#outbid(bootId),
+      outbid: (bootId) => this.#raiseBootId(bootId),
       raiseDoubt: (reason) => this.#raiseLater(reason),
       clearDoubt: (number) => doubts.clear(number),
       freeBytes: () => files.freeBytes(dataDir),
@@ -280,7 +280,7 @@ class Opening {
   }
 
   /** Called before anything on disk is changed. If this function throws, the disk stays as it is. */
-  async #judge(report: RecoveryReport): Promise<void> {
+  async #onDamage(report: RecoveryReport): Promise<void> {
     const [damage] = report.damages
     if (damage !== undefined) this.#refuseIfAlone(report.membership, damage)
     if (!report.forgets) return
@@ -291,12 +291,12 @@ class Opening {
     await this.#doubts.raise(this.#mark(this.#identity.bootId, what))
   }
 
-  async #fitTogether(wal: Wal): Promise<void> {
+  async #reconcile(wal: Wal): Promise<void> {
     const log = wal.group(this.#options.group)
     const recovered = log.recovered()
-    const misfit = findMisfit(recovered, this.#checkpoints.current)
-    if (misfit === undefined) return
-    const { base, forgets, what } = misfit
+    const mismatch = findMisfit(recovered, this.#checkpoints.current)
+    if (mismatch === undefined) return
+    const { base, forgets, what } = mismatch
     if (forgets) {
       // The log began after a checkpoint that is lost too. Without this mark nothing shows that the node belonged to a
       // cluster.
@@ -339,7 +339,7 @@ class Opening {
     return number
   }
 
-  async #outbid(bootId: number): Promise<number> {
+  async #raiseBootId(bootId: number): Promise<number> {
     const number = Math.max(bootId, this.#highest) + 1
     await this.#use(number)
     return number

@@ -18,9 +18,9 @@ const SEGMENTS_AT_ONCE = 64
 const ROWS_PER_STEP = 1024
 
 /** The part of the shared log that lets other work run during an estimate. */
-type Turns = Pick<SharedLog, 'repeat' | 'isEnding'> & Pick<PacedLog, 'pause'>
+type Scheduler = Pick<SharedLog, 'repeat' | 'isEnding'> & Pick<PacedLog, 'pause'>
 
-interface Surveyed {
+interface SegmentEstimate {
   readonly segment: SegmentInfo
   /** Bytes of the records of the group's retained entries. */
   bytes: number
@@ -30,30 +30,30 @@ interface Surveyed {
   readonly samples: LogIndex[]
 }
 
-export class CutSurvey {
+export class ReclaimEstimate {
   readonly #log: GroupLog
   readonly #cutter: EntryCutter
-  readonly #turns: Turns
-  readonly #surveyed = new Map<number, Surveyed>()
+  readonly #scheduler: Scheduler
+  readonly #estimates = new Map<number, SegmentEstimate>()
   /** Segments of which no entry was read yet, those with the fewest messages last. */
-  #unread: Surveyed[] = []
+  #unread: SegmentEstimate[] = []
 
-  constructor(log: GroupLog, cutter: EntryCutter, turns: Turns) {
+  constructor(log: GroupLog, cutter: EntryCutter, scheduler: Scheduler) {
     this.#log = log
     this.#cutter = cutter
-    this.#turns = turns
+    this.#scheduler = scheduler
   }
 
   /** Counts the needed messages in these segments. */
   async count(segments: readonly SegmentInfo[]): Promise<void> {
     for (const segment of segments) {
-      this.#surveyed.set(segment.sequence, { segment, bytes: 0, messages: 0, samples: [] })
+      this.#estimates.set(segment.sequence, { segment, bytes: 0, messages: 0, samples: [] })
     }
     if (segments.length === 0) return
     let from: LogIndex | undefined = 0
-    await this.#turns.repeat(() => {
-      from = this.#log.held.scanKept(from!, ROWS_PER_STEP, (index, sequence, offset, bodyBytes) => {
-        const found = this.#surveyed.get(sequence)
+    await this.#scheduler.repeat(() => {
+      from = this.#log.held.scanRetained(from!, ROWS_PER_STEP, (index, sequence, offset, bodyBytes) => {
+        const found = this.#estimates.get(sequence)
         if (found === undefined) return
         found.bytes += RECORD_HEADER_BYTES + bodyBytes
         found.messages += this.#cutter.needed(index) ?? Number.POSITIVE_INFINITY
@@ -62,14 +62,14 @@ export class CutSurvey {
       return from !== undefined
     })
     if (!(await this.#turn())) return
-    this.#unread = [...this.#surveyed.values()]
+    this.#unread = [...this.#estimates.values()]
       .filter(({ segment, messages }) => segment.messageBytes === undefined && Number.isFinite(messages))
       .sort((a, b) => b.messages - a.messages)
   }
 
   /** Bytes of the segment's retained records that cutting would free. 0 if that is not known yet. */
   savedIn(sequence: number): number {
-    const found = this.#surveyed.get(sequence)
+    const found = this.#estimates.get(sequence)
     const messageBytes = found?.segment.messageBytes
     if (found === undefined || messageBytes === undefined) return 0
     return Math.max(0, found.bytes - found.messages * messageBytes)
@@ -90,15 +90,15 @@ export class CutSurvey {
 
   /** Resolves in a later turn of the event loop. Returns whether to continue. */
   async #turn(): Promise<boolean> {
-    await this.#turns.pause(0, 0)
-    return !this.#turns.isEnding
+    await this.#scheduler.pause(0, 0)
+    return !this.#scheduler.isEnding
   }
 
   /** The mean size of a needed message, its share of what else stays in the entries included. */
   async #messageBytes(samples: readonly LogIndex[]): Promise<number | undefined> {
     let bytes = 0
     let messages = 0
-    for (const entry of await this.#log.readKept(samples)) {
+    for (const entry of await this.#log.readRetained(samples)) {
       bytes += RECORD_HEADER_BYTES + this.#cutter.cut(entry).data.length
       messages += this.#cutter.needed(entry.index) ?? Number.POSITIVE_INFINITY
     }

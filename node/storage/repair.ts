@@ -21,7 +21,7 @@ import {
   storagePlaces,
 } from './open-storage.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
-import { setAside } from './start/quarantine.ts'
+import { quarantine } from './start/quarantine.ts'
 import { findMisfit } from './start/reconcile.ts'
 import type { RecoveryReport } from './start/recovery-report.ts'
 import { isSoleVoter, newestMembership } from './start/sole-voter.ts'
@@ -108,7 +108,7 @@ async function diagnoseParts(options: RepairOptions): Promise<Diagnosis> {
 
 /** The checkpoint is lost with the store. For a sole voter, that loss is accepted in the same step. */
 async function acceptWithoutStore(options: RepairOptions): Promise<void> {
-  await putAside(options, ['store'])
+  await quarantineParts(options, ['store'])
   const { meaning, accept } = await diagnoseParts(options)
   if (meaning === meanings.soleVoter) await accept?.()
 }
@@ -124,7 +124,7 @@ async function inspect(options: RepairOptions, store: Store): Promise<Diagnosis>
   if (nodeId === undefined) {
     if (stored === undefined && !logExists) return { nodeId, findings: [] }
     const findings = ['nothing says any more which node the directory belongs to']
-    return { nodeId, findings, meaning: meanings.owner, accept: () => putAside(options, ['store', 'wal']) }
+    return { nodeId, findings, meaning: meanings.owner, accept: () => quarantineParts(options, ['store', 'wal']) }
   }
   const readIdentity = async () => logIdentity
   const identity = await Identity.open({
@@ -135,10 +135,10 @@ async function inspect(options: RepairOptions, store: Store): Promise<Diagnosis>
     readLogIdentity: readIdentity,
     mintIncarnation,
   })
-  return judge(options, store, identity)
+  return assess(options, store, identity)
 }
 
-async function judge(options: RepairOptions, store: Store, identity: Identity): Promise<Diagnosis> {
+async function assess(options: RepairOptions, store: Store, identity: Identity): Promise<Diagnosis> {
   const { nodeId, origin } = identity
   const doubts = await Doubts.open(store)
   const checkpoints = await Checkpoints.open(store)
@@ -156,8 +156,8 @@ async function judge(options: RepairOptions, store: Store, identity: Identity): 
     const meaning = `${meanings.checkpoint} ${meanings.store}`
     return { nodeId, findings, meaning, accept: () => acceptWithoutStore(options) }
   }
-  const isWhole = mark === undefined && origin === 'stored' && !doubts.isDamaged && !log.forgets
-  if (isWhole) return { nodeId, findings }
+  const isIntact = mark === undefined && origin === 'stored' && !doubts.isDamaged && !log.forgets
+  if (isIntact) return { nodeId, findings }
   const meaning = log.soleVoter === true ? meanings.soleVoter : meanings.voter
   return { nodeId, findings, meaning, accept: () => accept(options, nodeId, log) }
 }
@@ -183,7 +183,7 @@ async function inspectLog(
   identity: Identity,
   checkpoints: Checkpoints,
 ): Promise<LogFindings> {
-  const told = checkpoints.current?.mark.membership
+  const checkpointed = checkpoints.current?.mark.membership
   const self = { id: identity.nodeId, incarnation: identity.incarnation }
   let report: RecoveryReport | undefined
   try {
@@ -193,13 +193,13 @@ async function inspectLog(
     })
     const recovered = wal.group(options.group).recovered()
     await wal.close()
-    const misfit = findMisfit(recovered, checkpoints.current)
-    const membership = newestMembership(recovered.memberships.at(-1), told)
-    const findings = misfit ? [misfit.what] : []
-    return { findings, forgets: misfit?.forgets === true, membership, soleVoter: isSoleVoter(self, membership) }
+    const mismatch = findMisfit(recovered, checkpoints.current)
+    const membership = newestMembership(recovered.memberships.at(-1), checkpointed)
+    const findings = mismatch ? [mismatch.what] : []
+    return { findings, forgets: mismatch?.forgets === true, membership, soleVoter: isSoleVoter(self, membership) }
   } catch (error) {
     if (report === undefined) throw error
-    const membership = newestMembership(report.membership, told)
+    const membership = newestMembership(report.membership, checkpointed)
     return describe(report, membership, isSoleVoter(self, membership))
   }
 }
@@ -231,9 +231,9 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
     await storage.clearDoubt(storage.doubt.number)
   }
   await storage.close()
-  if (isUseless) await putAside(options, ['store', 'wal'])
+  if (isUseless) await quarantineParts(options, ['store', 'wal'])
 }
 
-async function putAside({ files, dataDir, wallNow }: RepairOptions, names: readonly string[]): Promise<void> {
-  await setAside(files, dataDir, wallNow(), names)
+async function quarantineParts({ files, dataDir, wallNow }: RepairOptions, names: readonly string[]): Promise<void> {
+  await quarantine(files, dataDir, wallNow(), names)
 }

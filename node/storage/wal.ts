@@ -76,7 +76,7 @@ export class Wal implements SharedLog {
   readonly #stats = { syncs: 0, records: 0, bytes: 0 }
   #running: Promise<void> | undefined
   /** The appends of the batch that is being written. */
-  #underWay: readonly PendingAppend[] = []
+  #inProgress: readonly PendingAppend[] = []
   /** See `pendingWrite`. */
   #pendingWrite: number | undefined
   #markerWanted = false
@@ -93,14 +93,14 @@ export class Wal implements SharedLog {
   private constructor(options: WalOptions, recovery: Recovery, file: File | undefined) {
     const { files, directory, identity, clock } = options
     const segmentBytes = options.segmentBytes ?? walDefaults.segmentBytes
-    const room = recordBytesThatFit(segmentBytes) - Math.floor(segmentBytes * walDefaults.openingShare)
+    const capacity = recordBytesThatFit(segmentBytes) - Math.floor(segmentBytes * walDefaults.openingShare)
     this.#options = options
     this.report = recovery.report
     this.#catalog = recovery.catalog
     this.#syncedSegment = recovery.end.sequence
     this.entryBytesMax = ENTRY_BYTES_MAX
     this.reader = new LogReader(files, directory, identity)
-    this.#builder = new BatchBuilder(Math.min(options.batchBytesMax ?? walDefaults.batchBytesMax, room))
+    this.#builder = new BatchBuilder(Math.min(options.batchBytesMax ?? walDefaults.batchBytesMax, capacity))
     this.#marker = new IdleMarker(clock, options.idleMarkerMs ?? walDefaults.idleMarkerMs, () => {
       if (this.#failure !== undefined || this.#running !== undefined) return false
       void this.#writeMarker()
@@ -152,7 +152,7 @@ export class Wal implements SharedLog {
     // So every log that was ever opened has a segment with a header. From now on the absence of such a segment is
     // damage.
     if (end.segmentBytes === 0 || this.#writer.awaitsFirstBatch) await this.#writeMarker()
-    await Promise.allSettled([...this.#members.values()].map(({ log }) => log.tellCommitted()))
+    await Promise.allSettled([...this.#members.values()].map(({ log }) => log.persistCommit()))
     // The last batch may not have a successor, so it needs a marker.
     if (end.segmentBytes > 0) this.#marker.written()
   }
@@ -222,7 +222,7 @@ export class Wal implements SharedLog {
       this.#throwIfFailed()
       invariant(manifest !== undefined, 'a log that is compacted has a manifest')
       const wal = this
-      const sparesMax = plan.isShortOfRoom === true ? 0 : SPARES_MAX
+      const sparesMax = plan.isLowOnSpace === true ? 0 : SPARES_MAX
       if (sparesMax === 0) await this.#spares.retire([], 0)
       return new Compaction({
         reader: this.reader,
@@ -280,7 +280,7 @@ export class Wal implements SharedLog {
   }
 
   #submitPlain({ state, head }: { state: GroupState; head: PlainRecord }): Promise<void> {
-    const plain = { sink: undefined, entries: [], isKept: false, previousTerm: 0, voidsFrom: 0 }
+    const plain = { sink: undefined, entries: [], isRetained: false, previousTerm: 0, voidsFrom: 0 }
     return new Promise((resolve, reject) => this.submit({ ...plain, state, head, resolve, reject }))
   }
 
@@ -316,7 +316,7 @@ export class Wal implements SharedLog {
   }
 
   async #write(taken: Batch): Promise<void> {
-    this.#underWay = taken.parts.map(({ append }) => append)
+    this.#inProgress = taken.parts.map(({ append }) => append)
     this.#pendingWrite = this.#stats.syncs
     const states = this.#writtenStates
     const openingBytes = states.reduce((sum, state) => sum + state.bytes, 0)
@@ -348,7 +348,7 @@ export class Wal implements SharedLog {
   }
 
   #settle(batch: Batch): void {
-    this.#underWay = []
+    this.#inProgress = []
     for (const { append, completes } of batch.parts) if (completes) append.resolve()
   }
 
@@ -390,7 +390,7 @@ export class Wal implements SharedLog {
     this.#failure = failure
     this.#endPause?.()
     this.#marker.stop()
-    for (const append of [...this.#underWay, ...this.#builder.clear()]) append.reject(failure)
+    for (const append of [...this.#inProgress, ...this.#builder.clear()]) append.reject(failure)
     this.#options.onFailure?.(failure)
   }
 }

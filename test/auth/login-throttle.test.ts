@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Logins } from '../../node/auth/login-throttle.ts'
+import { LoginThrottle } from '../../node/auth/login-throttle.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
 
 const wrong = () => Promise.resolve(false)
@@ -19,7 +19,7 @@ async function delayOf(clock: ManualClock, attempt: Promise<boolean>): Promise<n
 
 it('After a few failures, the same user waits from the same address, two seconds at most, and nobody else does', async () => {
   const clock = new ManualClock()
-  const logins = new Logins(clock)
+  const logins = new LoginThrottle(clock)
   const delays: number[] = []
   for (let i = 0; i < 10; i++) delays.push(await delayOf(clock, logins.attempt('ann', '10.0.0.1', wrong)))
   expect(delays).toEqual([0, 0, 0, 100, 200, 400, 800, 1600, 2000, 2000])
@@ -31,7 +31,7 @@ it('After a few failures, the same user waits from the same address, two seconds
 
 it('One password is checked at a time, and addresses take turns', async () => {
   const clock = new ManualClock()
-  const logins = new Logins(clock)
+  const logins = new LoginThrottle(clock)
   const order: string[] = []
   let busy = 0
   const check = (name: string) => async () => {
@@ -48,7 +48,7 @@ it('One password is checked at a time, and addresses take turns', async () => {
 })
 
 it('A flood of attempts is refused for the moment', async () => {
-  const logins = new Logins(new ManualClock())
+  const logins = new LoginThrottle(new ManualClock())
   const attempts = await Promise.allSettled(Array.from({ length: 6 }, () => logins.attempt('ann', 'a', right)))
   expect(attempts.filter(({ status }) => status === 'rejected')).toHaveLength(2)
   await expect(logins.attempt('ann', 'a', right)).resolves.toBe(true)
@@ -56,7 +56,7 @@ it('A flood of attempts is refused for the moment', async () => {
 
 it('Attempts with the same password share one check, and count as one guess', async () => {
   const clock = new ManualClock()
-  const logins = new Logins(clock)
+  const logins = new LoginThrottle(clock)
   let checks = 0
   const crowd = (password: string) => {
     const check = async () => ++checks > 0 && password === 'right'
@@ -69,14 +69,14 @@ it('Attempts with the same password share one check, and count as one guess', as
 })
 
 it('A guesser does not learn from a refusal which password waits', async () => {
-  const logins = new Logins(new ManualClock())
+  const logins = new LoginThrottle(new ManualClock())
   const passwords = ['right', 'a', 'b', 'c', 'd', 'right']
   const attempts = await Promise.allSettled(passwords.map((each) => logins.attempt('ann', 'a', wrong, each)))
   expect(attempts.map(({ status }) => status).slice(3)).toEqual(['fulfilled', 'rejected', 'rejected'])
 })
 
 it('200 users of one address all get their turn, and a flood of names is refused', async () => {
-  const logins = new Logins(new ManualClock())
+  const logins = new LoginThrottle(new ManualClock())
   const attempts = Array.from({ length: 300 }, (_, i) => logins.attempt(`user-${i}`, 'a', right, 'password'))
   const states = (await Promise.allSettled(attempts)).map(({ status }) => status)
   expect([new Set(states.slice(0, 200)), states.at(-1)]).toEqual([new Set(['fulfilled']), 'rejected'])

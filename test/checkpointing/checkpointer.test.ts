@@ -281,23 +281,23 @@ describe('a checkpointer', () => {
 
   it('makes a checkpoint soon when the disk is nearly full, but not more often than needed', async () => {
     world.apply(1)
-    world.checkpointer.makeRoom()
+    world.checkpointer.reclaimSpace()
     await rest()
     expect(world.plans.map(({ firstIndex }) => firstIndex)).toEqual([2])
     world.apply(1)
     for (let second = 1; second < 5; second++) {
       await world.clock.advance(1_000)
-      world.checkpointer.makeRoom()
+      world.checkpointer.reclaimSpace()
     }
     await rest()
     expect(world.made).toBe(1)
     await world.clock.advance(1_000)
-    world.checkpointer.makeRoom()
+    world.checkpointer.reclaimSpace()
     await rest()
     expect(world.made).toBe(2)
     // Nothing was applied, so another checkpoint would free no space.
     await world.clock.advance(60_000)
-    world.checkpointer.makeRoom()
+    world.checkpointer.reclaimSpace()
     await rest()
     expect(world.made).toBe(2)
   })
@@ -344,7 +344,7 @@ describe('a checkpointer', () => {
     world.apply(1)
     const resume = await world.checkpointer.suspend()
     await world.clock.advance(10_000)
-    world.checkpointer.makeRoom()
+    world.checkpointer.reclaimSpace()
     await rest()
     expect(world.plans.map(({ checkpointIndex }) => checkpointIndex)).toEqual([10, 10])
     resume()
@@ -374,11 +374,11 @@ describe('a checkpointer', () => {
     // The new checkpoint is current in memory, as in the real store.
     expect(checkpoints.current?.mark.index).toBe(20)
     await world.clock.advance(10_000)
-    world.checkpointer.makeRoom()
+    world.checkpointer.reclaimSpace()
     await rest()
     expect(world.plans.at(-1)).toMatchObject({ checkpointIndex: 10, firstIndex: 11 })
     expect([...world.plans.at(-1)!.live]).toEqual([3])
-    expect(world.checkpointer.inForce.mark?.index).toBe(10)
+    expect(world.checkpointer.durable.mark?.index).toBe(10)
     finishCommit()
     await rest()
     expect(world.plans.at(-1)).toMatchObject({ checkpointIndex: 20, firstIndex: 21 })
@@ -503,17 +503,17 @@ describe('the log behind a checkpoint', () => {
     expect(world.plans.map(({ firstIndex }) => firstIndex)).toEqual([1])
     // Nothing was applied since.
     await world.clock.advance(10_000)
-    world.checkpointer.makeRoom()
+    world.checkpointer.reclaimSpace()
     await rest()
     expect(world.plans.map(({ firstIndex }) => firstIndex)).toEqual([1, 96])
     expect(world.journal.slice(-2)).toEqual(['compact 95', 'wal 96'])
     // No files are kept for reuse either.
-    expect(world.plans.map(({ isShortOfRoom }) => isShortOfRoom)).toEqual([false, true])
+    expect(world.plans.map(({ isLowOnSpace }) => isLowOnSpace)).toEqual([false, true])
     // When there is room again, the log is kept as before.
     await world.clock.advance(60_000)
     world.apply(100)
     await rest()
-    expect(world.plans.at(-1)).toMatchObject({ firstIndex: 96, isShortOfRoom: false })
+    expect(world.plans.at(-1)).toMatchObject({ firstIndex: 96, isLowOnSpace: false })
   })
 
   it('stays if it follows a checkpoint that a peer is installing', async () => {
@@ -543,7 +543,7 @@ describe('the log behind a checkpoint', () => {
     world.checkpointer.adopt(new Set())
     resume()
     await world.clock.advance(10_000)
-    world.checkpointer.makeRoom()
+    world.checkpointer.reclaimSpace()
     await rest()
     expect(world.plans.at(-1)).toMatchObject({ checkpointIndex: 20, firstIndex: 16 })
   })

@@ -8,7 +8,7 @@ import { FetchClient } from '../../node/checkpointing/fetch-client.ts'
 import { InstallSource, PIN_MS } from '../../node/checkpointing/install-source.ts'
 import { Installer } from '../../node/checkpointing/installer.ts'
 import type { CheckpointStore } from '../../node/checkpointing/ports.ts'
-import type { FetchQuestion } from '../../node/peers/fetch-codec.ts'
+import type { FetchQuery } from '../../node/peers/fetch-codec.ts'
 import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import type { CheckpointInfo, CheckpointWriter } from '../../node/storage/store/checkpoints.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
@@ -106,7 +106,7 @@ let installer: Installer
 let fatal: unknown[]
 /** Lets the giver answer further questions for entries. */
 let goOn: () => void
-let asked: FetchQuestion[]
+let asked: FetchQuery[]
 
 /** The giver's checkpoint refers to entries 1 to 40. The taker has none of them. */
 beforeEach(async () => {
@@ -131,10 +131,10 @@ beforeEach(async () => {
     clock,
     random: () => 0.5,
     send: (_, request) => {
-      asked.push(request.question)
+      asked.push(request.query)
       const ask = () => source.onRequest('taker', request)
       // The first ten bodies come at once, the others after `goOn`.
-      if (isHolding && request.question.what === 'entries' && asked.length > 2) held.push(ask)
+      if (isHolding && request.query.what === 'entries' && asked.length > 2) held.push(ask)
       else scheduler.after(1, ask)
       return true
     },
@@ -156,7 +156,7 @@ beforeEach(async () => {
   installer = new Installer({
     ...basics,
     client,
-    bodies: new BodyFetcher({ client, keep: (entries) => taker.log.keep(entries) }),
+    bodies: new BodyFetcher({ client, retain: (entries) => taker.log.retain(entries) }),
     checkpoints: taker.checkpoints,
     entries: taker.log,
     checkpointer: {
@@ -190,13 +190,13 @@ beforeEach(async () => {
 /** Begins an install, which goes on as far as the test allows. */
 async function begin(): Promise<void> {
   installer.offer({ from: { id: 'giver', incarnation: 'i' }, term: 1, mark: markAt(90) })
-  // Waits until the first question is sent.
+  // Waits until the first query is sent.
   await new Promise((resolve) => process.nextTick(resolve))
   await world.pass(50)
 }
 
 async function isDone(): Promise<void> {
-  for (let tries = 0; installer.underWay !== undefined && tries < 100; tries++) await world.pass(100)
+  for (let tries = 0; installer.inProgress !== undefined && tries < 100; tries++) await world.pass(100)
   expect(fatal).toEqual([])
   expect(installer.installed).toBe(1)
   expect(await taker.log.missing(range(1, 40), 0)).toEqual([])
@@ -231,7 +231,7 @@ describe('a taker whose own log is compacted', () => {
   /**
    * Keeps 30 more entries. A compaction never touches the newest segments, so the fetched bodies must be in older ones.
    */
-  const fill = (from: number) => world.settle(taker.log.keep(range(from, from + 29).map(entry)))
+  const fill = (from: number) => world.settle(taker.log.retain(range(from, from + 29).map(entry)))
 
   beforeEach(() => world.settle(taker.log.reset({ index: 80, term: 1 })))
 
@@ -252,7 +252,7 @@ describe('a taker whose own log is compacted', () => {
     taker.gate = new Promise((resolve) => {
       open = resolve
     })
-    await world.settle(taker.log.keep(range(41, 70).map(entry)))
+    await world.settle(taker.log.retain(range(41, 70).map(entry)))
     const first = taker.wal.compact({ group, firstIndex: 81, live: new Set(), pinned })
     const second = taker.wal.compact({ group, firstIndex: 81, live: new Set(), pinned })
     await world.pass(50)

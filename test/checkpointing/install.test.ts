@@ -111,7 +111,7 @@ describe('an install', () => {
     expect(taker.state).toBe('state of 3 and 7 and 8 and of 20')
     expect(taker.checkpoints.current).toMatchObject({ chunks: 5, origin: 'installed' })
     expect(taker.entries.kept.get(20)).toEqual(entryAt(20))
-    expect(taker.installer.underWay).toBeUndefined()
+    expect(taker.installer.inProgress).toBeUndefined()
     expect(taker.suspended).toBe(0)
   })
 
@@ -137,7 +137,7 @@ describe('an install', () => {
     expect(most).toBe(3)
   })
 
-  it('asks again if a question or an answer is lost', async () => {
+  it('asks again if a query or an answer is lost', async () => {
     let losses = 0
     wire.loses = () => ++losses % 2 === 1
     taker.installer.offer(offerOf('leader', 100))
@@ -198,7 +198,7 @@ describe('an install', () => {
   it('waits for the next offer when the checkpoint is gone', async () => {
     taker.installer.offer(offerOf('leader', 99))
     await rest()
-    expect(taker.installer.underWay).toBeUndefined()
+    expect(taker.installer.inProgress).toBeUndefined()
     expect(taker.checkpoints.abandoned).toEqual([99])
     taker.installer.offer(offerOf('leader', 100))
     await rest()
@@ -228,7 +228,7 @@ describe('an install', () => {
     wire.loses = () => answers++ > 0
     taker.installer.offer(offerOf('leader', 200))
     await rest()
-    expect(taker.installer.underWay).toBeUndefined()
+    expect(taker.installer.inProgress).toBeUndefined()
     const asked = wire.requests.length
     for (let second = 0; second < 3; second++) await clock.advance(FETCH_RESEND_MS)
     expect(wire.requests.length).toBe(asked)
@@ -238,7 +238,7 @@ describe('an install', () => {
     leader.entries.kept.delete(8)
     taker.installer.offer(offerOf('leader', 100))
     await clock.advance(1_000)
-    expect(taker.installer.underWay?.index).toBe(100)
+    expect(taker.installer.inProgress?.index).toBe(100)
     // A compaction must not remove the bodies that the node has fetched so far.
     expect([...(taker.installer.staged ?? [])]).toEqual([3, 7, 8, 20])
     expect(taker.journal).toEqual(['keep 3 7 20'])
@@ -270,7 +270,7 @@ describe('an install', () => {
     await rest()
     taker.commitIndex = 100
     await clock.advance(1_000)
-    expect(taker.installer.underWay).toBeUndefined()
+    expect(taker.installer.inProgress).toBeUndefined()
     expect(taker.journal).toEqual(['keep 3 7 20'])
   })
 
@@ -333,7 +333,7 @@ describe('the source of an install', () => {
   })
 
   it('pins nothing for a peer that asks for a checkpoint other than the current one', async () => {
-    const asked = taker.client.ask('leader', { what: 'chunk', mark: 99, n: 0 }, new AbortController().signal)
+    const asked = taker.client.request('leader', { what: 'chunk', mark: 99, n: 0 }, new AbortController().signal)
     expect(await asked).toEqual({ what: 'gone' })
     expect(leader.source.logFloor()).toBeUndefined()
   })
@@ -343,13 +343,13 @@ describe('the source of an install', () => {
     for (let index = 1; index <= 40; index++) leader.entries.log.set(index, entryAt(index, 20_000))
     leader.appliedIndex = 30
     const indexes = Array.from({ length: 40 }, (_, i) => i + 1)
-    const first = await taker.client.ask('leader', { what: 'entries', indexes }, signal)
+    const first = await taker.client.request('leader', { what: 'entries', indexes }, signal)
     if (first?.what !== 'entries') throw new Error(first?.what)
-    expect(first.entries.map(({ index }) => index)).toEqual(indexes.slice(0, first.dealt))
-    expect(first.dealt).toBe(13)
-    const rest = await taker.client.ask('leader', { what: 'entries', indexes: indexes.slice(26) }, signal)
+    expect(first.entries.map(({ index }) => index)).toEqual(indexes.slice(0, first.covered))
+    expect(first.covered).toBe(13)
+    const rest = await taker.client.request('leader', { what: 'entries', indexes: indexes.slice(26) }, signal)
     expect(rest).toMatchObject({ dealt: 14, entries: [{ index: 27 }, { index: 28 }, { index: 29 }, { index: 30 }] })
-    const sparse = await taker.client.ask('leader', { what: 'entries', indexes: [2, 9, 17, 35, 50] }, signal)
+    const sparse = await taker.client.request('leader', { what: 'entries', indexes: [2, 9, 17, 35, 50] }, signal)
     expect(sparse).toMatchObject({ dealt: 5, entries: [{ index: 2 }, { index: 9 }, { index: 17 }] })
   })
 
@@ -370,19 +370,19 @@ describe('the source of an install', () => {
       return true
     }
     for (let id = 0; id < 20; id++) {
-      leader.source.onRequest('taker', { id, question: { what: 'chunk', mark: 100, n: 0 } })
+      leader.source.onRequest('taker', { id, query: { what: 'chunk', mark: 100, n: 0 } })
     }
     expect(waiting).toBe(4)
     letGo()
     await new Promise((resolve) => setImmediate(resolve))
     expect(answers).toBe(4)
-    leader.source.onRequest('taker', { id: 20, question: { what: 'chunk', mark: 100, n: 0 } })
+    leader.source.onRequest('taker', { id: 20, query: { what: 'chunk', mark: 100, n: 0 } })
     expect(waiting).toBe(5)
   })
 
   it('answers that a damaged checkpoint is gone, and reports the damage to its own node', async () => {
     leader.checkpoints.rotten = 0
-    const asked = taker.client.ask('leader', { what: 'chunk', mark: 100, n: 0 }, new AbortController().signal)
+    const asked = taker.client.request('leader', { what: 'chunk', mark: 100, n: 0 }, new AbortController().signal)
     expect(await asked).toEqual({ what: 'gone' })
     expect(leader.damaged).toHaveLength(1)
     expect(leader.fatal).toEqual([])
@@ -390,7 +390,7 @@ describe('the source of an install', () => {
 
   it('pins the new checkpoint that replaced a damaged one at the same index', async () => {
     const { signal } = new AbortController()
-    const ask = (n: number) => taker.client.ask('leader', { what: 'chunk', mark: 100, n }, signal)
+    const ask = (n: number) => taker.client.request('leader', { what: 'chunk', mark: 100, n }, signal)
     expect(await ask(0)).toMatchObject({ what: 'chunk', chunks: 1 })
     await leader.hold(100, ['3', '4'], [3, 4])
     expect(await ask(1)).toMatchObject({ what: 'chunk', chunks: 2 })
@@ -399,12 +399,12 @@ describe('the source of an install', () => {
     expect(await ask(0)).toMatchObject({ what: 'chunk', chunks: 2 })
   })
 
-  it('cannot answer a question that went to another node', async () => {
+  it('cannot answer a query that went to another node', async () => {
     const controller = new AbortController()
-    const asked = taker.client.ask('nobody', { what: 'chunk', mark: 100, n: 0 }, controller.signal)
+    const asked = taker.client.request('nobody', { what: 'chunk', mark: 100, n: 0 }, controller.signal)
     const { id } = wire.requests[0]!.request
     taker.client.onResponse('leader', { id, answer: { what: 'gone' } })
-    taker.client.onResponse('nobody', { id, answer: { what: 'entries', dealt: 0, entries: [] } })
+    taker.client.onResponse('nobody', { id, answer: { what: 'entries', covered: 0, entries: [] } })
     await rest()
     controller.abort()
     expect(await asked).toBeUndefined()

@@ -151,7 +151,7 @@ export class MemoryEntries implements EntryStore {
     return [...references].filter((index) => !this.kept.has(index) && !(index <= committed && this.log.has(index)))
   }
 
-  async keep(entries: readonly Entry[]): Promise<void> {
+  async retain(entries: readonly Entry[]): Promise<void> {
     await diskTurns(5)
     for (const entry of entries) this.kept.set(entry.index, { ...entry, data: Uint8Array.from(entry.data) })
     this.#journal.push(entries.length === 0 ? 'sync' : `keep ${entries.map(({ index }) => index).join(' ')}`)
@@ -197,7 +197,7 @@ export class Peer {
   constructor(id: string, wire: Wire, clock: Clock) {
     const basics = { clock, logger: silent, onFatal: (error: unknown) => void this.fatal.push(error) }
     this.client = new FetchClient({ clock, random: () => 0.5, send: (to, request) => wire.request(id, to, request) })
-    this.bodies = new BodyFetcher({ client: this.client, keep: (entries) => this.entries.keep(entries) })
+    this.bodies = new BodyFetcher({ client: this.client, retain: (entries) => this.entries.retain(entries) })
     this.source = new InstallSource({
       ...basics,
       checkpoints: this.checkpoints,

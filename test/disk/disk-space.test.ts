@@ -20,7 +20,7 @@ it('a disk counts as full below the reserve, and as having room again only some 
     freeBytes: async () => free,
     writtenBytes: () => 0,
     onFull: () => fullLooks++,
-    onRoom: () => roomLooks++,
+    onFreed: () => roomLooks++,
   })
   disk.start()
   await rest()
@@ -39,7 +39,7 @@ it('a disk counts as full below the reserve, and as having room again only some 
 
 it('a disk is full for a large message earlier than for a small one', async () => {
   const options = { clock: new HandClock(), logger: silent, reserveBytes: () => 1_000, writtenBytes: () => 0 }
-  const disk = new DiskSpace({ ...options, freeBytes: async () => 2_000, onFull: () => {}, onRoom: () => {} })
+  const disk = new DiskSpace({ ...options, freeBytes: async () => 2_000, onFull: () => {}, onFreed: () => {} })
   disk.start()
   await rest()
   expect([10, 500, 501, 5_000].map((bytes) => disk.isFullFor(bytes))).toEqual([false, false, true, true])
@@ -50,7 +50,7 @@ it('a disk that does not tell changes nothing', async () => {
   let fails = false
   const freeBytes = () => (fails ? Promise.reject(new Error('ENOSYS')) : Promise.resolve(1))
   const options = { clock, logger: silent, reserveBytes: () => 1_000, writtenBytes: () => 0 }
-  const disk = new DiskSpace({ ...options, freeBytes, onFull: () => {}, onRoom: () => {} })
+  const disk = new DiskSpace({ ...options, freeBytes, onFull: () => {}, onFreed: () => {} })
   disk.start()
   await rest()
   expect(disk.isFull).toBe(true)
@@ -87,7 +87,7 @@ class World {
       return free
     },
     onFull: () => {},
-    onRoom: () => {},
+    onFreed: () => {},
   })
 
   async start(free: number): Promise<void> {

@@ -5,7 +5,7 @@
 
 import { Access } from '../../node/auth/access.ts'
 import { systemClock } from '../../node/base/clock.ts'
-import { ClientSession, type QueryDesk, type RequestDesk } from '../../node/gateway/client-session.ts'
+import { ClientSession, type QueryHandler, type RequestHandler } from '../../node/gateway/client-session.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
 import { Bodies } from '../../node/group/body-reader.ts'
 import { Router } from '../../node/group/router.ts'
@@ -60,7 +60,7 @@ export class FakeSocket implements FrameSocket {
 }
 
 /** Accepts requests and replies of the client, and does nothing. */
-export const silentDesk: RequestDesk & QueryDesk = { ask: () => {}, answer: () => {}, unseen: () => {} }
+export const silentDesk: RequestHandler & QueryHandler = { ask: () => {}, answer: () => {}, unseen: () => {} }
 
 export function sessionOn(
   socket: FakeSocket,
@@ -68,7 +68,7 @@ export function sessionOn(
     requests,
     queries,
     traffic = new Traffic(),
-  }: { readonly requests?: Partial<RequestDesk>; readonly queries?: QueryDesk; readonly traffic?: Traffic } = {},
+  }: { readonly requests?: Partial<RequestHandler>; readonly queries?: QueryHandler; readonly traffic?: Traffic } = {},
   { session = 1, node = 'n1', bufferBytesMax = 1_000_000 }: Partial<Attachment> & { bufferBytesMax?: number } = {},
 ): ClientSession {
   const source = {

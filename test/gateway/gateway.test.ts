@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { Access } from '../../node/auth/access.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
-import { Gateway, GREETING_BYTES_MAX } from '../../node/gateway/gateway.ts'
+import { Gateway, HELLO_BYTES_MAX } from '../../node/gateway/gateway.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
 import { Bodies } from '../../node/group/body-reader.ts'
 import { Router } from '../../node/group/router.ts'
@@ -320,7 +320,7 @@ describe('hellos that wait for their sessions', () => {
     // The hello needs some long field. The token is quick to read.
     const token = 'x'.repeat(8 * 1024 * 1024)
     const { length } = encodeSessionFrame(FrameKind.hello, { version: 1, connection: 1, token })
-    const fitting = Math.floor(GREETING_BYTES_MAX / length)
+    const fitting = Math.floor(HELLO_BYTES_MAX / length)
     const clients = Array.from({ length: fitting + 1 }, () => new TestClient(scene.gateway))
     for (const client of clients) client.hello({ token })
     await turn()

@@ -8,13 +8,13 @@ import {
   encodeNotes,
   encodeReplies,
   encodeRequests,
-  type VolatileNote,
+  type PeerNote,
 } from '../../node/peers/request-codec.ts'
 import { Nonces } from '../../node/requests/nonces.ts'
-import { STRAYS_BYTES_MAX, Strays } from '../../node/requests/parked-replies.ts'
+import { PARKED_BYTES_MAX, ParkedReplies } from '../../node/requests/parked-replies.ts'
 import { readToken, writeToken } from '../../node/requests/request-token.ts'
 import { Requests } from '../../node/requests/requests.ts'
-import { Farewell } from '../../node/requests/shutdown-handover.ts'
+import { ShutdownHandover } from '../../node/requests/shutdown-handover.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import type { RepliedItem, RequestedItem } from '../../wire/frames/session.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
@@ -187,108 +187,108 @@ class Cluster {
   }
 }
 
-describe('a reply to an asker that has moved', () => {
+describe('a reply to an requester that has moved', () => {
   async function asked() {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder('n3')
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
-    return { cluster, asker, token }
+    return { cluster, requester, token }
   }
 
-  it("reaches the asker's new node through the old one", async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2')
+  it("reaches the requester's new node through the old one", async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2')
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
-  it('reaches the asker even if the old node is gone', async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2')
+  it('reaches the requester even if the old node is gone', async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2')
     cluster.cut.add('n1')
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
-  it('waits at the responder’s node until this node knows where the asker is', async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2', 'n3')
+  it('waits at the responder’s node until this node knows where the requester is', async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2', 'n3')
     cluster.cut.add('n1')
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.catchUp()
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
-  it("waits at the asker's new node until this node has applied the move", async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2', 'n2')
+  it("waits at the requester's new node until this node has applied the move", async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2', 'n2')
     cluster.on('n3').volatile.answer([[token, answer]])
     for (let i = 0; i < 5; i++) await turn()
     cluster.catchUp()
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
-  it('waits while the asker is attached nowhere, for ten seconds at most', async () => {
-    const { cluster, asker, token } = await asked()
-    asker.detach()
+  it('waits while the requester is attached nowhere, for ten seconds at most', async () => {
+    const { cluster, requester, token } = await asked()
+    requester.detach()
     cluster.catchUp()
     cluster.on('n3').volatile.answer([[token, answer]])
     await cluster.clock.advance(9_900)
-    cluster.move(asker, 'n2')
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    cluster.move(requester, 'n2')
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
     expect(cluster.clock.timers).toBe(3)
   })
 
-  it('follows an asker that has moved twice, even if its first node was restarted', async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n3')
-    cluster.move(asker, 'n2')
+  it('follows an requester that has moved twice, even if its first node was restarted', async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n3')
+    cluster.move(requester, 'n2')
     cluster.on('n1').restart()
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.catchUp()
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
   it.each(['n1', 'n3'])('waits at %s if it overtakes its request, which the node in between hands over', async (to) => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2')
-    cluster.move(asker, to, 'n2')
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2')
+    cluster.move(requester, to, 'n2')
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, to)).toEqual([])
+    expect(await cluster.replied(requester, to)).toEqual([])
     cluster.catchUp()
-    expect(await cluster.replied(asker, to)).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, to)).toEqual([[1, answer]])
   })
 
-  it('waits at the first node while the asker has lost the socket to its second one', async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2')
-    asker.detach()
+  it('waits at the first node while the requester has lost the socket to its second one', async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2')
+    requester.detach()
     cluster.catchUp()
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([])
-    cluster.move(asker, 'n3')
-    expect(await cluster.replied(asker, 'n3')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([])
+    cluster.move(requester, 'n3')
+    expect(await cluster.replied(requester, 'n3')).toEqual([[1, answer]])
   })
 
-  it("waits for a link to the asker's new node", async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2')
+  it("waits for a link to the requester's new node", async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2')
     cluster.cut.add('n2')
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.cut.delete('n2')
     await cluster.clock.advance(50)
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
   it('finds its request at the new node, since the old one waits for a link to it before it stops', async () => {
-    const { cluster, asker, token } = await asked()
+    const { cluster, requester, token } = await asked()
     cluster.cut.add('n2')
-    cluster.move(asker, 'n2')
+    cluster.move(requester, 'n2')
     void cluster
       .on('n1')
       .volatile.leave(['n3'])
@@ -298,13 +298,13 @@ describe('a reply to an asker that has moved', () => {
     await cluster.clock.advance(50)
     expect([...cluster.cut]).toEqual(['n1'])
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
   it('does not keep the old node from stopping if that link never comes', async () => {
-    const { cluster, asker } = await asked()
+    const { cluster, requester } = await asked()
     cluster.cut.add('n2')
-    cluster.move(asker, 'n2')
+    cluster.move(requester, 'n2')
     void cluster
       .on('n1')
       .volatile.leave(['n3'])
@@ -313,18 +313,18 @@ describe('a reply to an asker that has moved', () => {
     expect([...cluster.cut]).toEqual(['n2', 'n1'])
   })
 
-  it('finds its request although that was handed to a node which the asker had left already', async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2', 'n1')
-    cluster.move(asker, 'n3', 'n1')
+  it('finds its request although that was handed to a node which the requester had left already', async () => {
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2', 'n1')
+    cluster.move(requester, 'n3', 'n1')
     cluster.catchUp()
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n3')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n3')).toEqual([[1, answer]])
   })
 
   it('is sent on and confirmed before the old node stops, even if it came at the last moment', async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2')
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2')
     const { volatile } = cluster.on('n3')
     const onNotes = volatile.onNotes.bind(volatile)
     // This reply was on its way when n1 said that it takes no more.
@@ -339,21 +339,21 @@ describe('a reply to an asker that has moved', () => {
     await cluster.on('n1').volatile.leave(['n2', 'n3'])
     cluster.cut.add('n1')
     expect(cluster.sent.lastIndexOf('notes of n2 to n1')).toBeGreaterThan(cluster.sent.indexOf('replies of n1 to n2'))
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
-  it('is not held if it comes late for an asker that has been here for long', async () => {
-    const { cluster, asker, token } = await asked()
+  it('is not held if it comes late for an requester that has been here for long', async () => {
+    const { cluster, requester, token } = await asked()
     await cluster.clock.advance(62_000)
     const { timers } = cluster.clock
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n1')).toEqual([])
+    expect(await cluster.replied(requester, 'n1')).toEqual([])
     expect(cluster.clock.timers).toBe(timers)
   })
 
   it('cannot be forged by a client that was not asked', async () => {
-    const { cluster, asker, token } = await asked()
-    cluster.move(asker, 'n2')
+    const { cluster, requester, token } = await asked()
+    cluster.move(requester, 'n2')
     const known = readToken(token)!
     for (const gone of [false, true]) {
       if (gone) cluster.cut.add('n1')
@@ -361,48 +361,48 @@ describe('a reply to an asker that has moved', () => {
         cluster.on('n3').volatile.answer([[writeToken({ ...known, node, nonce: known.nonce + 1 }), Uint8Array.of(66)]])
       }
     }
-    expect(await cluster.replied(asker, 'n2')).toEqual([])
+    expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 })
 
 describe('a request to a responder that has moved', () => {
-  it('is sent on by the old node if the asker’s node does not know the move yet, and is answered once', async () => {
+  it('is sent on by the old node if the requester’s node does not know the move yet, and is answered once', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
     cluster.move(responder, 'n3', 'n1')
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
     expect(await cluster.requested(responder, 'n2')).toEqual([])
     expect(cluster.sent).toEqual(['requests of n1 to n2', 'requests of n2 to n3'])
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n1')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n1')).toEqual([[1, answer]])
   })
 
   it.each(['n1', 'n2'])('waits at the new node until this node has applied the move, when asked at %s', async (at) => {
     const cluster = new Cluster()
-    const asker = cluster.client(at)
+    const requester = cluster.client(at)
     const responder = cluster.responder('n2')
     cluster.move(responder, 'n3', 'n3')
-    cluster.ask(asker, at)
+    cluster.ask(requester, at)
     for (let i = 0; i < 5; i++) await turn()
     await cluster.clock.advance(400)
     cluster.catchUp()
     expect(await cluster.requested(responder, 'n3')).toHaveLength(1)
   })
 
-  it('does not reach a client that no longer responds, even if the asker’s node does not know that yet', async () => {
+  it('does not reach a client that no longer responds, even if the requester’s node does not know that yet', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const [first, second] = [cluster.responder('n2'), cluster.responder('n3')]
     const { listener } = cluster.world.machine.listeners('a').find(({ session }) => session === first.session)!
     first.control({ type: 'unlisten', listener })
     cluster.catchUp('n1')
     // This number picks the first responder.
     cluster.drawn.push(0)
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     expect(await cluster.requested(second, 'n3')).toHaveLength(1)
     expect(await cluster.requested(first, 'n2')).toEqual([])
     expect(cluster.sent).toEqual([
@@ -415,13 +415,13 @@ describe('a request to a responder that has moved', () => {
 
   it('is refused by a node that does not catch up, and goes to another responder', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
     cluster.move(responder, 'n3', 'n3')
     const second = cluster.world.open({ node: 'n2' })
     second.control({ type: 'listen', pattern: 'a' })
     cluster.catchUp('n3')
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     for (let i = 0; i < 5; i++) await turn()
     await cluster.clock.advance(600)
     expect(await cluster.requested(second, 'n2')).toHaveLength(1)
@@ -429,16 +429,16 @@ describe('a request to a responder that has moved', () => {
 
   it('goes to another responder only if the socket closed before the first one could see it', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responders = [cluster.responder('n2'), cluster.responder('n3')]
     // These numbers pick the first responder, then the other one, then the first one again in the next round.
     cluster.drawn.push(0, 0, 1)
     const first = cluster.sockets.get(`${responders[0]!.session} n2`)!
-    cluster.ask(asker, 'n1', 1)
+    cluster.ask(requester, 'n1', 1)
     expect(await cluster.requested(responders[0]!, 'n2')).toHaveLength(1)
-    cluster.ask(asker, 'n1', 2)
+    cluster.ask(requester, 'n1', 2)
     expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(1)
-    cluster.ask(asker, 'n1', 3)
+    cluster.ask(requester, 'n1', 3)
     // The node has taken the request, but the turn in which it would be sent has not ended.
     process.nextTick(() => (first.open = false))
     expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(2)
@@ -446,15 +446,15 @@ describe('a request to a responder that has moved', () => {
     responders[0]!.detach()
     cluster.catchUp()
     expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(2)
-    expect(await cluster.replied(asker, 'n1')).toEqual([])
+    expect(await cluster.replied(requester, 'n1')).toEqual([])
   })
 
   async function lost(leaves: boolean) {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
-    cluster.ask(asker, 'n1', 1)
-    cluster.ask(asker, 'n1', 2)
+    cluster.ask(requester, 'n1', 1)
+    cluster.ask(requester, 'n1', 2)
     const [[token]] = (await cluster.requested(responder, 'n2')) as [RequestedItem]
     if (leaves) {
       cluster.move(responder, 'n3')
@@ -462,153 +462,153 @@ describe('a request to a responder that has moved', () => {
     }
     cluster.cut.add('n2')
     cluster.on('n1').volatile.onLost('n2')
-    return { cluster, asker, token }
+    return { cluster, requester, token }
   }
 
   it("fails at once when the responder's node is lost without a farewell", async () => {
-    const { cluster, asker } = await lost(false)
+    const { cluster, requester } = await lost(false)
     const failed = [null, 'Connection', expect.stringContaining('n2')]
-    expect(await cluster.replied(asker, 'n1')).toEqual([
+    expect(await cluster.replied(requester, 'n1')).toEqual([
       [1, ...failed],
       [2, ...failed],
     ])
   })
 
   it("waits for the responder's new node if the old one has said farewell", async () => {
-    const { cluster, asker, token } = await lost(true)
-    expect(await cluster.replied(asker, 'n1')).toEqual([])
+    const { cluster, requester, token } = await lost(true)
+    expect(await cluster.replied(requester, 'n1')).toEqual([])
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n1')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n1')).toEqual([[1, answer]])
     cluster.cut.add('n3')
     cluster.on('n1').volatile.onLost('n3')
-    expect((await cluster.replied(asker, 'n1'))[1]).toEqual([2, null, 'Connection', expect.stringContaining('n3')])
+    expect((await cluster.replied(requester, 'n1'))[1]).toEqual([2, null, 'Connection', expect.stringContaining('n3')])
   })
 })
 
 describe('a responder whose socket closes with a request in hand', () => {
   async function cut(responderNode: string) {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder(responderNode)
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     const [[token]] = (await cluster.requested(responder, responderNode)) as [RequestedItem]
     responder.detach()
     cluster.catchUp()
-    return { cluster, asker, responder, token }
+    return { cluster, requester, responder, token }
   }
   const lost = [1, null, 'Connection', expect.stringContaining('lost')]
 
   it.each(['n1', 'n2'])(
-    'on %s may come back within its grace and answer. Otherwise the asker gets Connection',
+    'on %s may come back within its grace and answer. Otherwise the requester gets Connection',
     async (at) => {
-      const { cluster, asker } = await cut(at)
+      const { cluster, requester } = await cut(at)
       await cluster.clock.advance(900)
-      expect(await cluster.replied(asker, 'n1')).toEqual([])
+      expect(await cluster.replied(requester, 'n1')).toEqual([])
       await cluster.clock.advance(200)
-      expect(await cluster.replied(asker, 'n1')).toEqual([lost])
+      expect(await cluster.replied(requester, 'n1')).toEqual([lost])
       const back = await cut(at)
       await back.cluster.clock.advance(900)
       back.cluster.move(back.responder, 'n3')
       await back.cluster.clock.advance(5_000)
       back.cluster.on('n3').volatile.answer([[back.token, answer]])
-      expect(await back.cluster.replied(back.asker, 'n1')).toEqual([[1, answer]])
+      expect(await back.cluster.replied(back.requester, 'n1')).toEqual([[1, answer]])
     },
   )
 
   it('is not expected back when its session has ended', async () => {
-    const { cluster, asker, responder } = await cut('n2')
+    const { cluster, requester, responder } = await cut('n2')
     cluster.move(responder, 'n2')
     responder.control({ type: 'closeSession' })
     cluster.catchUp()
     await cluster.clock.advance(100)
-    expect(await cluster.replied(asker, 'n1')).toEqual([lost])
+    expect(await cluster.replied(requester, 'n1')).toEqual([lost])
   })
 
   it('holds up new requests for three seconds at most, and never longer than their own timeout', async () => {
-    const { cluster, asker, responder } = await cut('n2')
-    cluster.ask(asker, 'n1', 2)
+    const { cluster, requester, responder } = await cut('n2')
+    cluster.ask(requester, 'n1', 2)
     await cluster.clock.advance(500)
     cluster.move(responder, 'n3')
     await cluster.clock.advance(50)
     expect(await cluster.requested(responder, 'n3')).toHaveLength(1)
     responder.detach()
     cluster.catchUp()
-    cluster.ask(asker, 'n1', 3)
+    cluster.ask(requester, 'n1', 3)
     await cluster.clock.advance(2_900)
-    const told = async () => (await cluster.replied(asker, 'n1')).filter(([, , code]) => code === 'NoResponders')
+    const told = async () => (await cluster.replied(requester, 'n1')).filter(([, , code]) => code === 'NoResponders')
     expect(await told()).toEqual([])
     await cluster.clock.advance(200)
     expect(await told()).toEqual([[3, null, 'NoResponders', expect.any(String)]])
     // The responder was away for too long.
-    cluster.ask(asker, 'n1', 4)
+    cluster.ask(requester, 'n1', 4)
     expect(await told()).toHaveLength(2)
   })
 })
 
-describe('an asker that moves before a responder was picked', () => {
+describe('an requester that moves before a responder was picked', () => {
   it('gets a responder from its new node', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.client('n3')
     responder.control({ type: 'listen', pattern: 'a' })
-    // n1 does not know the responder yet. Before it learns of the responder, the asker has moved.
-    cluster.ask(asker, 'n1')
-    cluster.move(asker, 'n2')
+    // n1 does not know the responder yet. Before it learns of the responder, the requester has moved.
+    cluster.ask(requester, 'n1')
+    cluster.move(requester, 'n2')
     const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
     expect(readToken(token)!.node).toBe('n2')
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 })
 
 describe('a node that says farewell', () => {
   it('gets no more requests, even from a node that does not know that its responders have moved', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
     cluster.move(responder, 'n3', 'n1')
     await cluster.on('n2').volatile.leave(['n1', 'n3'])
     cluster.cut.add('n2')
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     expect(await cluster.requested(responder, 'n3')).toHaveLength(1)
   })
 
   it('has got all requests for it before the farewell is confirmed', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     cluster.on('n1').volatile.onNotes('n2', [{ type: 'parting', stage: 1 }])
     expect(cluster.sent).toEqual(['requests of n1 to n2', 'notes of n1 to n2'])
     expect(await cluster.requested(responder, 'n2')).toHaveLength(1)
   })
 
-  it('gets no more replies, since they go to the new nodes of the askers', async () => {
+  it('gets no more replies, since they go to the new nodes of the requesters', async () => {
     const cluster = new Cluster()
-    const asker = cluster.client('n1')
+    const requester = cluster.client('n1')
     const responder = cluster.responder('n3')
-    cluster.ask(asker, 'n1')
+    cluster.ask(requester, 'n1')
     const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
-    cluster.move(asker, 'n2')
+    cluster.move(requester, 'n2')
     await cluster.on('n1').volatile.leave(['n2', 'n3'])
     // The node's links are still open, but the node no longer reads from them.
     cluster.on('n1').volatile.onReplies = () => {
       throw new Error('a reply to a node that has left')
     }
     cluster.on('n3').volatile.answer([[token, answer]])
-    expect(await cluster.replied(asker, 'n2')).toEqual([[1, answer]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
   const leaving = () => {
     const clock = new ManualClock()
     const sent: string[] = []
     const reachable = new Set(['n2', 'n3'])
-    const sendNotes = (node: string, notes: readonly VolatileNote[]) => {
+    const sendNotes = (node: string, notes: readonly PeerNote[]) => {
       const steps = notes.flatMap((note) => ('stage' in note ? `${node} ${note.type} ${note.stage}` : []))
       if (reachable.has(node)) sent.push(...steps)
       return reachable.has(node)
     }
-    return { clock, sent, reachable, farewell: new Farewell({ clock, mesh: { sendNotes } }) }
+    return { clock, sent, reachable, farewell: new ShutdownHandover({ clock, mesh: { sendNotes } }) }
   }
   const seen = (stage: 1 | 2) => ({ type: 'partingSeen', stage }) as const
 
@@ -650,28 +650,28 @@ describe('a node that says farewell', () => {
     const { sent, farewell } = leaving()
     farewell.receive('n2', { type: 'parting', stage: 1 }, () => sent.push('flushed'))
     expect(sent).toEqual(['flushed', 'n2 partingSeen 1'])
-    expect([farewell.stageOf('n2'), farewell.isAnyone]).toEqual([1, true])
+    expect([farewell.stageOf('n2'), farewell.isAnyStopping]).toEqual([1, true])
     farewell.lost('n2')
-    expect([farewell.stageOf('n2'), farewell.isAnyone]).toEqual([0, false])
+    expect([farewell.stageOf('n2'), farewell.isAnyStopping]).toEqual([0, false])
   })
 })
 
 describe('strays', () => {
   it('take a limited amount of memory, and none after a stop', () => {
     const clock = new ManualClock()
-    const strays = new Strays(clock)
+    const strays = new ParkedReplies(clock)
     let over = 0
     const stray = { bytes: 1_000_000, expiresMs: 1_000_000, arrive: () => {}, expire: () => over++ }
     for (let i = 0; i < 100; i++) strays.hold(i, stray)
-    expect(strays.bytes).toBeLessThanOrEqual(STRAYS_BYTES_MAX)
-    expect(over).toBe(100 - Math.floor(STRAYS_BYTES_MAX / 1_000_256))
+    expect(strays.bytes).toBeLessThanOrEqual(PARKED_BYTES_MAX)
+    expect(over).toBe(100 - Math.floor(PARKED_BYTES_MAX / 1_000_256))
     strays.stop()
     expect([strays.bytes, clock.timers]).toEqual([0, 0])
   })
 
   it('free their memory when they arrive or expire', async () => {
     const clock = new ManualClock()
-    const strays = new Strays(clock)
+    const strays = new ParkedReplies(clock)
     const told: string[] = []
     const stray = (name: string, ms: number) => ({
       bytes: 10,

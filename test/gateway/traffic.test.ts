@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Traffic, UnjudgedFrames } from '../../node/gateway/traffic.ts'
+import { Traffic, UnconfirmedFrames } from '../../node/gateway/traffic.ts'
 import type { Effect } from '../../node/machine/index.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -9,7 +9,7 @@ function observed() {
   const seconds: number[] = []
   const traffic = new Traffic({ published: (each) => void seconds.push(each), acknowledged: () => {} })
   let nowMs = 0
-  const frames = new UnjudgedFrames(traffic, () => nowMs)
+  const frames = new UnconfirmedFrames(traffic, () => nowMs)
   const wait = (ms: number) => {
     nowMs += ms
   }
@@ -22,10 +22,10 @@ describe('the traffic of a node', () => {
     frames.add(1, 100)
     wait(250)
     frames.add(101, 3)
-    frames.judge(99)
+    frames.confirm(99)
     expect(seconds).toEqual([])
     wait(250)
-    frames.judge(103)
+    frames.confirm(103)
     expect(seconds).toEqual([0.5, 0.25])
     expect([traffic.received, traffic.confirmed]).toEqual([103, 103])
   })
@@ -38,7 +38,7 @@ describe('the traffic of a node', () => {
     frames.refuse(2, 'QueueFull')
     frames.refuse(3, 'NotFound')
     frames.refuse(4, 'QueueFull')
-    frames.judge(5)
+    frames.confirm(5)
     expect([traffic.received, traffic.confirmed]).toEqual([4, 2])
     expect([...traffic.refused]).toEqual([['QueueFull', 2]])
   })

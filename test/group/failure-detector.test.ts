@@ -1,6 +1,6 @@
 /** What the leader does with the sessions of a node that it cannot reach. */
 import { describe, expect, it } from 'vitest'
-import { NodeWatch } from '../../node/group/failure-detector.ts'
+import { FailureDetector } from '../../node/group/failure-detector.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
 import { GatewayAndMachine } from '../gateway/gateway-and-machine.ts'
 import { entryOf } from '../machine/support/frames.ts'
@@ -22,7 +22,7 @@ function scene(version = 5) {
   })
   const clock = new ManualClock()
   const peer = { isDown: false }
-  const watch = new NodeWatch({
+  const watch = new FailureDetector({
     clock,
     group: 0,
     machine: world.machine,

@@ -207,7 +207,7 @@ describe('the proposer', () => {
     proposer.watchTimers(undefined, wallMs + 3_600_000)
     clock.advance(1_000)
     wallMs += 3_600_000
-    proposer.lookAtClock()
+    proposer.checkClock()
     clock.advance(10)
     expect(entries).toHaveLength(2)
     proposer.watchTimers(undefined, wallMs + 50)

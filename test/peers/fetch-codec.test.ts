@@ -6,7 +6,7 @@ import {
   encodeFetchResponse,
   FETCH_INDEXES_MAX,
   type FetchAnswer,
-  type FetchQuestion,
+  type FetchQuery,
 } from '../../node/peers/fetch-codec.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { fc } from '../support/property.ts'
@@ -18,12 +18,12 @@ function throughWire(answer: FetchAnswer): FetchAnswer {
 }
 
 describe('the fetch codec', () => {
-  it.each<FetchQuestion>([
+  it.each<FetchQuery>([
     { what: 'chunk', mark: 2 ** 45, n: 3 },
     { what: 'entries', indexes: [] },
     { what: 'entries', indexes: [1, 5, 2 ** 45] },
-  ])('carries the question %o', (question) => {
-    expect(decodeFetchRequest(encodeFetchRequest({ id: 7, question }))).toEqual({ id: 7, question })
+  ])('carries the query %o', (query) => {
+    expect(decodeFetchRequest(encodeFetchRequest({ id: 7, query }))).toEqual({ id: 7, query })
   })
 
   it('carries answers, with bytes as they are', () => {
@@ -36,9 +36,9 @@ describe('the fetch codec', () => {
       { index: 2 ** 45, term: 2, type: 0, data: bytes() },
       { index: 2 ** 45 + 1, term: 2, type: 2, data: bytes(1) },
     ] as const
-    const answer = throughWire({ what: 'entries', dealt: 5, entries })
+    const answer = throughWire({ what: 'entries', covered: 5, entries })
     if (answer.what !== 'entries') throw new Error(answer.what)
-    expect(answer.dealt).toBe(5)
+    expect(answer.covered).toBe(5)
     expect(answer.entries.map((entry) => ({ ...entry, data: [...entry.data] }))).toEqual(
       entries.map((entry) => ({ ...entry, data: [...entry.data] })),
     )
@@ -52,7 +52,7 @@ describe('the fetch codec', () => {
     ['with indexes that fall', encode([1, 'entries', [2, 1]])],
     ['with an index twice', encode([1, 'entries', [2, 2]])],
     ['for more than may be asked', encode([1, 'entries', Array.from({ length: FETCH_INDEXES_MAX + 1 }, (_, i) => i)])],
-  ])('refuses a question %s', (_, payload) => {
+  ])('refuses a query %s', (_, payload) => {
     expect(() => decodeFetchRequest(payload)).toThrow(RangeError)
   })
 

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import { systemClock } from '../../node/base/clock.ts'
 import { PeerDoor } from '../../node/listeners/peer-listener.ts'
-import type { Standing } from '../../node/peers/duplicate-id.ts'
+import type { Listing } from '../../node/peers/duplicate-id.ts'
 import { Dialing, type PeerIdentity } from '../../node/peers/handshake.ts'
 import { Mesh } from '../../node/peers/mesh.ts'
 import { PeerClocks } from '../../node/peers/peer-clocks.ts'
@@ -32,12 +32,12 @@ class Station {
   readonly mesh: Mesh
   readonly #doors: Promise<OpenDoors>
 
-  /** `peers`: name and port of each other member. `standing`: what the log of this node says of directories, by incarnation. */
+  /** `peers`: name and port of each other member. `listing`: what the log of this node says of directories, by incarnation. */
   constructor(
     self: Partial<PeerIdentity> & { readonly node: string },
     port: number,
     peers: Readonly<Record<string, number>>,
-    standing: Readonly<Record<string, Standing>> = {},
+    listings: Readonly<Record<string, Listing>> = {},
     clockAheadMs = 0,
   ) {
     const quiet = () => {}
@@ -53,8 +53,8 @@ class Station {
       checkpointing: { onFetchRequest: quiet, onFetchResponse: quiet, onRoute: quiet },
       space: { onNotes: quiet, onRoute: quiet },
       keeper: {
-        standing: ({ incarnation }) => standing[incarnation] ?? 'unknown',
-        turnAway: () => undefined,
+        listing: ({ incarnation }) => listings[incarnation] ?? 'unknown',
+        replacementNotice: () => undefined,
         onReplaced: quiet,
       },
       doubting: {

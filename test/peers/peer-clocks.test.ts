@@ -6,7 +6,7 @@ function aheadOf(...clocks: readonly number[]): number | undefined {
     () => 1_000_000,
     () => 0,
   )
-  for (const clock of clocks) own.heard({}, `clock ${clock}`)
+  for (const clock of clocks) own.onPing({}, `clock ${clock}`)
   return own.aheadMs
 }
 
@@ -15,7 +15,7 @@ it('knows nothing before a peer has told its time, and nothing from pings that t
     () => 1_000_000,
     () => 0,
   )
-  for (const text of ['', 'clock', 'clock x', 'clock 1e9', '\u0001\u0002']) clocks.heard({}, text)
+  for (const text of ['', 'clock', 'clock x', 'clock 1e9', '\u0001\u0002']) clocks.onPing({}, text)
   expect(clocks.aheadMs).toBeUndefined()
 })
 
@@ -35,8 +35,8 @@ it('does not take a ping that was late for a wrong clock', () => {
     () => now - 77,
   )
   const socket = {}
-  clocks.heard(socket, 'clock 1000000')
+  clocks.onPing(socket, 'clock 1000000')
   now += 9_000
-  clocks.heard(socket, 'clock 1001000')
+  clocks.onPing(socket, 'clock 1001000')
   expect(clocks.aheadMs).toBe(0)
 })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ParcelKind, ParcelWriter, readParcels } from '../../node/peers/envelope.ts'
+import { EnvelopeWriter, ParcelKind, readEnvelopes } from '../../node/peers/envelope.ts'
 import { readRaftMessage, writeRaftMessage } from '../../node/peers/raft-codec.ts'
 import {
   decodeNotes,
@@ -8,8 +8,8 @@ import {
   encodeNotes,
   encodeReplies,
   encodeRequests,
-  type VolatileNote,
-  type VolatileReply,
+  type PeerNote,
+  type PeerReply,
 } from '../../node/peers/request-codec.ts'
 import { type AppendRequest, type Entry, EntryType, type Message } from '../../raft/index.ts'
 import { encode } from '../../wire/values/msgpack.ts'
@@ -104,14 +104,14 @@ const message: fc.Arbitrary<Message> = fc.oneof(
 )
 
 function pack(messages: readonly Message[]): Uint8Array {
-  const writer = new ParcelWriter()
+  const writer = new EnvelopeWriter()
   for (const one of messages) writeRaftMessage(writer, group, one)
   return writer.take()
 }
 
 function unpack(bytes: Uint8Array): Message[] {
   const messages: Message[] = []
-  readParcels(bytes, (parcel) => {
+  readEnvelopes(bytes, (parcel) => {
     expect(parcel).toMatchObject({ group: group.id, groupIncarnation: group.incarnation })
     messages.push(readRaftMessage(parcel, ends)!)
   })
@@ -180,7 +180,7 @@ describe('messages between peers', () => {
           const bytes = pack(m)
           bytes[at % bytes.length]! ^= x
           try {
-            readParcels(bytes, (parcel) => readRaftMessage(parcel, ends))
+            readEnvelopes(bytes, (parcel) => readRaftMessage(parcel, ends))
           } catch (error) {
             expect(error).toBeInstanceOf(Error)
           }
@@ -192,8 +192,8 @@ describe('messages between peers', () => {
   it('keep nothing in memory, by the entries that stay, of what came with them', () => {
     const entries = [entryOf(5, 100), entryOf(6, 0), entryOf(7, 60)]
     const request = appendOf(entries)
-    const writer = new ParcelWriter()
-    writer.add({ kind: ParcelKind.volatileReplies, flags: 0, group: 3, groupIncarnation: 7 }, new Uint8Array(500_000))
+    const writer = new EnvelopeWriter()
+    writer.add({ kind: ParcelKind.replies, flags: 0, group: 3, groupIncarnation: 7 }, new Uint8Array(500_000))
     writeRaftMessage(writer, group, request)
     const beside = unpack(writer.take()).at(-1)
     expect(plain(beside)).toEqual(plain(request))
@@ -217,7 +217,7 @@ describe('volatile messages between nodes', () => {
   it('come out as they went in', () => {
     const requests = [
       {
-        asker: 2 ** 45,
+        requester: 2 ** 45,
         request: 1,
         nonce: 2 ** 53 - 1,
         responder: 7,
@@ -227,7 +227,7 @@ describe('volatile messages between nodes', () => {
         origin: '',
       },
       {
-        asker: 5,
+        requester: 5,
         request: 2,
         nonce: 0,
         responder: 8,
@@ -238,14 +238,14 @@ describe('volatile messages between nodes', () => {
       },
     ]
     expect(plain(decodeRequests(encodeRequests(requests)))).toEqual(plain(requests))
-    const replies: VolatileReply[] = [
-      { asker: 1, request: 2, nonce: 7, message: Uint8Array.of(9), unseen: false, checked: true, epoch: 2 ** 44 },
-      { asker: 1, request: 3, nonce: 8, message: null, code: 'Remote', error: 'no', unseen: false, checked: false },
-      { asker: 1, request: 4, nonce: 9, message: null, unseen: true, checked: false },
+    const replies: PeerReply[] = [
+      { requester: 1, request: 2, nonce: 7, message: Uint8Array.of(9), unseen: false, checked: true, epoch: 2 ** 44 },
+      { requester: 1, request: 3, nonce: 8, message: null, code: 'Remote', error: 'no', unseen: false, checked: false },
+      { requester: 1, request: 4, nonce: 9, message: null, unseen: true, checked: false },
     ]
     expect(plain(decodeReplies(encodeReplies(replies)))).toEqual(plain(replies))
-    const waits = { type: 'waits', asker: 1, request: 2, nonce: 7, topic: 'a', attempts: 1, responder: 8 } as const
-    const notes: VolatileNote[] = [
+    const waits = { type: 'waits', requester: 1, request: 2, nonce: 7, topic: 'a', attempts: 1, responder: 8 } as const
+    const notes: PeerNote[] = [
       { ...waits, message: Uint8Array.of(1), remainingMs: 4_999, node: 'n2' },
       { ...waits, message: null, remainingMs: 0, node: '' },
       { type: 'parting', stage: 1 },

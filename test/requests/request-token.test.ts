@@ -3,7 +3,7 @@ import { readToken, writeToken } from '../../node/requests/request-token.ts'
 
 it('reads each token that a node writes', () => {
   for (const number of [0, 7, 2 ** 31, Number.MAX_SAFE_INTEGER]) {
-    const address = { node: 'n-1.example', asker: number, request: number, nonce: number }
+    const address = { node: 'n-1.example', requester: number, request: number, nonce: number }
     expect(readToken(writeToken(address))).toEqual(address)
   }
 })

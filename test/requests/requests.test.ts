@@ -117,27 +117,27 @@ class TwoNodes {
 
 function pair(askerNode = 'n1', responderNode = 'n2') {
   const nodes = new TwoNodes()
-  const asker = nodes.client(askerNode)
+  const requester = nodes.client(askerNode)
   const responder = nodes.client(responderNode)
   responder.control({ type: 'listen', pattern: 'a' })
-  return { nodes, asker, responder }
+  return { nodes, requester, responder }
 }
 
 describe('a reply', () => {
   it.each([
     ['n1', 'n1'],
     ['n1', 'n2'],
-  ])('finds its asker by the token of its request, from %s to %s and back', async (from, to) => {
-    const { nodes, asker, responder } = pair(from, to)
-    nodes.ask(asker, 1, 'a')
+  ])('finds its requester by the token of its request, from %s to %s and back', async (from, to) => {
+    const { nodes, requester, responder } = pair(from, to)
+    nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
     nodes.on(to).answer([[token, Uint8Array.of(9)]])
-    expect(await nodes.replied(asker)).toEqual([[1, Uint8Array.of(9)]])
+    expect(await nodes.replied(requester)).toEqual([[1, Uint8Array.of(9)]])
   })
 
-  it('of a client that was not asked is ignored, even if asker, request and node are right', async () => {
-    const { nodes, asker, responder } = pair()
-    nodes.ask(asker, 1, 'a')
+  it('of a client that was not asked is ignored, even if requester, request and node are right', async () => {
+    const { nodes, requester, responder } = pair()
+    nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
     const known = readToken(token)!
     for (const nonce of [0, 1, known.nonce - 1, known.nonce + 1]) {
@@ -145,64 +145,66 @@ describe('a reply', () => {
         nodes.on('n2').answer([[writeToken({ ...known, node, nonce }), Uint8Array.of(66)]])
       }
     }
-    expect(await nodes.replied(asker)).toEqual([])
+    expect(await nodes.replied(requester)).toEqual([])
     nodes.on('n2').answer([[token, Uint8Array.of(9)]])
-    expect(await nodes.replied(asker)).toEqual([[1, Uint8Array.of(9)]])
+    expect(await nodes.replied(requester)).toEqual([[1, Uint8Array.of(9)]])
   })
 
-  it('cannot be forged for a request whose asker has moved', async () => {
-    const { nodes, asker, responder } = pair('n1', 'n2')
-    nodes.ask(asker, 1, 'a')
+  it('cannot be forged for a request whose requester has moved', async () => {
+    const { nodes, requester, responder } = pair('n1', 'n2')
+    nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
-    moveToN2(nodes, asker)
+    moveToN2(nodes, requester)
     const known = readToken(token)!
     for (const node of ['n1', 'n2']) {
       nodes.on('n2').answer([[writeToken({ ...known, node, nonce: 5 }), Uint8Array.of(66)]])
     }
-    expect(await nodes.replied(asker)).toEqual([])
+    expect(await nodes.replied(requester)).toEqual([])
     nodes.on('n2').answer([[token, Uint8Array.of(9)]])
-    expect(await nodes.replied(asker)).toEqual([[1, Uint8Array.of(9)]])
+    expect(await nodes.replied(requester)).toEqual([[1, Uint8Array.of(9)]])
   })
 
   it('of a responder that was given up for another one is ignored', async () => {
-    const { nodes, asker, responder } = pair('n1', 'n2')
+    const { nodes, requester, responder } = pair('n1', 'n2')
     const second = nodes.client('n2')
     second.control({ type: 'listen', pattern: 'a' })
     // The log still lists the first responder, but its client is gone.
     nodes.sessions.delete(responder.session)
-    nodes.ask(asker, 1, 'a')
+    nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(second)) as [RequestedItem]
     nodes.on('n2').answer([[token, Uint8Array.of(9)]])
     nodes.on('n2').answer([[token, Uint8Array.of(10)]])
-    expect(await nodes.replied(asker)).toEqual([[1, Uint8Array.of(9)]])
+    expect(await nodes.replied(requester)).toEqual([[1, Uint8Array.of(9)]])
   })
 
   it.each(['', 'x', '1:2:n1', '1:2:3:', `1:2:${2 ** 53}:n1`, `${2 ** 53}:2:3:n1`, '1:-2:3:n1', '1:2:3:nowhere'])(
     'to a token that no node has written is dropped, and no peer gets it: %j',
     async (token) => {
-      const { nodes, asker } = pair()
+      const { nodes, requester } = pair()
       nodes.on('n2').answer([[token, message]])
-      expect(await nodes.replied(asker)).toEqual([])
+      expect(await nodes.replied(requester)).toEqual([])
     },
   )
 
-  function moveToN2(nodes: TwoNodes, asker: Client): void {
+  function moveToN2(nodes: TwoNodes, requester: Client): void {
     const boot = { node: 'n2', bootId: 1, nonce: 7, connection: 2, held: [] }
-    nodes.world.node({ type: 'attach', ...boot, session: asker.session })
-    nodes.attach(asker, 'n2')
+    nodes.world.node({ type: 'attach', ...boot, session: requester.session })
+    nodes.attach(requester, 'n2')
   }
 })
 
 describe('the requests and replies of one turn for another node', () => {
   it('travel in parcels of limited size, whole and in order', async () => {
-    const { nodes, asker, responder } = pair()
+    const { nodes, requester, responder } = pair()
     const count = 300
     const large = new Uint8Array(64 * 1024)
-    for (let request = 0; request < count; request++) nodes.ask(asker, request, 'a', large)
+    for (let request = 0; request < count; request++) nodes.ask(requester, request, 'a', large)
     const requested = await nodes.requested(responder)
     expect(requested).toHaveLength(count)
     nodes.on('n2').answer(requested.map(([token]) => [token, large]))
-    expect((await nodes.replied(asker)).map(([request]) => request)).toEqual(Array.from({ length: count }, (_, i) => i))
+    expect((await nodes.replied(requester)).map(([request]) => request)).toEqual(
+      Array.from({ length: count }, (_, i) => i),
+    )
     expect(Math.max(...nodes.parcels)).toBeLessThan(limits.frameBytesTarget + 10_000)
   })
 })
@@ -210,11 +212,11 @@ describe('the requests and replies of one turn for another node', () => {
 describe('responders of a topic', () => {
   it('share the requests of each topic equally, even if several nodes ask for several topics in turn', async () => {
     const nodes = new TwoNodes()
-    const askers = [nodes.client('n1'), nodes.client('n2')]
+    const requesters = [nodes.client('n1'), nodes.client('n2')]
     const responders = ['n1', 'n2', 'n2'].map((node) => nodes.client(node))
     for (const responder of responders) responder.control({ type: 'listen', pattern: '*' })
     const topics = ['a', 'b', 'c']
-    for (let i = 0; i < 90; i++) for (const asker of askers) nodes.ask(asker, i, topics[i % topics.length]!)
+    for (let i = 0; i < 90; i++) for (const requester of requesters) nodes.ask(requester, i, topics[i % topics.length]!)
     for (const responder of responders) {
       const requested = await nodes.requested(responder)
       // There are 60 requests of each topic, 30 from each node. The three responders take turns.
@@ -223,34 +225,34 @@ describe('responders of a topic', () => {
   })
 
   it('that refuse a request without having seen it are replaced by another one', async () => {
-    const { nodes, asker, responder } = pair('n1', 'n1')
+    const { nodes, requester, responder } = pair('n1', 'n1')
     const second = nodes.client('n2')
-    nodes.ask(asker, 1, 'a')
+    nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
     second.control({ type: 'listen', pattern: 'a' })
     nodes.on('n1').answer([[token, null, 'no responder here', { unseen: true }]])
     expect(await nodes.requested(second)).toHaveLength(1)
-    expect(await nodes.replied(asker)).toEqual([])
+    expect(await nodes.replied(requester)).toEqual([])
   })
 
-  it('pass the name and the code of their error to the asker, even from another node', async () => {
-    const { nodes, asker, responder } = pair('n1', 'n2')
-    nodes.ask(asker, 1, 'a')
+  it('pass the name and the code of their error to the requester, even from another node', async () => {
+    const { nodes, requester, responder } = pair('n1', 'n2')
+    nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
     nodes.on('n2').answer([[token, null, 'no', { name: 'TypeError', code: 404 }]])
-    expect(await nodes.replied(asker)).toEqual([[1, null, 'Remote', 'no', { name: 'TypeError', code: 404 }]])
+    expect(await nodes.replied(requester)).toEqual([[1, null, 'Remote', 'no', { name: 'TypeError', code: 404 }]])
   })
 })
 
 describe('requests that wait', () => {
-  it('are forgotten when their asker cancels them or is gone', async () => {
-    const { nodes, asker, responder } = pair('n1', 'n1')
-    nodes.ask(asker, 1, 'a')
+  it('are forgotten when their requester cancels them or is gone', async () => {
+    const { nodes, requester, responder } = pair('n1', 'n1')
+    nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
-    const { session } = nodes.sessions.get(asker.session)!
+    const { session } = nodes.sessions.get(requester.session)!
     nodes.on('n1').ask(session, [[1, '', 0, new Uint8Array(0)]])
     nodes.on('n1').answer([[token, message]])
-    expect(await nodes.replied(asker)).toEqual([])
+    expect(await nodes.replied(requester)).toEqual([])
     const requests = new WaitingRequests()
     requests.add(1, 1, waiting(0))
     requests.sweep(0, (gone) => gone === 1)
@@ -258,24 +260,24 @@ describe('requests that wait', () => {
   })
 
   it('fail with Overloaded above the memory limit of their session, until there is room again', async () => {
-    const { nodes, asker, responder } = pair()
+    const { nodes, requester, responder } = pair()
     const large = new Uint8Array(limits.smallMessageBytesMax)
     const fits = Math.floor(SESSION_BYTES_MAX / (limits.smallMessageBytesMax + 1_000))
-    for (let request = 1; request <= fits + 1; request++) nodes.ask(asker, request, 'a', large)
-    expect(await nodes.replied(asker)).toEqual([[fits + 1, null, 'Overloaded', expect.any(String)]])
+    for (let request = 1; request <= fits + 1; request++) nodes.ask(requester, request, 'a', large)
+    expect(await nodes.replied(requester)).toEqual([[fits + 1, null, 'Overloaded', expect.any(String)]])
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
     nodes.on('n2').answer([[token, message]])
-    expect(await nodes.replied(asker)).toHaveLength(2)
-    nodes.ask(asker, 1_000, 'a', large)
-    expect(await nodes.replied(asker)).toHaveLength(2)
+    expect(await nodes.replied(requester)).toHaveLength(2)
+    nodes.ask(requester, 1_000, 'a', large)
+    expect(await nodes.replied(requester)).toHaveLength(2)
     expect(await nodes.requested(responder)).toHaveLength(fits + 1)
   })
 
-  it('fail with Overloaded while their asker does not read, and reach no responder', async () => {
-    const { nodes, asker, responder } = pair()
-    nodes.sessions.get(asker.session)!.socket.bufferedBytes = 1_000_000_001
-    nodes.ask(asker, 1, 'a')
-    expect(await nodes.replied(asker)).toEqual([[1, null, 'Overloaded', expect.any(String)]])
+  it('fail with Overloaded while their requester does not read, and reach no responder', async () => {
+    const { nodes, requester, responder } = pair()
+    nodes.sessions.get(requester.session)!.socket.bufferedBytes = 1_000_000_001
+    nodes.ask(requester, 1, 'a')
+    expect(await nodes.replied(requester)).toEqual([[1, null, 'Overloaded', expect.any(String)]])
     expect(await nodes.requested(responder)).toEqual([])
   })
 
@@ -284,7 +286,7 @@ describe('requests that wait', () => {
   it('take a limited amount of memory on a node, whoever asks', () => {
     const requests = new WaitingRequests()
     let taken = 0
-    for (let asker = 0; asker < 1_000; asker++) if (requests.add(asker, 1, waiting(1_000_000))) taken++
+    for (let requester = 0; requester < 1_000; requester++) if (requests.add(requester, 1, waiting(1_000_000))) taken++
     expect(taken).toBe(Math.floor(NODE_BYTES_MAX / 1_000_256))
     expect(requests.bytes).toBeLessThanOrEqual(NODE_BYTES_MAX)
     requests.sweep(1_000, () => false)

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
-import { KeptTable } from '../../node/storage/group/retained-table.ts'
+import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable } from '../../node/storage/log/log-index.ts'
 import { TermRuns } from '../../node/storage/log/term-runs.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
@@ -103,7 +103,7 @@ test('an entry that is repaired while its segment is rewritten is not read at it
     bytes[Buffer.from(bytes).indexOf('7 7 7 7')] = 0
     await log.readHeld(7, 1)
     expect(await log.missing([...live])).toEqual([7])
-    await log.keep([entry(7)])
+    await log.retain([entry(7)])
     log.onDamaged = (index) => damaged.push(index)
     return written
   }
@@ -115,7 +115,7 @@ test('an entry that is repaired while its segment is rewritten is not read at it
 })
 
 test('the kept entries of some segments are found in slices, even if entries are added meanwhile', () => {
-  const kept = new KeptTable()
+  const kept = new RetainedTable()
   const held = new HeldEntries(new LogIndexTable(), new TermRuns(0), kept)
   for (let index = 1; index <= 100; index++) kept.put(index, index % 5, index, 10)
   const segments = new Map<number, number[]>([
@@ -124,7 +124,7 @@ test('the kept entries of some segments are found in slices, even if entries are
   ])
   let slices = 0
   for (let from: number | undefined = 0; from !== undefined; slices++) {
-    from = held.findKept(segments, from, 30)
+    from = held.findRetained(segments, from, 30)
     // Both are out of order, and lie in a segment that is not searched.
     kept.put(0, 9, slices, 10)
     kept.put(71, 9, slices, 10)

@@ -211,7 +211,7 @@ describe('kept entries', () => {
     await bench.open()
     await bench.fill(1, 5)
     const foreign = entry(5, 30, 2)
-    const kept = bench.log.keep([foreign, entry(900, 20), entry(300, 10)])
+    const kept = bench.log.retain([foreign, entry(900, 20), entry(300, 10)])
     expect([bench.log.holds(300), bench.log.holds(900)]).toEqual([false, false])
     await bench.world.settle(kept)
     expect([bench.log.holds(300), bench.log.holds(900)]).toEqual([true, true])
@@ -240,7 +240,7 @@ describe('kept entries', () => {
     const bench = new Bench()
     await bench.open()
     await bench.fill(1, 3, 10)
-    await bench.world.settle(bench.log.keep([entry(0, 10), entry(2, 10)]))
+    await bench.world.settle(bench.log.retain([entry(0, 10), entry(2, 10)]))
     const appended = bench.log.append({ entries: [entry(4, 10), entry(5, 10)] })
     const read = async (from: number, bytes: number) =>
       indexes(await bench.world.settle(bench.log.readHeld(from, bytes)))
@@ -281,7 +281,7 @@ describe('rot that a running node finds', () => {
       expect(damaged).toEqual([2])
       expect(bench.log.holds(2)).toBe(false)
       expect(await bench.log.missing([1, 2, 3])).toEqual([2])
-      await bench.world.settle(bench.log.keep([entry(2, 100)]))
+      await bench.world.settle(bench.log.retain([entry(2, 100)]))
       expect(bench.log.holds(2)).toBe(true)
       expect(indexes(await bench.world.settle(bench.log.readHeld(1, 350)))).toEqual([1, 2, 3])
     },
@@ -303,7 +303,7 @@ describe('rot that a running node finds', () => {
     expect(indexes(await bench.world.settle(bench.log.read(2, 1_000)))).toEqual([2, 3])
     expect(await bench.world.settle(bench.log.read(4, 1_000))).toEqual([])
     expect(indexes(await bench.world.settle(bench.log.read(5, 1_000)))).toEqual([5, 6])
-    await bench.world.settle(bench.log.keep([entry(4, 100)]))
+    await bench.world.settle(bench.log.retain([entry(4, 100)]))
     expect(indexes(await bench.world.settle(bench.log.read(2, 1_000)))).toEqual([2, 3, 4, 5, 6])
   })
 
@@ -434,7 +434,7 @@ test('the commit index that a checkpoint tells is still known after that checkpo
   await bench.open({ mustExist: true, checkpoint: { group, mark: { index: 8, term: 1 } } })
   // An install begins, and needs nothing that is not held.
   expect(await bench.log.missing([3, 8, 9])).toEqual([9])
-  await bench.world.settle(bench.log.keep([entry(9, 10, 2)]))
+  await bench.world.settle(bench.log.retain([entry(9, 10, 2)]))
   bench.world.files.crash()
   // Its checkpoint was stored; the log is reset at the next start.
   const mark = { index: 50, term: 2 }

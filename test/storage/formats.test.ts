@@ -25,7 +25,7 @@ const seed = segmentSeed(identity, 3)
 const record: RecordHeader = {
   group: { id: 7, incarnation: 2 ** 40 + 1 },
   type: EntryType.command,
-  isKept: false,
+  isRetained: false,
   term: 5,
   index: 2 ** 33,
   previousTerm: 4,

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
-import { KeptTable } from '../../node/storage/group/retained-table.ts'
+import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder } from '../../node/storage/log/log-index.ts'
 import { TermRuns } from '../../node/storage/log/term-runs.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
@@ -17,7 +17,7 @@ function heldUpTo(last: number): HeldEntries {
   const terms = new TermRuns()
   terms.push(1, 1)
   for (let i = 1; i <= last; i++) index.push(Math.ceil(i / 10), 512 + i, 500)
-  return new HeldEntries(index, terms, new KeptTable())
+  return new HeldEntries(index, terms, new RetainedTable())
 }
 
 function heldOf(held: HeldEntries): number[] {
@@ -122,7 +122,7 @@ test('a copy with messages cut out does not take the place of a damaged entry in
   for (let i = 1; i <= 3; i++) index.push(1, 100 * i, 50)
   const terms = new TermRuns(0)
   terms.push(1, 1)
-  const held = new HeldEntries(index, terms, new KeptTable())
+  const held = new HeldEntries(index, terms, new RetainedTable())
   held.markDamaged(2, { sequence: 1, offset: 200 })
   const whole = { index: 2, term: 1, type: EntryType.command, data: Buffer.alloc(50) }
   held.put({ ...whole, data: whole.data.subarray(0, 20) }, 9, 512)
@@ -147,14 +147,14 @@ describe('a read with places that are out of date', () => {
   test('does not take a repaired entry for a damaged one', async () => {
     const world = new World(5)
     const log = (await world.open()).group(group)
-    await world.settle(log.keep([entry(3)]))
+    await world.settle(log.retain([entry(3)]))
     const before = placeOf(log, 3)
     rot(world, 'body 3;')
     const damaged: number[] = []
     log.onDamaged = (index) => damaged.push(index)
     await world.settle(log.readHeld(3, 1))
     expect([log.holds(3), damaged]).toEqual([false, [3]])
-    await world.settle(log.keep([entry(3)]))
+    await world.settle(log.retain([entry(3)]))
     expect(log.holds(3)).toBe(true)
     await world.settle(log.rewrite(before))
     expect([log.holds(3), damaged]).toEqual([true, [3]])
@@ -163,7 +163,7 @@ describe('a read with places that are out of date', () => {
   test('returns the copy in the log when the one beside it is damaged, above the checkpoint too', async () => {
     const world = new World(5)
     const log = (await world.open()).group(group)
-    await world.settle(log.keep([entry(1)]))
+    await world.settle(log.retain([entry(1)]))
     rot(world, 'body 1;')
     await world.settle(log.append({ entries: [entry(1), entry(2)] }))
     log.onDamaged = () => expect.unreachable('it is held in the log')

@@ -37,7 +37,7 @@ const incarnation = (identity: Identity): Promise<string> => Promise.resolve(ide
 
 describe('an identity', () => {
   test('mints its incarnation once, when the directory is new', async () => {
-    expect(await start(async ({ origin }) => origin)).toBe('minted')
+    expect(await start(async ({ origin }) => origin)).toBe('generated')
     expect(await start(async ({ origin }) => origin)).toBe('stored')
     expect(await start(incarnation)).toBe('life-1')
     expect(minted).toBe(1)

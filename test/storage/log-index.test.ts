@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { KeptTable } from '../../node/storage/group/retained-table.ts'
+import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder, SEQUENCES_MAX } from '../../node/storage/log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../../node/storage/log/record.ts'
 import { TermRuns } from '../../node/storage/log/term-runs.ts'
@@ -87,7 +87,7 @@ describe('a place', () => {
       table.push(1, 0, 0)
       table.push(sequence, offset, 7)
       table.move(1, sequence, offset, 7)
-      const kept = new KeptTable()
+      const kept = new RetainedTable()
       for (const index of [5, 3]) kept.put(index, sequence, offset, 7)
       const places = new PlacementBuilder()
       kept.scan(0, (...row) => {
@@ -101,6 +101,6 @@ describe('a place', () => {
 
   test('in a segment beyond the last possible number is refused', () => {
     expect(() => new LogIndexTable().push(SEQUENCES_MAX + 1, 0, 0)).toThrow(InvariantError)
-    expect(() => new KeptTable().put(1, SEQUENCES_MAX + 1, 0, 0)).toThrow(InvariantError)
+    expect(() => new RetainedTable().put(1, SEQUENCES_MAX + 1, 0, 0)).toThrow(InvariantError)
   })
 })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { KeptTable } from '../../node/storage/group/retained-table.ts'
+import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable } from '../../node/storage/log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../../node/storage/log/record.ts'
 import { fc, runs } from '../support/property.ts'
@@ -12,14 +12,14 @@ const step = fc.oneof(
   fc.record({ type: fc.constant('put' as const), index }),
   fc.record({ type: fc.constant('run' as const), from: index, count: fc.integer({ min: 1, max: 3_000 }) }),
   fc.record({ type: fc.constant('takeOver' as const), from: index, count: fc.integer({ min: 1, max: 9_000 }) }),
-  fc.record({ type: fc.constant('doom' as const), before: index, modulus: fc.integer({ min: 1, max: 5 }) }),
-  fc.record({ type: fc.constant('takeOut' as const), rows: fc.integer({ min: 1, max: 9_000 }) }),
+  fc.record({ type: fc.constant('drop' as const), before: index, modulus: fc.integer({ min: 1, max: 5 }) }),
+  fc.record({ type: fc.constant('purge' as const), rows: fc.integer({ min: 1, max: 9_000 }) }),
   fc.record({ type: fc.constant('scan' as const), from: fc.integer({ min: 0, max: INDEX_MAX + 1_000 }) }),
 )
 
 type Row = [index: number, sequence: number, offset: number, bodyBytes: number]
 
-function rowsOf(table: KeptTable, from: number): Row[] {
+function rowsOf(table: RetainedTable, from: number): Row[] {
   const rows: Row[] = []
   table.scan(from, (...row) => rows.push(row) > 0)
   return rows
@@ -32,7 +32,7 @@ function useOf(rows: Iterable<Row>): Map<number, number> {
 }
 
 class Run {
-  readonly table = new KeptTable()
+  readonly table = new RetainedTable()
   readonly model = new Map<number, Row>()
   #position = 0
 
@@ -61,10 +61,10 @@ class Run {
     expect(this.table.takeOver(log, first, last)).toEqual(had.filter((index) => index <= last))
   }
 
-  doom(before: number, modulus: number): void {
-    while (this.table.takeOut(10_000));
+  drop(before: number, modulus: number): void {
+    while (this.table.purge(10_000));
     const isNeeded = (index: number, sequence: number) => index % modulus === 0 || sequence === 3
-    this.table.doom({ before, isNeeded })
+    this.table.drop({ before, isNeeded })
     for (const [index, sequence] of this.model.values()) {
       if (index < before && !isNeeded(index, sequence)) this.model.delete(index)
     }
@@ -81,7 +81,7 @@ class Run {
   }
 
   finish(): void {
-    while (this.table.takeOut(1));
+    while (this.table.purge(1));
     this.check(0)
     expect(new Map(this.table.use)).toEqual(useOf(this.model.values()))
   }
@@ -103,10 +103,10 @@ test('after any puts, takeovers and drops a scan finds every row that is left, o
         else if (each.type === 'run') for (let i = 0; i < each.count; i++) run.put(each.from + i * 3)
         else if (each.type === 'takeOver') {
           // A compaction that is under way never concerns entries that the log still holds.
-          while (run.table.takeOut(10_000));
+          while (run.table.purge(10_000));
           run.takeOver(each.from, each.count)
-        } else if (each.type === 'doom') run.doom(each.before, each.modulus)
-        else if (each.type === 'takeOut') run.table.takeOut(each.rows)
+        } else if (each.type === 'drop') run.drop(each.before, each.modulus)
+        else if (each.type === 'purge') run.table.purge(each.rows)
         else run.check(each.from)
       }
       run.finish()
@@ -116,7 +116,7 @@ test('after any puts, takeovers and drops a scan finds every row that is left, o
 })
 
 test('a scan stops when its callback returns false', () => {
-  const table = new KeptTable()
+  const table = new RetainedTable()
   for (const index of [9, 3, 5, 1]) table.put(index, index, index, index)
   const seen: number[] = []
   table.scan(2, (index) => seen.push(index) < 2)
@@ -124,15 +124,15 @@ test('a scan stops when its callback returns false', () => {
 })
 
 test('dropped rows are gone at once, and a row that is put meanwhile stays', () => {
-  const table = new KeptTable()
+  const table = new RetainedTable()
   for (let index = 1; index <= 20_000; index++) table.put(index, 1, index, 10)
-  table.doom({ before: 15_001, isNeeded: (index) => index % 2 === 0 })
+  table.drop({ before: 15_001, isNeeded: (index) => index % 2 === 0 })
   expect([table.has(1), table.has(2), table.has(14_999), table.has(15_001)]).toEqual([false, true, false, true])
   table.put(14_999, 7, 7, 7)
   expect(table.placeOf(14_999)).toEqual({ sequence: 7, offset: 7, bodyBytes: 7 })
-  expect(table.takeOut(5_000)).toBe(true)
+  expect(table.purge(5_000)).toBe(true)
   table.put(3, 7, 7, 7)
-  while (table.takeOut(5_000));
+  while (table.purge(5_000));
   expect([table.has(1), table.has(3), table.has(5), table.has(14_999)]).toEqual([false, true, false, true])
   expect([...table.use]).toEqual([
     [1, (7_500 + 5_000) * (RECORD_HEADER_BYTES + 10)],

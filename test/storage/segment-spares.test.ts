@@ -51,8 +51,8 @@ class Bench {
     }
   }
 
-  compact(firstIndex: number, isShortOfRoom = false): Promise<unknown> {
-    return this.wal.compact({ group, firstIndex, live: new Set(), isShortOfRoom })
+  compact(firstIndex: number, isLowOnSpace = false): Promise<unknown> {
+    return this.wal.compact({ group, firstIndex, live: new Set(), isLowOnSpace })
   }
 
   get #names(): string[] {

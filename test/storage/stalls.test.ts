@@ -20,7 +20,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
   // V8 only counts the calls of code that it compiles from here on.
   const { EntrySet } = await import('../../node/machine/base/index-set.ts')
   const { HeldEntries } = await import('../../node/storage/group/held-entries.ts')
-  const { KeptTable } = await import('../../node/storage/group/retained-table.ts')
+  const { RetainedTable } = await import('../../node/storage/group/retained-table.ts')
   const { LogIndexTable, PlacementBuilder } = await import('../../node/storage/log/log-index.ts')
   const { TermRuns } = await import('../../node/storage/log/term-runs.ts')
   const { EntryType } = await import('../../raft/index.ts')
@@ -38,7 +38,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
     return result
   }
 
-  const kept = new KeptTable()
+  const kept = new RetainedTable()
   const live = new EntrySet()
   for (let i = 0; i < entries; i++) {
     kept.put(2 * i + 1, 1 + Math.floor(i / rowsPerSegment), 512 + (i % rowsPerSegment) * 300, 250)

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { DamagedValueError, type Store } from '../../node/storage/store/store.ts'
-import { ListedStore } from '../../node/storage/store/verified-store.ts'
+import { VerifiedStore } from '../../node/storage/store/verified-store.ts'
 import type { SimulatedStore } from '../simulation/simulated-store.ts'
 import { simulatedStore, withStore } from './support/store.ts'
 
@@ -13,7 +13,7 @@ beforeEach(() => {
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)
 
 function listed<T>(use: (store: Store) => Promise<T>): Promise<T> {
-  return withStore(disk, async (store) => use(await ListedStore.open(store)))
+  return withStore(disk, async (store) => use(await VerifiedStore.open(store)))
 }
 
 async function look(store: Store, key: string): Promise<number[] | 'damaged' | undefined> {
@@ -97,7 +97,7 @@ describe('a listed store', () => {
     await listed((store) => store.write({ puts: [['a', bytes(1)]] }))
     const outcomes = new Set<string>()
     for (let round = 0; round < 20; round++) {
-      const store = await ListedStore.open(await disk.open())
+      const store = await VerifiedStore.open(await disk.open())
       void store.write({ puts: [['a', bytes(round)], ['b', bytes(round)]] }) // biome-ignore format: one line
       await new Promise((resolve) => setImmediate(resolve))
       disk.crash()

@@ -13,7 +13,7 @@ export class EntryTimes {
   readonly #clock: Clock
   /** By log index, least recently used first. */
   readonly #known = new Map<number, number>()
-  readonly #asked = new Set<number>()
+  readonly #reading = new Set<number>()
 
   constructor(bodies: Bodies, clock: Clock) {
     this.#bodies = bodies
@@ -36,10 +36,10 @@ export class EntryTimes {
 
   async #read(index: number): Promise<void> {
     // Fetching an entry from another node may be slow, so only one read per entry is pending.
-    if (this.#asked.has(index)) return
-    this.#asked.add(index)
+    if (this.#reading.has(index)) return
+    this.#reading.add(index)
     const entry = await this.#bodies.entryAt(index)
-    this.#asked.delete(index)
+    this.#reading.delete(index)
     if (entry !== undefined) this.#remember(index, entryWallMs(viewOf(entry.data)))
   }
 

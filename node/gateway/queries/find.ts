@@ -39,15 +39,15 @@ export async function findMessage(
   const { session, sequence, from = mintedAt(session), to = machine.appliedIndex } = sought
   const reader = new MessageReader()
   let published: FoundMessage['published']
-  let isKnown = wasJudged(machine, session, sequence)
+  let isKnown = wasApplied(machine, session, sequence)
   /** Returns the queues that have the message of this frame. */
-  const look = async ({ entry, frame, first }: SentFrame) => {
+  const copiesOf = async ({ entry, frame, first }: SentFrame) => {
     const position = messagePosition(frame, sequence - first)
     isKnown = true
     const message = reader.read(entry, position, 1)
     if (message !== undefined) published = { topic: message.topic, wallMs: message.wallMs }
-    const copies = await ended(machine.find(entry.index, position), clock)
-    return await told(bodies, isVisible === undefined ? copies : copies.filter(isVisible))
+    const copies = await runInSlices(machine.find(entry.index, position), clock)
+    return await withErrors(bodies, isVisible === undefined ? copies : copies.filter(isVisible))
   }
   const answer = (rest: Pick<FoundMessage, 'copies'> & Partial<FoundMessage>): FoundMessage => {
     const isShown = isVisible === undefined || rest.copies.length > 0
@@ -55,7 +55,7 @@ export async function findMessage(
   }
   if (isKnown === false) return answer({ copies: [], isKnown })
   const likely = sought.from === undefined ? await bisect(bodies, { session, sequence, from, to }) : undefined
-  const found = likely === undefined ? [] : await look(likely)
+  const found = likely === undefined ? [] : await copiesOf(likely)
   if (found.length > 0) return answer({ copies: found })
   const endMs = clock.now() + SEARCH_MS
   for (let next = from; next <= to; ) {
@@ -63,7 +63,7 @@ export async function findMessage(
     const entries = await bodies.read(next)
     if (entries.length === 0) break
     for (const sent of entries.flatMap((entry) => framesOf(entry, session))) {
-      const copies = has(sent, sequence) ? await look(sent) : []
+      const copies = has(sent, sequence) ? await copiesOf(sent) : []
       if (copies.length > 0) return answer({ copies })
     }
     next = entries.at(-1)!.index + 1
@@ -72,7 +72,7 @@ export async function findMessage(
 }
 
 /** Whether the cluster has applied a message with this sequence. Undefined if unknown. */
-function wasJudged(machine: Machine, session: number, sequence: number): boolean | undefined {
+function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
   const summary = machine.session(session)
   if (summary !== undefined) return sequence <= summary.lastSequence
   return mintedAt(session) > machine.appliedIndex ? false : undefined
@@ -116,7 +116,7 @@ function framesOf(entry: Entry, session: number): SentFrame[] {
 }
 
 /** Runs a generator to its result, yielding to the event loop after each step. */
-async function ended<T>(work: Generator<undefined, T>, clock: Clock): Promise<T> {
+async function runInSlices<T>(work: Generator<undefined, T>, clock: Clock): Promise<T> {
   for (;;) {
     const step = work.next()
     if (step.done) return step.value
@@ -124,7 +124,7 @@ async function ended<T>(work: Generator<undefined, T>, clock: Clock): Promise<T>
   }
 }
 
-async function told(bodies: Bodies, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
+async function withErrors(bodies: Bodies, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
   const all: FoundCopy[] = []
   for (const copy of copies) all.push({ ...copy, deaths: await readDeaths(bodies, copy.deaths) })
   return all

@@ -10,8 +10,8 @@ import type { Bodies } from '../../group/body-reader.ts'
 import type { Group } from '../../group/group.ts'
 import type { Machine, QueueFigures, QueueGlance, SessionSummary } from '../../machine/index.ts'
 import { EntryTimes } from './entry-times.ts'
-import { Activity } from './rate-history.ts'
-import { Selection } from './top-k.ts'
+import { RateHistory } from './rate-history.ts'
+import { TopK } from './top-k.ts'
 
 /** The most rows of one answer. */
 const ROWS_MAX = 500
@@ -45,7 +45,7 @@ const connectionKeys: Keys<SessionSummary> = {
 
 export class Listings {
   readonly #options: ListingsOptions
-  readonly #activity: Activity
+  readonly #rateHistory: RateHistory
   readonly #times: EntryTimes
   readonly #queueKeys: Keys<QueueGlance> = {
     name: () => 0,
@@ -53,31 +53,31 @@ export class Listings {
     unsettled: ({ unsettled }) => unsettled,
     delayed: ({ delayed }) => delayed,
     consumers: ({ consumers }) => consumers,
-    published: ({ id }) => this.#activity.ratesOf(id)?.published ?? 0,
-    delivered: ({ id }) => this.#activity.ratesOf(id)?.delivered ?? 0,
-    settled: ({ id }) => this.#activity.ratesOf(id)?.settled ?? 0,
+    published: ({ id }) => this.#rateHistory.ratesOf(id)?.published ?? 0,
+    delivered: ({ id }) => this.#rateHistory.ratesOf(id)?.delivered ?? 0,
+    settled: ({ id }) => this.#rateHistory.ratesOf(id)?.settled ?? 0,
     // A message with a lower log index is older. Queues without messages count as the youngest.
     age: ({ oldest }) => (oldest === undefined ? Number.NEGATIVE_INFINITY : -oldest.index),
   }
 
   constructor(options: ListingsOptions) {
     this.#options = options
-    this.#activity = new Activity(options)
+    this.#rateHistory = new RateHistory(options)
     this.#times = new EntryTimes(options.bodies, options.clock)
   }
 
   /** Called when the machine has applied an entry. */
-  stir(): void {
-    this.#activity.stir()
+  wake(): void {
+    this.#rateHistory.wake()
   }
 
   stop(): void {
-    this.#activity.stop()
+    this.#rateHistory.stop()
   }
 
   /** Stats of the last minutes, oldest first. */
   history(): unknown {
-    return this.#activity.rows
+    return this.#rateHistory.rows
   }
 
   async queuePage(query: Query): Promise<{ total: number; queues: QueueRow[] }> {
@@ -85,7 +85,7 @@ export class Listings {
     const { machine } = group
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
     const fits = searching(query.search)
-    const selection = selectionOf<QueueGlance>(query, (a, b) => a.name < b.name)
+    const selection = topKOf<QueueGlance>(query, (a, b) => a.name < b.name)
     const only = query.name ? machine.glance(query.name) : undefined
     const all = query.name ? (only === undefined ? [] : [only]) : machine.glances()
     await inSlices(clock, all, (queue) => {
@@ -116,7 +116,7 @@ export class Listings {
       const stats = machine.queueFigures(name)
       // The queue may have been deleted meanwhile.
       if (stats === undefined) return []
-      const rates = this.#activity.ratesOf(id)
+      const rates = this.#rateHistory.ratesOf(id)
       const oldestAgeMs = ages[i]
       return {
         ...stats,
@@ -132,7 +132,7 @@ export class Listings {
     const keyOf = keyFor(connectionKeys, sort)
     const fits = searching(query.search)
     const nameOf = ({ name, attachment }: SessionSummary) => (sort === 'node' ? (attachment?.node ?? '') : name)
-    const selection = selectionOf<SessionSummary>(query, (a, b) => {
+    const selection = topKOf<SessionSummary>(query, (a, b) => {
       const [first, second] = [nameOf(a), nameOf(b)]
       return first === second ? a.session < b.session : first < second
     })
@@ -164,12 +164,12 @@ function searching(search = ''): (name: string) => boolean {
 }
 
 /** `descending` reverses the order of the keys. Rows with equal keys stay in name order, unless the name is the key. */
-function selectionOf<T>(
+function topKOf<T>(
   { sort, descending = false, offset = 0, max = ROWS_BY_DEFAULT }: Query,
   isBefore: (a: T, b: T) => boolean,
-): Selection<Sortable<T>> {
+): TopK<Sortable<T>> {
   const isByName = sort === undefined || sort === 'name' || sort === 'client' || sort === 'node'
-  return new Selection(offset, Math.min(max, ROWS_MAX), (a, b) => {
+  return new TopK(offset, Math.min(max, ROWS_MAX), (a, b) => {
     if (a.key !== b.key) return descending ? a.key > b.key : a.key < b.key
     return isByName && descending ? isBefore(b.row, a.row) : isBefore(a.row, b.row)
   })

@@ -5,7 +5,7 @@
 import type { OutgoingDelivery, Death as ToldDeath } from '../../../wire/frames/deliver.ts'
 import { type Bodies, MessageReader } from '../../group/body-reader.ts'
 import type { Death, PeekedMessages } from '../../machine/index.ts'
-import { toldDeath, withDeaths } from '../dead-letter-info.ts'
+import { deadLetterInfo, withDeaths } from '../dead-letter-info.ts'
 
 /** The most messages of one answer. */
 export const PEEK_MESSAGES_MAX = 100
@@ -39,12 +39,12 @@ export async function readDeaths(
   published?: OutgoingDelivery,
 ): Promise<ToldDeath[]> {
   const reader = new MessageReader()
-  const told: ToldDeath[] = []
+  const infos: ToldDeath[] = []
   for (const death of deaths) {
     const { error: place } = death
     const entry = place === undefined ? undefined : await bodies.entryAt(place.index)
     const error = entry === undefined ? undefined : reader.readError(entry, place!.position)
-    told.push(toldDeath(death, error, published))
+    infos.push(deadLetterInfo(death, error, published))
   }
-  return told
+  return infos
 }

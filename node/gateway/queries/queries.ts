@@ -19,7 +19,7 @@ import { Access, type User } from '../../auth/access.ts'
 import type { Bodies } from '../../group/body-reader.ts'
 import type { Group } from '../../group/group.ts'
 import type { Death, Destinations, ExchangeMessage, Machine, MessageCopy, QueueStats } from '../../machine/index.ts'
-import type { ClientSession, QueryDesk } from '../client-session.ts'
+import type { ClientSession, QueryHandler } from '../client-session.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
@@ -46,7 +46,7 @@ export interface StatusReport {
 }
 
 /** `NodeCore`: serves backups. */
-export interface BackupDesk {
+export interface BackupProvider {
   /** Rejects with Forbidden if the user may not have a backup. */
   part(user: User, place: BackupPlace | undefined): Promise<BackupPart>
   /** Throws Forbidden likewise. `after`: the last queue of the previous answer. */
@@ -55,10 +55,10 @@ export interface BackupDesk {
 
 interface QueriesNode {
   readonly report: StatusReport
-  readonly backups: BackupDesk
+  readonly backups: BackupProvider
 }
 
-export class Queries implements QueryDesk {
+export class Queries implements QueryHandler {
   readonly #group: Pick<Group, 'machine' | 'barrier'>
   readonly #bodies: Bodies
   readonly #listings: Listings
@@ -98,12 +98,12 @@ export class Queries implements QueryDesk {
       if ((error as MeshError).code === 'Forbidden') this.#audit.forbidden(session, query)
       return refuse(session, query, error as MeshError)
     }
-    if (!session.queryTurns.take()) {
+    if (!session.queryScheduler.take()) {
       refuse(session, query, new MeshError('Overloaded', 'too many queries are waiting for answers'))
       return
     }
     this.#audit.allowed(session, query)
-    const ready = (read: () => unknown) => session.queryTurns.ready(() => this.#answerNow(session, query, read))
+    const ready = (read: () => unknown) => session.queryScheduler.ready(() => this.#answerNow(session, query, read))
     const fail = (failure: unknown) =>
       ready(() => {
         throw failure
@@ -111,7 +111,7 @@ export class Queries implements QueryDesk {
     const answer = () => {
       const reading =
         this.#reading(query, session) ?? userQuery(query, this.#group.machine, this.#access, session.socket.address)
-      if (reading !== undefined) this.#inTurn(session, reading).then((value) => ready(() => value), fail)
+      if (reading !== undefined) this.#serialize(session, reading).then((value) => ready(() => value), fail)
       else ready(() => this.#valueOf(session, query))
     }
     if (query.consistent !== true) return answer()
@@ -177,7 +177,7 @@ export class Queries implements QueryDesk {
   }
 
   /** Runs `read` after the session's previous read has finished. */
-  #inTurn(session: ClientSession, read: () => Promise<unknown>): Promise<unknown> {
+  #serialize(session: ClientSession, read: () => Promise<unknown>): Promise<unknown> {
     const last = this.#readings.get(session) ?? Promise.resolve()
     const reading = last.then(read, read)
     this.#readings.set(session, reading)

@@ -9,11 +9,11 @@ import type { Group } from '../../group/group.ts'
 import type { Machine } from '../../machine/index.ts'
 
 /** Sampling interval, milliseconds. */
-const LOOK_MS = 5_000
+const SAMPLE_MS = 5_000
 /** A quarter of an hour. */
 const ROWS_MAX = 180
 
-export interface ActivityOptions {
+export interface RateHistoryOptions {
   readonly clock: Clock
   readonly wallNow: () => number
   readonly group: Pick<Group, 'machine' | 'registered'>
@@ -24,7 +24,7 @@ export interface ActivityOptions {
 type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 'deadLettered'>
 
 /** One sample of the counters. */
-interface Look {
+interface Sample {
   readonly atMs: number
   readonly appliedIndex: number
   readonly totals: Counters
@@ -35,29 +35,29 @@ interface Look {
   readonly counters: readonly number[]
 }
 
-export class Activity {
-  readonly #options: ActivityOptions
+export class RateHistory {
+  readonly #options: RateHistoryOptions
   readonly #rows: HistoryRow[] = []
   #cancel = () => {}
-  #last: Look | undefined
+  #last: Sample | undefined
   /** Omits queues without traffic. Undefined until there are two samples. */
   #rates: ReadonlyMap<number, QueueRates> | undefined
-  #isLooking = false
-  #isResting = false
+  #isSampling = false
+  #isIdle = false
   #isStopped = false
 
-  constructor(options: ActivityOptions) {
+  constructor(options: RateHistoryOptions) {
     this.#options = options
-    this.#lookIn(LOOK_MS)
+    this.#sampleIn(SAMPLE_MS)
   }
 
   /** Oldest first. */
   get rows(): readonly HistoryRow[] {
     const last = this.#last
-    if (last === undefined || !this.#isResting) return this.#rows
+    if (last === undefined || !this.#isIdle) return this.#rows
     // Some entries have no effect that would wake the sampler, for example when a delay ends.
     if (last.appliedIndex !== this.#options.group.machine.appliedIndex) {
-      this.stir()
+      this.wake()
       return this.#rows
     }
     return [...this.#rows, this.#rowOf(last, { ...last, atMs: this.#options.clock.now() })]
@@ -65,20 +65,20 @@ export class Activity {
 
   /** Messages per second. Undefined if this is not known yet. */
   ratesOf(queue: number): QueueRates | undefined {
-    return this.#rates === undefined ? undefined : (this.#rates.get(queue) ?? atRest)
+    return this.#rates === undefined ? undefined : (this.#rates.get(queue) ?? zeroRates)
   }
 
   /** Resumes sampling. Called when the machine has applied an entry. */
-  stir(): void {
-    if (!this.#isResting) return
-    this.#isResting = false
+  wake(): void {
+    if (!this.#isIdle) return
+    this.#isIdle = false
     const last = this.#last
     if (last !== undefined) {
       // Record the idle period up to now.
       this.#last = { ...last, atMs: this.#options.clock.now() }
       this.#keep(last, this.#last)
     }
-    this.#lookIn(LOOK_MS)
+    this.#sampleIn(SAMPLE_MS)
   }
 
   stop(): void {
@@ -87,17 +87,17 @@ export class Activity {
     this.#isStopped = true
   }
 
-  #lookIn(ms: number): void {
+  #sampleIn(ms: number): void {
     this.#cancel()
-    if (!this.#isStopped) this.#cancel = this.#options.clock.setTimer(ms, () => void this.#look())
+    if (!this.#isStopped) this.#cancel = this.#options.clock.setTimer(ms, () => void this.#sample())
   }
 
-  async #look(): Promise<void> {
+  async #sample(): Promise<void> {
     const { clock, group } = this.#options
-    this.#lookIn(LOOK_MS)
+    this.#sampleIn(SAMPLE_MS)
     // While the node catches up, replayed messages would distort the rates.
-    if (this.#isLooking || !group.registered) return
-    this.#isLooking = true
+    if (this.#isSampling || !group.registered) return
+    this.#isSampling = true
     const { machine } = group
     const last = this.#last
     const atMs = clock.now()
@@ -105,23 +105,23 @@ export class Activity {
     if (isSame) {
       this.#last = { ...last, atMs }
       this.#rates = new Map()
-      this.#isResting = true
+      this.#isIdle = true
       this.#cancel()
     } else {
-      const { look, rates } = await lookAt(machine, clock, last)
-      this.#last = look
+      const { sample, rates } = await takeSample(machine, clock, last)
+      this.#last = sample
       this.#rates = rates
     }
     if (last !== undefined) this.#keep(last, this.#last)
-    this.#isLooking = false
+    this.#isSampling = false
   }
 
-  #keep(before: Look, after: Look): void {
+  #keep(before: Sample, after: Sample): void {
     this.#rows.push(this.#rowOf(before, after))
     if (this.#rows.length > ROWS_MAX) this.#rows.shift()
   }
 
-  #rowOf(before: Look, { atMs, totals, waiting }: Look): HistoryRow {
+  #rowOf(before: Sample, { atMs, totals, waiting }: Sample): HistoryRow {
     const seconds = (atMs - before.atMs) / 1000
     return {
       atMs: this.#options.wallNow(),
@@ -135,9 +135,9 @@ export class Activity {
   }
 }
 
-const atRest: QueueRates = { published: 0, delivered: 0, settled: 0 }
+const zeroRates: QueueRates = { published: 0, delivered: 0, settled: 0 }
 
-async function lookAt(machine: Machine, clock: Clock, last: Look | undefined) {
+async function takeSample(machine: Machine, clock: Clock, last: Sample | undefined) {
   const atMs = clock.now()
   const { appliedIndex } = machine
   const totals = countersOf(machine)
@@ -170,7 +170,7 @@ async function lookAt(machine: Machine, clock: Clock, last: Look | undefined) {
       settled: perSecond(settled - wasSettled, seconds),
     })
   })
-  return { look: { atMs, appliedIndex, totals, waiting, ids, counters }, rates }
+  return { sample: { atMs, appliedIndex, totals, waiting, ids, counters }, rates }
 }
 
 function countersOf({ totals }: Machine): Counters {

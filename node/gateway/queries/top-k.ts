@@ -2,7 +2,7 @@
  * Chooses one page of a sorted list without sorting the whole list. It keeps the rows up to the end of the page in a
  * heap, with the last of them on top.
  */
-export class Selection<T> {
+export class TopK<T> {
   readonly #heap: T[] = []
   readonly #offset: number
   readonly #size: number
@@ -25,10 +25,10 @@ export class Selection<T> {
     this.#total++
     if (this.#heap.length < this.#size) {
       this.#heap.push(row)
-      this.#rise()
+      this.#siftUp()
     } else if (this.#size > 0 && this.#isBefore(row, this.#heap[0]!)) {
       this.#heap[0] = row
-      this.#sink()
+      this.#siftDown()
     }
   }
 
@@ -40,31 +40,31 @@ export class Selection<T> {
       const last = this.#heap.pop()!
       if (this.#heap.length === 0) break
       this.#heap[0] = last
-      this.#sink()
+      this.#siftDown()
     }
     return page.reverse()
   }
 
-  #rise(): void {
+  #siftUp(): void {
     const heap = this.#heap
-    for (let place = heap.length - 1; place > 0; ) {
-      const above = (place - 1) >> 1
-      if (!this.#isBefore(heap[above]!, heap[place]!)) return
-      this.#swap(above, place)
-      place = above
+    for (let index = heap.length - 1; index > 0; ) {
+      const parent = (index - 1) >> 1
+      if (!this.#isBefore(heap[parent]!, heap[index]!)) return
+      this.#swap(parent, index)
+      index = parent
     }
   }
 
-  #sink(): void {
+  #siftDown(): void {
     const heap = this.#heap
-    for (let place = 0; ; ) {
-      const left = 2 * place + 1
+    for (let index = 0; ; ) {
+      const left = 2 * index + 1
       if (left >= heap.length) return
       const right = left + 1
       const child = right < heap.length && this.#isBefore(heap[left]!, heap[right]!) ? right : left
-      if (!this.#isBefore(heap[place]!, heap[child]!)) return
-      this.#swap(place, child)
-      place = child
+      if (!this.#isBefore(heap[index]!, heap[child]!)) return
+      this.#swap(index, child)
+      index = child
     }
   }
 

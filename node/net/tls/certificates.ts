@@ -12,7 +12,7 @@ import { type CheckedCredentials, type Credentials, checkCredentials, readCreden
 import { checkAsClient, findRegression } from './handshake-checks.ts'
 
 /** How often the files are read, milliseconds. */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 const DAY_MS = 24 * 3_600_000
 /** The node starts to warn this many days before the certificate expires. */
 const WARN_DAYS = 14
@@ -81,7 +81,7 @@ export class Certificates {
 
   /** Begins to watch the files. */
   start(): void {
-    this.#cancelTimer = this.#options.clock.setTimer(LOOK_MS, () => void this.#look())
+    this.#cancelTimer = this.#options.clock.setTimer(POLL_MS, () => void this.#poll())
   }
 
   stop(): void {
@@ -106,7 +106,7 @@ export class Certificates {
     return warnings
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     let fault: string | undefined
     try {
       const found = await readCredentials(this.#files)
@@ -115,7 +115,7 @@ export class Certificates {
       fault = (error as Error).message
     }
     if (this.#isStopped) return
-    this.#judge(fault)
+    this.#recordFault(fault)
     this.start()
   }
 
@@ -130,7 +130,7 @@ export class Certificates {
   }
 
   /** A fault that is gone at the next poll came from files that were being replaced. */
-  #judge(fault: string | undefined): void {
+  #recordFault(fault: string | undefined): void {
     const lasts = fault === this.#fault ? fault : undefined
     if (lasts !== undefined && lasts !== this.#lastingFault) {
       this.#options.logger.error('the new certificate cannot be used, and the old one stays in use', { why: lasts })

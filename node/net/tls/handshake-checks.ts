@@ -37,18 +37,18 @@ export async function findRegression(
 
 /** With a client that verifies nothing. */
 async function checkHandshake({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
-  return problemOf('fails a TLS handshake', (await shakeHands(credentials, {})).failure)
+  return problemOf('fails a TLS handshake', (await handshake(credentials, {})).failure)
 }
 
 /** With a client that trusts the certificate's issuer. */
 async function checkValidity({ credentials, top }: CheckedCredentials): Promise<Problem | undefined> {
-  const { ofServer } = await shakeHands(credentials, { ca: top.toString(), allowPartialTrustChain: true })
+  const { ofServer } = await handshake(credentials, { ca: top.toString(), allowPartialTrustChain: true })
   return problemOf('would be refused by clients', ofServer)
 }
 
 /** With a client that trusts the node's CAs. */
 async function checkTrust({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
-  const { ofServer } = await shakeHands(credentials, credentials)
+  const { ofServer } = await handshake(credentials, credentials)
   return problemOf('would not be trusted by clients and members', ofServer)
 }
 
@@ -61,7 +61,7 @@ function checkHost({ leaf }: CheckedCredentials, url: string | undefined): Probl
 /** With `ca`, members verify the certificate of a node that dials them. */
 export async function checkAsClient({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
   if (credentials.ca === undefined) return undefined
-  const { ofClient } = await shakeHands(credentials, credentials)
+  const { ofClient } = await handshake(credentials, credentials)
   const hint = ofClient === 'INVALID_PURPOSE' ? ', since its extended key usage lacks clientAuth' : ''
   return problemOf(`is refused by the members that this node dials${hint}`, ofClient)
 }
@@ -77,7 +77,7 @@ interface Outcome {
   readonly ofClient: string | undefined
 }
 
-async function shakeHands(server: Credentials, client: ConnectionOptions): Promise<Outcome> {
+async function handshake(server: Credentials, client: ConnectionOptions): Promise<Outcome> {
   const [serverEnd, clientEnd] = duplexPair()
   try {
     const [accepted, dialed] = await Promise.all([

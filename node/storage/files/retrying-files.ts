@@ -5,34 +5,34 @@
 import type { File, Files } from './files.ts'
 import type { Patience } from './shortage-retry.ts'
 
-export function patientFiles(files: Files, patience: Patience): Files {
+export function patientFiles(files: Files, retry: Patience): Files {
   return {
     open: async (path, options) => {
-      const file = await patience.run(async (isAgain) => {
+      const file = await retry.run(async (isRetry) => {
         try {
           return await files.open(path, options)
         } catch (error) {
           // Memory may have run out after the file was created.
-          if (!isAgain || (error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
+          if (!isRetry || (error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
           return files.open(path)
         }
       })
-      return patientFile(file, patience)
+      return retryingFile(file, retry)
     },
-    list: (directory) => patience.run(() => files.list(directory)),
-    makeDirectory: (path) => patience.run(() => files.makeDirectory(path)),
-    rename: (from, to) => patience.run(() => files.rename(from, to)),
-    remove: (path) => patience.run(() => files.remove(path)),
-    syncDirectory: (path) => patience.run(() => files.syncDirectory(path)),
+    list: (directory) => retry.run(() => files.list(directory)),
+    makeDirectory: (path) => retry.run(() => files.makeDirectory(path)),
+    rename: (from, to) => retry.run(() => files.rename(from, to)),
+    remove: (path) => retry.run(() => files.remove(path)),
+    syncDirectory: (path) => retry.run(() => files.syncDirectory(path)),
     freeBytes: (path) => files.freeBytes(path),
   }
 }
 
-function patientFile(file: File, patience: Patience): File {
+function retryingFile(file: File, retry: Patience): File {
   return {
     writeDurable: (buffers, position) => file.writeDurable(buffers, position),
-    read: (buffer, position) => patience.run(() => file.read(buffer, position)),
-    size: () => patience.run(() => file.size()),
+    read: (buffer, position) => retry.run(() => file.read(buffer, position)),
+    size: () => retry.run(() => file.size()),
     close: () => file.close(),
   }
 }

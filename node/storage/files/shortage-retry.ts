@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../../raft/index.ts'
 
-const PAUSE_MS = 100
+const RETRY_MS = 100
 /** How long operations are retried during startup and shutdown. */
 const SHORT_MS = 10_000
 
@@ -30,19 +30,19 @@ export function isShortage(error: unknown): boolean {
   return false
 }
 
-export interface PatienceOptions {
+export interface ShortageRetryOptions {
   readonly clock: Clock
   /** Called for each attempt that fails because of a shortage. */
   readonly onShortage: (error: unknown) => void
 }
 
 export class Patience {
-  readonly #options: PatienceOptions
+  readonly #options: ShortageRetryOptions
   #limitMs = SHORT_MS
   /** When `#limitMs` was set. */
   #limitedMs: number
 
-  constructor(options: PatienceOptions) {
+  constructor(options: ShortageRetryOptions) {
     this.#options = options
     this.#limitedMs = options.clock.now()
   }
@@ -59,21 +59,21 @@ export class Patience {
   }
 
   /**
-   * Repeats the work until it succeeds, fails for another reason, or the limit has passed. `isAgain`: a shortage has
+   * Repeats the work until it succeeds, fails for another reason, or the limit has passed. `isRetry`: a shortage has
    * made it fail before.
    */
-  async run<T>(work: (isAgain: boolean) => Promise<T>): Promise<T> {
+  async run<T>(work: (isRetry: boolean) => Promise<T>): Promise<T> {
     const { clock } = this.#options
     const startedMs = clock.now()
-    for (let isAgain = false; ; isAgain = true) {
+    for (let isRetry = false; ; isRetry = true) {
       try {
-        return await work(isAgain)
+        return await work(isRetry)
       } catch (error) {
         const waitedMs = clock.now() - Math.max(startedMs, this.#limitedMs)
         if (!isShortage(error) || waitedMs >= this.#limitMs) throw error
         this.#options.onShortage(error)
       }
-      await new Promise<void>((resolve) => void clock.setTimer(PAUSE_MS, resolve))
+      await new Promise<void>((resolve) => void clock.setTimer(RETRY_MS, resolve))
     }
   }
 }

@@ -12,10 +12,10 @@ import { promisify } from 'node:util'
 const FUSE = 0x65735546
 /** A `bsize` up to this is the real size of a block: no file system recommends transfers of one page. */
 const PAGE_BYTES = 4096
-const ASK_MS = 5_000
+const STAT_TIMEOUT_MS = 5_000
 
 /** The fields of `statfs` that are used here. Only newer versions of Node have `frsize`. */
-export interface FileSystemFigures {
+export interface FileSystemStats {
   readonly type: number
   readonly bsize: number
   readonly frsize?: number
@@ -25,32 +25,32 @@ const units = new Map<string, Promise<number>>()
 
 /** Bytes that this process may still write to the file system that holds the path. */
 export async function freeBytes(path: string): Promise<number> {
-  const figures = await statfs(path)
+  const stats = await statfs(path)
   let unit = units.get(path)
   if (unit === undefined) {
-    unit = blockBytes(figures, () => askStat(path))
+    unit = blockBytes(stats, () => runStat(path))
     units.set(path, unit)
   }
-  return figures.bavail * (await unit)
+  return stats.bavail * (await unit)
 }
 
 /**
- * The unit in which the file system counts its blocks. `ask` resolves with `frsize`. If it rejects, `bsize` is used
+ * The unit in which the file system counts its blocks. `readFrsize` resolves with `frsize`. If it rejects, `bsize` is used
  * instead.
  */
 export async function blockBytes(
-  { type, bsize, frsize }: FileSystemFigures,
-  ask: () => Promise<number>,
+  { type, bsize, frsize }: FileSystemStats,
+  readFrsize: () => Promise<number>,
 ): Promise<number> {
   if (frsize !== undefined && frsize > 0) return frsize
   if (type !== FUSE && bsize <= PAGE_BYTES) return bsize
-  const asked = await ask().catch(() => 0)
-  return Number.isSafeInteger(asked) && asked > 0 ? asked : bsize
+  const reported = await readFrsize().catch(() => 0)
+  return Number.isSafeInteger(reported) && reported > 0 ? reported : bsize
 }
 
 /** GNU coreutils and BusyBox have this command. macOS does not need it: there `statfs` is sufficient. */
-async function askStat(path: string): Promise<number> {
+async function runStat(path: string): Promise<number> {
   if (process.platform !== 'linux') throw new Error('only Linux has both sizes')
-  const { stdout } = await promisify(execFile)('stat', ['-f', '-c', '%S', '--', path], { timeout: ASK_MS })
+  const { stdout } = await promisify(execFile)('stat', ['-f', '-c', '%S', '--', path], { timeout: STAT_TIMEOUT_MS })
   return Number(stdout)
 }

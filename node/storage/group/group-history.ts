@@ -30,7 +30,7 @@ import { decodeLogEnd, groupStateRecord, type PlainRecord, voteOf } from '../log
 import { LogIndexTable } from '../log/log-index.ts'
 import { RecordType, termBits } from '../log/record.ts'
 import { TermRuns } from '../log/term-runs.ts'
-import { KeptTable } from './retained-table.ts'
+import { RetainedTable } from './retained-table.ts'
 
 const emptyHardState: HardState = { term: 0, vote: '', commit: 0 }
 
@@ -53,7 +53,7 @@ interface Chain {
 
 export class GroupHistory {
   readonly group: GroupId
-  readonly kept = new KeptTable()
+  readonly retained = new RetainedTable()
   /** Index and term of this group's newest checkpoint; 0 and 0 when there is none. */
   readonly #checkpoint: EntryId
   #chains: Chain[] = [newChain(0, 0)]
@@ -86,8 +86,8 @@ export class GroupHistory {
   /** Processes the next record of this group. Returns a description of what is wrong with the record, or undefined. */
   accept({ header, offset, body }: PlacedRecord, segment: number): string | undefined {
     const { type, index, term } = header
-    if (header.isKept) {
-      if (body !== undefined) this.kept.put(index, segment, offset, header.bodyBytes)
+    if (header.isRetained) {
+      if (body !== undefined) this.retained.put(index, segment, offset, header.bodyBytes)
       return undefined
     }
     switch (type) {
@@ -130,7 +130,7 @@ export class GroupHistory {
     const isComplete = unmet === undefined && this.#isEndKnown
     this.#settled = Math.min(this.#settled, this.index.lastIndex)
     if (this.#chainWith(checkpoint, term) !== undefined) this.#settle(checkpoint)
-    for (const chain of lower) this.#keepUpTo(chain, Math.min(this.#settled, chain.index.lastIndex))
+    for (const chain of lower) this.#retainUpTo(chain, Math.min(this.#settled, chain.index.lastIndex))
     // After damage the commit index may refer to entries that replaced these.
     const commit = Math.min(this.#hardState.commit, isComplete ? this.index.lastIndex : this.#settled)
     this.#hardState = { ...this.#hardState, commit }
@@ -215,7 +215,7 @@ export class GroupHistory {
 
   #acceptBase(index: LogIndex, term: Term): void {
     this.#voidFrom(this.#settled + 1)
-    for (const chain of this.#chains) this.#keepUpTo(chain, chain.index.lastIndex)
+    for (const chain of this.#chains) this.#retainUpTo(chain, chain.index.lastIndex)
     this.#chains = [newChain(index, term)]
     this.#settled = Math.min(this.#settled, index)
     this.#memberships = []
@@ -319,8 +319,8 @@ export class GroupHistory {
   }
 
   /** Keeps the entries readable, though they are not part of the log any more. */
-  #keepUpTo({ index: table }: Chain, last: LogIndex): void {
-    this.kept.takeOver(table, table.firstIndex, Math.min(last, table.lastIndex))
+  #retainUpTo({ index: table }: Chain, last: LogIndex): void {
+    this.retained.takeOver(table, table.firstIndex, Math.min(last, table.lastIndex))
   }
 
   #settle(commit: LogIndex): void {

@@ -82,7 +82,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     this.#state = state
     this.#recovered = history.recovered()
     this.#hardState = this.#recovered.hardState
-    this.held = new HeldEntries(history.index, history.terms, history.kept)
+    this.held = new HeldEntries(history.index, history.terms, history.retained)
     this.#checkpoint = Math.min(checkpoint, history.settled)
     this.#settled = history.settled
   }
@@ -97,16 +97,16 @@ export class GroupLog implements LogStorage, PlacementSink {
     const { entries } = batch
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
     const first = entries[0]
-    const hardState = this.#withoutPromise(batch.hardState, first)
+    const hardState = this.#limitCommit(batch.hardState, first)
     if (hardState !== undefined) this.#takeHardState(hardState)
-    const voidsFrom = first === undefined ? undefined : this.#makeRoom(first.index)
+    const voidsFrom = first === undefined ? undefined : this.#truncateFor(first.index)
     const previousTerm = this.held.terms.lastTerm
     for (const entry of entries) this.#take(entry)
     this.#settled = Math.max(this.#settled, Math.min(this.#hardState.commit, this.#lastIndex))
     return this.#submit({
       head: hardState && encodeHardState(hardState),
       entries,
-      isKept: false,
+      isRetained: false,
       previousTerm,
       voidsFrom,
       sink: this,
@@ -121,7 +121,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
     // Entries covered by the checkpoint are committed, and this node has acknowledged them. Write that commit index
     // first, so that a restart keeps them. If that write fails, so does the next.
-    this.tellCommitted().catch(() => {})
+    this.persistCommit().catch(() => {})
     const voidsFrom =
       this.held.index.lowestSegmentFrom(this.#settled + 1) ?? (this.#tail.length > 0 ? this.#shared.segment : undefined)
     this.#tail.length = this.#tailDone
@@ -141,7 +141,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     return this.#submit({
       head: encodeBase(base),
       entries: [],
-      isKept: false,
+      isRetained: false,
       previousTerm: 0,
       voidsFrom,
       sink: undefined,
@@ -175,16 +175,16 @@ export class GroupLog implements LogStorage, PlacementSink {
    * Writes committed entries that messages refer to and that the log does not hold. Resolves when they are synced; from
    * then on they are held.
    */
-  keep(entries: readonly Entry[]): Promise<void> {
+  retain(entries: readonly Entry[]): Promise<void> {
     if (this.#shared.failure !== undefined) return Promise.reject(this.#shared.failure)
     for (const entry of entries) this.#checkSize(entry)
     return this.#submit({
       head: undefined,
       entries,
-      isKept: true,
+      isRetained: true,
       previousTerm: 0,
       voidsFrom: undefined,
-      sink: this.#keptSink,
+      sink: this.#retainedSink,
     })
   }
 
@@ -224,7 +224,7 @@ export class GroupLog implements LogStorage, PlacementSink {
       const young = this.#youngFrom(Math.max(next, this.held.index.lastIndex + 1), bytesMax - bytes, placement)
       if (placement.indexes.length === 0) return young
       const old = await this.#readPlaced(placement)
-      if (this.#liesElsewhere(placement, old)) continue
+      if (this.#isStoredElsewhere(placement, old)) continue
       next = (placement.indexes.at(-1) as LogIndex) + 1
       const found = old.concat(young)
       if (found.length > 0) return found
@@ -240,7 +240,7 @@ export class GroupLog implements LogStorage, PlacementSink {
    * Persists the commit index that the checkpoint implies. When a log has gaps, recovery trusts only the log itself,
    * and that checkpoint may be replaced by another one.
    */
-  async tellCommitted(): Promise<void> {
+  async persistCommit(): Promise<void> {
     const commit = Math.max(this.#settled, this.#checkpoint)
     if (commit > this.#hardState.commit) await this.append({ hardState: { ...this.#hardState, commit }, entries: [] })
   }
@@ -257,14 +257,14 @@ export class GroupLog implements LogStorage, PlacementSink {
     this.held.compact(first, this.#lastIndex, need)
     // Closing the log does not wait for the rest: the entries are gone for every reader already.
     await this.#shared.repeat(() => this.held.compactSome(CHUNK_ROWS))
-    await this.tellCommitted()
+    await this.persistCommit()
   }
 
   /** Writes the entries at these locations once more, as retained entries. Returns the bytes of their records. */
   async rewrite(placement: PlacementBuilder, cutter?: EntryCutter): Promise<number> {
     const entries = await this.#readPlaced(placement)
     if (cutter !== undefined) await this.#cutAll(entries, cutter)
-    await this.keep(entries)
+    await this.retain(entries)
     return entries.reduce((sum, { data }) => sum + RECORD_HEADER_BYTES + data.length, 0)
   }
 
@@ -279,10 +279,10 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /** Reads these retained entries, as far as they are intact. */
-  readKept(indexes: readonly LogIndex[]): Promise<Entry[]> {
+  readRetained(indexes: readonly LogIndex[]): Promise<Entry[]> {
     const placement = new PlacementBuilder()
     for (const index of indexes) {
-      const place = this.held.keptPlace(index)
+      const place = this.held.retainedPlace(index)
       if (place !== undefined) placement.add(index, place.sequence, place.offset, place.bodyBytes)
     }
     return this.#readPlaced(placement)
@@ -299,7 +299,7 @@ export class GroupLog implements LogStorage, PlacementSink {
     }
   }
 
-  readonly #keptSink: PlacementSink = {
+  readonly #retainedSink: PlacementSink = {
     onPlaced: (entry, segment, offset) => this.held.put(entry, segment, offset),
   }
 
@@ -307,12 +307,12 @@ export class GroupLog implements LogStorage, PlacementSink {
 
   /** Runs once per append. Every field is named, because a spread costs more than all the rest here. */
   #submit(append: Omit<PendingAppend, 'state' | 'resolve' | 'reject'>): Promise<void> {
-    const { sink, head, entries, isKept, previousTerm, voidsFrom } = append
+    const { sink, head, entries, isRetained, previousTerm, voidsFrom } = append
     if (voidsFrom !== undefined) this.#voiding++
     return new Promise((settle, reject) => {
       const resolve = voidsFrom === undefined ? settle : this.#afterVoiding(settle)
       const state = this.#state
-      this.#shared.submit({ state, sink, head, entries, isKept, previousTerm, voidsFrom, resolve, reject })
+      this.#shared.submit({ state, sink, head, entries, isRetained, previousTerm, voidsFrom, resolve, reject })
     })
   }
 
@@ -328,7 +328,7 @@ export class GroupLog implements LogStorage, PlacementSink {
    * entries replace others, the commit index must not cover them yet: a crash between the two writes would mark the old
    * entries as committed. The next write brings the rest of the commit index.
    */
-  #withoutPromise(hardState: HardState | undefined, first: Entry | undefined): HardState | undefined {
+  #limitCommit(hardState: HardState | undefined, first: Entry | undefined): HardState | undefined {
     if (hardState === undefined || first === undefined || first.index > this.#lastIndex) return hardState
     return hardState.commit < first.index ? hardState : { ...hardState, commit: first.index - 1 }
   }
@@ -342,7 +342,7 @@ export class GroupLog implements LogStorage, PlacementSink {
    * Truncates the log so that an entry of this index can follow. Returns the lowest segment that may hold truncated
    * entries.
    */
-  #makeRoom(index: LogIndex): number | undefined {
+  #truncateFor(index: LogIndex): number | undefined {
     const { firstIndex, lastIndex } = this.held.index
     invariant(index >= firstIndex && index <= this.#lastIndex + 1, 'entries follow each other without a gap')
     if (index > this.#lastIndex) return undefined
@@ -396,21 +396,21 @@ export class GroupLog implements LogStorage, PlacementSink {
   }
 
   /** Whether an entry that could not be read at its location is held at another one. */
-  #liesElsewhere({ indexes }: PlacementBuilder, read: readonly Entry[]): boolean {
+  #isStoredElsewhere({ indexes }: PlacementBuilder, read: readonly Entry[]): boolean {
     if (read.length === indexes.length) return false
     const found = new Set(read.map(({ index }) => index))
     return indexes.some((index) => !found.has(index) && this.held.has(index))
   }
 
   #readPlaced(placement: PlacementBuilder): Promise<Entry[]> {
-    return this.#shared.reader.read(this.#state.group, placement, this.#onRotten)
+    return this.#shared.reader.read(this.#state.group, placement, this.#onCorrupt)
   }
 
   /**
    * Other nodes have the retained entries, and those that a checkpoint covers. Above the checkpoint the cluster may
    * depend on this node's copy.
    */
-  readonly #onRotten = (index: LogIndex, place: RecordPlace, error: DamagedLogError): void => {
+  readonly #onCorrupt = (index: LogIndex, place: RecordPlace, error: DamagedLogError): void => {
     if (index > this.#checkpoint && this.held.isOfLog(index, place)) throw error
     if (this.held.markDamaged(index, place) && !this.held.has(index)) this.onDamaged?.(index)
   }

@@ -7,8 +7,8 @@ import type { Entry, LogIndex, Term } from '../../../raft/index.ts'
 import { type LogIndexTable, PlacementBuilder, type RecordPlace } from '../log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../log/record.ts'
 import type { TermRuns } from '../log/term-runs.ts'
-import type { KeptPlace } from './retained-chunk.ts'
-import type { KeptTable } from './retained-table.ts'
+import type { RetainedPlace } from './retained-chunk.ts'
+import type { RetainedTable } from './retained-table.ts'
 
 /** The indexes of the entries that messages refer to. */
 export interface LiveEntries {
@@ -29,7 +29,7 @@ export interface EntryCutter {
 /** Bytes of needed records in one segment. */
 export interface SegmentUse {
   log: number
-  kept: number
+  retained: number
 }
 
 /** Which entries below the log's new beginning are needed. */
@@ -47,15 +47,15 @@ export class HeldEntries {
   /** The log's entries. */
   readonly index: LogIndexTable
   readonly terms: TermRuns
-  readonly #kept: KeptTable
+  readonly #retained: RetainedTable
   /** Entries whose bytes on disk are damaged: in the log, and among the retained ones. */
   readonly #damaged = new Set<LogIndex>()
-  readonly #damagedKept = new Set<LogIndex>()
+  readonly #damagedRetained = new Set<LogIndex>()
 
-  constructor(index: LogIndexTable, terms: TermRuns, kept: KeptTable) {
+  constructor(index: LogIndexTable, terms: TermRuns, retained: RetainedTable) {
     this.index = index
     this.terms = terms
-    this.#kept = kept
+    this.#retained = retained
   }
 
   has(index: LogIndex): boolean {
@@ -65,7 +65,7 @@ export class HeldEntries {
   /** Whether the entry is held, if only those entries of the log count that are at or below `committed`. */
   hasCommitted(index: LogIndex, committed: LogIndex): boolean {
     if (index <= committed && this.index.has(index) && !this.isDamaged(index)) return true
-    return this.#kept.has(index) && !this.#isKeptDamaged(index)
+    return this.#retained.has(index) && !this.#isRetainedDamaged(index)
   }
 
   /** Whether the log's copy of the entry is damaged. */
@@ -73,8 +73,8 @@ export class HeldEntries {
     return this.#damaged.size > 0 && this.#damaged.has(index)
   }
 
-  #isKeptDamaged(index: LogIndex): boolean {
-    return this.#damagedKept.size > 0 && this.#damagedKept.has(index)
+  #isRetainedDamaged(index: LogIndex): boolean {
+    return this.#damagedRetained.size > 0 && this.#damagedRetained.has(index)
   }
 
   /** Whether the log's entry of that index is stored at this location. */
@@ -87,18 +87,19 @@ export class HeldEntries {
    * whether the damage is new.
    */
   markDamaged(index: LogIndex, place: RecordPlace): boolean {
-    const kept = this.#kept.placeOf(index)
-    const isKept = kept?.sequence === place.sequence && kept.offset === place.offset && !this.#isKeptDamaged(index)
+    const retained = this.#retained.placeOf(index)
+    const isRetained =
+      retained?.sequence === place.sequence && retained.offset === place.offset && !this.#isRetainedDamaged(index)
     const isOfLog = this.isOfLog(index, place) && !this.isDamaged(index)
-    if (isKept) this.#damagedKept.add(index)
+    if (isRetained) this.#damagedRetained.add(index)
     if (isOfLog) this.#damaged.add(index)
-    return isKept || isOfLog
+    return isRetained || isOfLog
   }
 
   /** Records the location of a newly written retained entry. */
   put({ index, term, data }: Entry, sequence: number, offset: number): void {
-    this.#kept.put(index, sequence, offset, data.length)
-    this.#damagedKept.delete(index)
+    this.#retained.put(index, sequence, offset, data.length)
+    this.#damagedRetained.delete(index)
     // This repairs the log's copy too, unless the log has another entry at this index, which the leader has yet to
     // replace.
     if (!this.isDamaged(index) || this.terms.termAt(index) !== term) return
@@ -116,7 +117,7 @@ export class HeldEntries {
 
   /** Empties the log, which then continues after `base`. Its entries up to `settled` are retained. */
   reset(base: { readonly index: LogIndex; readonly term: Term }, settled: LogIndex): void {
-    this.#keepFromLog(Math.min(settled, this.index.lastIndex))
+    this.#retainFromLog(Math.min(settled, this.index.lastIndex))
     this.index.restart(base.index + 1)
     this.terms.restart(base.term)
     this.#damaged.clear()
@@ -129,14 +130,14 @@ export class HeldEntries {
    */
   compact(firstIndex: LogIndex, lastIndex: LogIndex, { live, keepFrom }: Need): void {
     const first = this.index.firstIndex
-    const had = new Set(this.#keepFromLog(firstIndex - 1))
+    const had = new Set(this.#retainFromLog(firstIndex - 1))
     if (firstIndex > first) {
       this.terms.dropBefore(firstIndex, lastIndex)
       this.index.dropBefore(firstIndex)
     }
     for (const index of this.#damaged) if (index < firstIndex) this.#damaged.delete(index)
     const isFromLog = (index: LogIndex) => index >= first && !had.has(index)
-    this.#kept.doom({
+    this.#retained.drop({
       before: Math.max(first, firstIndex),
       isNeeded: (index, sequence) => isLive(live, index) || (sequence >= keepFrom && !isFromLog(index)),
     })
@@ -144,8 +145,8 @@ export class HeldEntries {
 
   /** Cleans up about `rowsMax` entries. Returns whether there is more to do. */
   compactSome(rowsMax: number): boolean {
-    if (this.#kept.takeOut(rowsMax)) return true
-    for (const index of this.#damagedKept) if (!this.#kept.has(index)) this.#damagedKept.delete(index)
+    if (this.#retained.purge(rowsMax)) return true
+    for (const index of this.#damagedRetained) if (!this.#retained.has(index)) this.#damagedRetained.delete(index)
     return false
   }
 
@@ -170,21 +171,21 @@ export class HeldEntries {
       return true
     }
     let next = Math.max(from, this.index.firstIndex)
-    let hasRoom = true
+    let hasCapacity = true
     const addLogBelow = (end: LogIndex): void => {
-      for (; next < end && next <= this.index.lastIndex && hasRoom; next++) {
+      for (; next < end && next <= this.index.lastIndex && hasCapacity; next++) {
         if (this.isDamaged(next)) continue
-        hasRoom = add(next, this.index.sequenceOf(next), this.index.offsetOf(next), this.index.bodyBytesOf(next))
+        hasCapacity = add(next, this.index.sequenceOf(next), this.index.offsetOf(next), this.index.bodyBytesOf(next))
       }
     }
-    this.#kept.scan(from, (index, sequence, offset, bodyBytes) => {
+    this.#retained.scan(from, (index, sequence, offset, bodyBytes) => {
       addLogBelow(index)
-      if (this.#isKeptDamaged(index)) return hasRoom
+      if (this.#isRetainedDamaged(index)) return hasCapacity
       // Prefer the retained copy: it was committed somewhere, while the log's own entry of this index may still be
       // replaced.
       if (index === next) next++
-      hasRoom &&= add(index, sequence, offset, bodyBytes)
-      return hasRoom
+      hasCapacity &&= add(index, sequence, offset, bodyBytes)
+      return hasCapacity
     })
     addLogBelow(Number.POSITIVE_INFINITY)
     return bytes
@@ -195,23 +196,23 @@ export class HeldEntries {
     const useOf = (sequence: number): SegmentUse => {
       const known = use.get(sequence)
       if (known !== undefined) return known
-      const fresh = { log: 0, kept: 0 }
+      const fresh = { log: 0, retained: 0 }
       use.set(sequence, fresh)
       return fresh
     }
     for (const [sequence, bytes] of this.index.use) useOf(sequence).log += bytes
     const damaged = this.#damagedUse()
-    for (const [sequence, bytes] of this.#kept.use) {
+    for (const [sequence, bytes] of this.#retained.use) {
       const needed = bytes - (damaged.get(sequence) ?? 0)
-      if (needed > 0) useOf(sequence).kept += needed
+      if (needed > 0) useOf(sequence).retained += needed
     }
   }
 
   /** Bytes of damaged retained records, by segment. They are not needed. */
   #damagedUse(): Map<number, number> {
     const damaged = new Map<number, number>()
-    for (const index of this.#damagedKept) {
-      const place = this.#kept.placeOf(index)
+    for (const index of this.#damagedRetained) {
+      const place = this.#retained.placeOf(index)
       if (place === undefined) continue
       const { sequence, bodyBytes } = place
       damaged.set(sequence, (damaged.get(sequence) ?? 0) + RECORD_HEADER_BYTES + bodyBytes)
@@ -223,21 +224,21 @@ export class HeldEntries {
    * Adds the retained entries to the segments in which they are stored, if these are given. Scans no more than
    * `rowsMax` entries from `from` on. Returns where to continue, or undefined at the end.
    */
-  findKept(segments: ReadonlyMap<number, LogIndex[]>, from: LogIndex, rowsMax: number): LogIndex | undefined {
-    return this.scanKept(from, rowsMax, (index, sequence) => segments.get(sequence)?.push(index))
+  findRetained(segments: ReadonlyMap<number, LogIndex[]>, from: LogIndex, rowsMax: number): LogIndex | undefined {
+    return this.scanRetained(from, rowsMax, (index, sequence) => segments.get(sequence)?.push(index))
   }
 
   /**
    * Visits the retained entries from `from` on, `rowsMax` at most. Returns where to continue, or undefined at the end.
    */
-  scanKept(
+  scanRetained(
     from: LogIndex,
     rowsMax: number,
     visit: (index: LogIndex, sequence: number, offset: number, bodyBytes: number) => void,
   ): LogIndex | undefined {
     let rows = 0
     let next: LogIndex | undefined
-    this.#kept.scan(from, (index, sequence, offset, bodyBytes) => {
+    this.#retained.scan(from, (index, sequence, offset, bodyBytes) => {
       if (rows++ === rowsMax) next = index
       else visit(index, sequence, offset, bodyBytes)
       return next === undefined
@@ -246,31 +247,31 @@ export class HeldEntries {
   }
 
   /** The place of the retained entry, if it can be read there. */
-  keptPlace(index: LogIndex): KeptPlace | undefined {
-    return this.#isKeptDamaged(index) ? undefined : this.#kept.placeOf(index)
+  retainedPlace(index: LogIndex): RetainedPlace | undefined {
+    return this.#isRetainedDamaged(index) ? undefined : this.#retained.placeOf(index)
   }
 
   /** Retains the log's undamaged entries up to `last`. Returns those that were retained already. */
-  #keepFromLog(last: LogIndex): LogIndex[] {
+  #retainFromLog(last: LogIndex): LogIndex[] {
     const had: LogIndex[] = []
     let next = this.index.firstIndex
-    const keepUpTo = (end: LogIndex): void => {
-      for (const index of this.#kept.takeOver(this.index, next, end)) had.push(index)
+    const retainUpTo = (end: LogIndex): void => {
+      for (const index of this.#retained.takeOver(this.index, next, end)) had.push(index)
     }
     for (const damaged of [...this.#damaged].sort((a, b) => a - b)) {
       if (damaged > last) break
-      keepUpTo(damaged - 1)
+      retainUpTo(damaged - 1)
       next = damaged + 1
     }
-    keepUpTo(last)
-    for (const index of had) if (this.#isKeptDamaged(index)) this.#keepInstead(index)
+    retainUpTo(last)
+    for (const index of had) if (this.#isRetainedDamaged(index)) this.#retainInstead(index)
     return had
   }
 
   /** Replaces a damaged retained copy by the log's copy, which is intact. */
-  #keepInstead(index: LogIndex): void {
-    this.#kept.put(index, this.index.sequenceOf(index), this.index.offsetOf(index), this.index.bodyBytesOf(index))
-    this.#damagedKept.delete(index)
+  #retainInstead(index: LogIndex): void {
+    this.#retained.put(index, this.index.sequenceOf(index), this.index.offsetOf(index), this.index.bodyBytesOf(index))
+    this.#damagedRetained.delete(index)
   }
 
   #addFromLog(index: LogIndex, placement: PlacementBuilder): void {

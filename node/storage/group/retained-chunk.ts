@@ -14,13 +14,13 @@ export const CHUNK_ROWS = PAGE_ENTRIES
 const CAPACITY_AT_FIRST = 64
 const ROW_BYTES = 20
 
-export interface KeptPlace {
+export interface RetainedPlace {
   readonly sequence: number
   readonly offset: number
   readonly bodyBytes: number
 }
 
-export class KeptChunk {
+export class RetainedChunk {
   sequences: Uint32Array = new Uint32Array()
   offsets: Uint32Array = new Uint32Array()
   bodyBytes: Uint32Array = new Uint32Array()
@@ -31,8 +31,8 @@ export class KeptChunk {
   #firstOfPage: LogIndex = 0
 
   /** Makes a chunk of a whole page that the log is about to drop. `first`: index of the page's first entry. */
-  static ofPage({ sequences, offsets, bodyBytes }: IndexPage, first: LogIndex): KeptChunk {
-    const chunk = new KeptChunk()
+  static ofPage({ sequences, offsets, bodyBytes }: IndexPage, first: LogIndex): RetainedChunk {
+    const chunk = new RetainedChunk()
     chunk.sequences = sequences
     chunk.offsets = offsets
     chunk.bodyBytes = bodyBytes
@@ -55,7 +55,7 @@ export class KeptChunk {
     return this.indexAt(this.count - 1)
   }
 
-  get room(): number {
+  get freeRows(): number {
     return CHUNK_ROWS - this.count
   }
 
@@ -78,7 +78,7 @@ export class KeptChunk {
     return row < this.count && this.indexAt(row) === index ? row : -1
   }
 
-  placeAt(row: number): KeptPlace {
+  placeAt(row: number): RetainedPlace {
     return {
       sequence: this.sequences[row] as number,
       offset: this.offsets[row] as number,
@@ -87,14 +87,14 @@ export class KeptChunk {
   }
 
   /** Updates the location of the entry in this row. */
-  move(row: number, { sequence, offset, bodyBytes }: KeptPlace): void {
+  move(row: number, { sequence, offset, bodyBytes }: RetainedPlace): void {
     this.sequences[row] = sequence
     this.offsets[row] = offset
     this.bodyBytes[row] = bodyBytes
   }
 
   /** Inserts a row. The chunk must have capacity. */
-  insert(row: number, index: LogIndex, place: KeptPlace): void {
+  insert(row: number, index: LogIndex, place: RetainedPlace): void {
     const indexes = this.#own(this.count + 1)
     if (row < this.count) {
       for (const column of [indexes, this.sequences, this.offsets, this.bodyBytes]) {
@@ -115,7 +115,7 @@ export class KeptChunk {
   }
 
   /** Appends rows of another chunk, `to` exclusive. The chunk must have capacity. */
-  appendRows(from: KeptChunk, row: number, to: number): void {
+  appendRows(from: RetainedChunk, row: number, to: number): void {
     const indexes = this.#own(this.count + to - row)
     from.#copyIndexes(row, to, indexes, this.count)
     this.sequences.set(from.sequences.subarray(row, to), this.count)
@@ -125,8 +125,8 @@ export class KeptChunk {
   }
 
   /** Removes the rows from `row` on, and returns them as a new chunk. */
-  splitOff(row: number): KeptChunk {
-    const rest = new KeptChunk()
+  splitOff(row: number): RetainedChunk {
+    const rest = new RetainedChunk()
     rest.appendRows(this, row, this.count)
     this.count = row
     return rest

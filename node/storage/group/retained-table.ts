@@ -11,25 +11,25 @@
 import { invariant, type LogIndex } from '../../../raft/index.ts'
 import { type LogIndexTable, SEQUENCES_MAX } from '../log/log-index.ts'
 import { SegmentBytes } from '../log/segment-bytes.ts'
-import { CHUNK_ROWS, KeptChunk, type KeptPlace } from './retained-chunk.ts'
+import { CHUNK_ROWS, RetainedChunk, type RetainedPlace } from './retained-chunk.ts'
 
 /** Called for one retained entry. Returns whether to continue with the next. */
-export type VisitKept = (index: LogIndex, sequence: number, offset: number, bodyBytes: number) => boolean
+export type VisitRetained = (index: LogIndex, sequence: number, offset: number, bodyBytes: number) => boolean
 
 /** Rows that are to be dropped: those below `before` that are not needed. */
-export interface Doom {
+export interface Drop {
   readonly before: LogIndex
   readonly isNeeded: (index: LogIndex, sequence: number) => boolean
 }
 
-export class KeptTable {
+export class RetainedTable {
   /** Bytes of the records of all rows, dropped rows that are yet to be purged included. */
   readonly use = new SegmentBytes()
-  #chunks: KeptChunk[] = []
+  #chunks: RetainedChunk[] = []
   /** The chunk that was looked up last. The next lookup is mostly in the same one. */
   #recent = 0
   /** The drop in progress. Below `from` all dropped rows have been purged. */
-  #doom: (Doom & { from: LogIndex }) | undefined
+  #drop: (Drop & { from: LogIndex }) | undefined
   /** Rows that were put since the drop began. They are exempt from it. */
   readonly #spared = new Set<LogIndex>()
 
@@ -38,7 +38,7 @@ export class KeptTable {
   }
 
   /** The place of the entry, if it is retained. */
-  placeOf(index: LogIndex): KeptPlace | undefined {
+  placeOf(index: LogIndex): RetainedPlace | undefined {
     const chunk = this.#find(index)
     return chunk?.placeAt(chunk.rowOf(index))
   }
@@ -46,14 +46,14 @@ export class KeptTable {
   /** Adds the entry, or records its new location. `offset`: of its record's header. */
   put(index: LogIndex, sequence: number, offset: number, bodyBytes: number): void {
     invariant(sequence <= SEQUENCES_MAX, 'the sequence of a segment fits into its column')
-    if (this.#doom !== undefined) this.#spared.add(index)
+    if (this.#drop !== undefined) this.#spared.add(index)
     const chunk = this.#chunks[this.#chunkOf(index)]
     const row = chunk?.rowOf(index) ?? -1
     if (chunk !== undefined && row !== -1) {
       this.use.take(chunk.sequences[row] as number, chunk.bodyBytes[row] as number)
       chunk.move(row, { sequence, offset, bodyBytes })
     } else {
-      const target = this.#withRoom(index)
+      const target = this.#withCapacity(index)
       target.insert(target.lowerBound(index), index, { sequence, offset, bodyBytes })
     }
     this.use.add(sequence, bodyBytes)
@@ -85,42 +85,42 @@ export class KeptTable {
   }
 
   /** Drops rows: they are gone for every reader from now on. The caller then calls `purge` until it returns false. */
-  doom(doom: Doom): void {
-    this.#doom = { ...doom, from: 0 }
+  drop(drop: Drop): void {
+    this.#drop = { ...drop, from: 0 }
     this.#spared.clear()
   }
 
   /**
    * Purges dropped rows from their chunks. Scans `rowsMax` rows, or a few more. Returns whether there is more to do.
    */
-  takeOut(rowsMax: number): boolean {
-    const doom = this.#doom
-    if (doom === undefined) return false
+  purge(rowsMax: number): boolean {
+    const drop = this.#drop
+    if (drop === undefined) return false
     for (let rows = 0; rows < rowsMax; ) {
-      const number = this.#chunkFrom(doom.from)
+      const number = this.#chunkFrom(drop.from)
       const chunk = this.#chunks[number]
-      if (chunk === undefined || chunk.first >= doom.before) {
-        this.#doom = undefined
+      if (chunk === undefined || chunk.first >= drop.before) {
+        this.#drop = undefined
         this.#spared.clear()
         return false
       }
       rows += chunk.count
       const { last } = chunk
-      this.#takeOutOf(chunk)
-      doom.from = last + 1
-      this.#joinToFormer(number)
+      this.#purgeChunk(chunk)
+      drop.from = last + 1
+      this.#mergeIntoPrevious(number)
     }
     return true
   }
 
   /** Calls `visit` for each row with an index of at least `from`, in ascending order, until `visit` returns false. */
-  scan(from: LogIndex, visit: VisitKept): void {
+  scan(from: LogIndex, visit: VisitRetained): void {
     for (let number = this.#chunkFrom(from); number < this.#chunks.length; number++) {
-      const chunk = this.#chunks[number] as KeptChunk
+      const chunk = this.#chunks[number] as RetainedChunk
       for (let row = chunk.lowerBound(from); row < chunk.count; row++) {
         const index = chunk.indexAt(row)
         const sequence = chunk.sequences[row] as number
-        if (this.#isDoomed(index, sequence)) continue
+        if (this.#isDropped(index, sequence)) continue
         if (!visit(index, sequence, chunk.offsets[row] as number, chunk.bodyBytes[row] as number)) return
       }
     }
@@ -128,16 +128,16 @@ export class KeptTable {
 
   // ---- dropped rows
 
-  #isDoomed(index: LogIndex, sequence: number): boolean {
-    const doom = this.#doom
-    if (doom === undefined || index < doom.from || index >= doom.before) return false
-    return !this.#spared.has(index) && !doom.isNeeded(index, sequence)
+  #isDropped(index: LogIndex, sequence: number): boolean {
+    const drop = this.#drop
+    if (drop === undefined || index < drop.from || index >= drop.before) return false
+    return !this.#spared.has(index) && !drop.isNeeded(index, sequence)
   }
 
-  #takeOutOf(chunk: KeptChunk): void {
+  #purgeChunk(chunk: RetainedChunk): void {
     chunk.retain((row) => {
       const sequence = chunk.sequences[row] as number
-      if (!this.#isDoomed(chunk.indexAt(row), sequence)) return true
+      if (!this.#isDropped(chunk.indexAt(row), sequence)) return true
       this.use.take(sequence, chunk.bodyBytes[row] as number)
       return false
     })
@@ -147,11 +147,11 @@ export class KeptTable {
    * Merges a chunk that has become small into the one before it. So any two neighbours have more rows than fit into one
    * chunk.
    */
-  #joinToFormer(number: number): void {
-    const chunk = this.#chunks[number] as KeptChunk
+  #mergeIntoPrevious(number: number): void {
+    const chunk = this.#chunks[number] as RetainedChunk
     const former = this.#chunks[number - 1]
     if (chunk.count > 0) {
-      if (former === undefined || former.room < chunk.count) return
+      if (former === undefined || former.freeRows < chunk.count) return
       former.appendRows(chunk, 0, chunk.count)
     }
     this.#chunks.splice(number, 1)
@@ -160,11 +160,11 @@ export class KeptTable {
   // ---- chunks
 
   /** The chunk that has a row of this index, if the row is not dropped. */
-  #find(index: LogIndex): KeptChunk | undefined {
+  #find(index: LogIndex): RetainedChunk | undefined {
     const chunk = this.#chunks[this.#chunkOf(index)]
     if (chunk === undefined) return undefined
     const row = chunk.rowOf(index)
-    return row === -1 || this.#isDoomed(index, chunk.sequences[row] as number) ? undefined : chunk
+    return row === -1 || this.#isDropped(index, chunk.sequences[row] as number) ? undefined : chunk
   }
 
   /** Number of the last chunk that begins at or below the index, or of the first chunk if none does. */
@@ -179,7 +179,7 @@ export class KeptTable {
     let high = length
     while (low < high) {
       const middle = (low + high) >>> 1
-      if ((this.#chunks[middle] as KeptChunk).first <= index) low = middle + 1
+      if ((this.#chunks[middle] as RetainedChunk).first <= index) low = middle + 1
       else high = middle
     }
     this.#recent = Math.max(0, low - 1)
@@ -194,11 +194,11 @@ export class KeptTable {
   }
 
   /** The chunk that takes a new row of this index. It has capacity. */
-  #withRoom(index: LogIndex): KeptChunk {
+  #withCapacity(index: LogIndex): RetainedChunk {
     const number = this.#chunkOf(index)
     const chunk = this.#chunks[number]
     if (chunk === undefined) return this.#addChunk()
-    if (chunk.room > 0) return chunk
+    if (chunk.freeRows > 0) return chunk
     // Rows mostly come in ascending order, so a full last chunk is left full.
     if (number === this.#chunks.length - 1 && index > chunk.last) return this.#addChunk()
     const upper = chunk.splitOff(CHUNK_ROWS / 2)
@@ -207,7 +207,7 @@ export class KeptTable {
   }
 
   /** Removes the rows from `index` on and returns them, to be appended again. */
-  #cutFrom(index: LogIndex): KeptChunk[] {
+  #cutFrom(index: LogIndex): RetainedChunk[] {
     const number = this.#chunkFrom(index)
     const cut = this.#chunks[number]
     if (cut === undefined) return []
@@ -215,10 +215,10 @@ export class KeptTable {
     return [cut.splitOff(cut.lowerBound(index)), ...this.#chunks.splice(number + 1)]
   }
 
-  #appendRows(from: KeptChunk, row: number, to: number): void {
+  #appendRows(from: RetainedChunk, row: number, to: number): void {
     for (let at = row; at < to; ) {
-      const target = this.#lastWithRoom()
-      const count = Math.min(target.room, to - at)
+      const target = this.#lastWithCapacity()
+      const count = Math.min(target.freeRows, to - at)
       target.appendRows(from, at, at + count)
       at += count
     }
@@ -227,7 +227,7 @@ export class KeptTable {
   #appendFromLog(log: LogIndexTable, first: LogIndex, last: LogIndex): void {
     for (let index = first; index <= last; ) {
       const page = log.wholePage(index, last)
-      const chunk = page === undefined ? this.#lastWithRoom() : this.#addChunk(KeptChunk.ofPage(page, index))
+      const chunk = page === undefined ? this.#lastWithCapacity() : this.#addChunk(RetainedChunk.ofPage(page, index))
       const before = page === undefined ? chunk.count : 0
       const count = Math.min(CHUNK_ROWS - before, log.entriesInPage(index), last + 1 - index)
       if (page === undefined) chunk.appendFromLog(log, index, count)
@@ -236,12 +236,12 @@ export class KeptTable {
     }
   }
 
-  #lastWithRoom(): KeptChunk {
+  #lastWithCapacity(): RetainedChunk {
     const last = this.#chunks.at(-1)
-    return last !== undefined && last.room > 0 ? last : this.#addChunk()
+    return last !== undefined && last.freeRows > 0 ? last : this.#addChunk()
   }
 
-  #addChunk(chunk = new KeptChunk()): KeptChunk {
+  #addChunk(chunk = new RetainedChunk()): RetainedChunk {
     this.#chunks.push(chunk)
     return chunk
   }

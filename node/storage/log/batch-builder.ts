@@ -73,7 +73,7 @@ function plainAppend(state: GroupState, head: PlainRecord): PendingAppend {
     sink: undefined,
     head,
     entries: [],
-    isKept: false,
+    isRetained: false,
     previousTerm: 0,
     voidsFrom: undefined,
     resolve() {},
@@ -88,14 +88,14 @@ function plainAppend(state: GroupState, head: PlainRecord): PendingAppend {
 export function placeBatch(batch: Batch, segment: number, offset: number): void {
   let place = offset + BATCH_HEADER_BYTES
   for (const { append, from, to } of batch.parts) {
-    const { state, sink, head, isKept } = append
+    const { state, sink, head, isRetained } = append
     for (let record = from; record < to; record++) {
       if (head !== undefined && record === 0) state.applyRecord(head)
       else sink?.onPlaced(entryOf(append, record), segment, place)
       place += RECORD_HEADER_BYTES + bodyOf(append, record).length
     }
     const endsWithEntry = to > from && !(head !== undefined && to === 1)
-    if (endsWithEntry && isKept) state.isWritten = true
+    if (endsWithEntry && isRetained) state.isWritten = true
     else if (endsWithEntry) state.applyEntry(entryOf(append, to - 1))
   }
 }
@@ -217,17 +217,17 @@ export class BatchBuilder {
 }
 
 function headerOf(append: PendingAppend, record: number, body: Uint8Array): RecordHeader {
-  const { head, isKept } = append
+  const { head, isRetained } = append
   const { group } = append.state
   const bodyBytes = body.length
   const bodyChecksum = crc32(body)
   if (head !== undefined && record === 0) {
     const { type, term, index } = head
-    return { group, type, isKept: false, term, index, previousTerm: 0, bodyBytes, bodyChecksum }
+    return { group, type, isRetained: false, term, index, previousTerm: 0, bodyBytes, bodyChecksum }
   }
   const { type, term, index } = entryOf(append, record)
-  const previousTerm = isKept ? 0 : previousTermOf(append, record)
-  return { group, type, isKept, term, index, previousTerm, bodyBytes, bodyChecksum }
+  const previousTerm = isRetained ? 0 : previousTermOf(append, record)
+  return { group, type, isRetained, term, index, previousTerm, bodyBytes, bodyChecksum }
 }
 
 function previousTermOf(append: PendingAppend, record: number): number {

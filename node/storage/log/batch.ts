@@ -71,7 +71,7 @@ export interface DecodedRecords {
   /** Where that bad header is; undefined when every header is intact. */
   readonly brokenAt: number | undefined
   /** Every byte of every record is as it was written. */
-  readonly isWhole: boolean
+  readonly isIntact: boolean
 }
 
 /** The records of a batch whose header was intact. */
@@ -79,14 +79,14 @@ export function decodeRecords(segment: Buffer, at: number, batch: BatchHeader, s
   const records: PlacedRecord[] = []
   let offset = at + BATCH_HEADER_BYTES
   const end = offset + batch.recordBytes
-  let isWhole = true
+  let isIntact = true
   while (offset < end) {
     const header = decodeRecordHeader(segment, offset, placeSeed(seed, offset))
-    if (header === undefined) return { records, brokenAt: offset, isWhole: false }
+    if (header === undefined) return { records, brokenAt: offset, isIntact: false }
     const body = verifiedBody(segment, offset, header)
-    if (body === undefined) isWhole = false
+    if (body === undefined) isIntact = false
     records.push({ header, offset, body })
     offset += RECORD_HEADER_BYTES + header.bodyBytes
   }
-  return { records, brokenAt: undefined, isWhole: isWhole && offset === end && records.length === batch.records }
+  return { records, brokenAt: undefined, isIntact: isIntact && offset === end && records.length === batch.records }
 }

@@ -12,7 +12,7 @@ import type { File, Files } from '../files/files.ts'
 import type { Placement, RecordPlace } from './log-index.ts'
 import { decodeRecordHeader, isEntryType, RECORD_HEADER_BYTES, verifiedBody } from './record.ts'
 import { type LogIdentity, placeSeed, segmentName, segmentSeed } from './segment.ts'
-import { Slots } from './semaphore.ts'
+import { Semaphore } from './semaphore.ts'
 import { readAround } from './unreadable.ts'
 
 /** Threads that reads may take, of the 4 in the thread pool. */
@@ -28,7 +28,7 @@ const SPAN_BYTES_MAX = 4 * 1024 * 1024
 const OPEN_FILES_MAX = 8
 
 /** Called for an entry that is damaged at the location where it was read. */
-export type OnRotten = (index: LogIndex, place: RecordPlace, error: DamagedLogError) => void
+export type OnCorrupt = (index: LogIndex, place: RecordPlace, error: DamagedLogError) => void
 
 /** Records `from` (inclusive) to `to` (exclusive) of a placement, all in one segment, and the bytes around them. */
 interface Span {
@@ -48,8 +48,8 @@ export class LogReader {
   readonly #files: Files
   readonly #directory: string
   readonly #identity: LogIdentity
-  readonly #slots = new Slots(READS_MAX)
-  readonly #underWay = new Set<Promise<void>>()
+  readonly #semaphore = new Semaphore(READS_MAX)
+  readonly #inProgress = new Set<Promise<void>>()
   /** The open segments, in order of last use. */
   readonly #open = new Map<number, OpenSegment>()
 
@@ -61,25 +61,25 @@ export class LogReader {
 
   /**
    * Reads the entries at these locations, as views of the bytes that were read. Damaged entries are left out:
-   * `onRotten` is called for each of them, and may throw. Rejects with StorageFailedError when the disk fails in more
+   * `onCorrupt` is called for each of them, and may throw. Rejects with StorageFailedError when the disk fails in more
    * than a few sectors.
    */
-  read(group: GroupId, placement: Placement, onRotten: OnRotten): Promise<Entry[]> {
-    const read = this.#slots.run(async () => {
+  read(group: GroupId, placement: Placement, onCorrupt: OnCorrupt): Promise<Entry[]> {
+    const read = this.#semaphore.run(async () => {
       const entries: Entry[] = []
       for (let from = 0; from < placement.indexes.length; ) {
         const span = nextSpan(placement, from)
         const bytes = await this.#readSpan(span)
-        for (let i = span.from; i < span.to; i++) this.#decode(group, placement, i, span, bytes, entries, onRotten)
+        for (let i = span.from; i < span.to; i++) this.#decode(group, placement, i, span, bytes, entries, onCorrupt)
         from = span.to
       }
       return entries
     })
     const done = read.then(
-      () => void this.#underWay.delete(done),
-      () => void this.#underWay.delete(done),
+      () => void this.#inProgress.delete(done),
+      () => void this.#inProgress.delete(done),
     )
-    this.#underWay.add(done)
+    this.#inProgress.add(done)
     return read
   }
 
@@ -88,7 +88,7 @@ export class LogReader {
    * no longer in use.
    */
   async passed(): Promise<void> {
-    await Promise.all(this.#underWay)
+    await Promise.all(this.#inProgress)
   }
 
   /**
@@ -106,7 +106,7 @@ export class LogReader {
    * Waits for the reads in progress: if a descriptor were closed too early, its number might already mean another file.
    */
   async close(): Promise<void> {
-    await this.#slots.idle()
+    await this.#semaphore.idle()
     const open = [...this.#open.values()]
     this.#open.clear()
     // If a file could not be opened, the read that needed it has already got the error.
@@ -156,7 +156,7 @@ export class LogReader {
     span: Span,
     bytes: Buffer,
     entries: Entry[],
-    onRotten: OnRotten,
+    onCorrupt: OnCorrupt,
   ): void {
     const index = placement.indexes[i] as LogIndex
     const offset = placement.offsets[i] as number
@@ -166,7 +166,7 @@ export class LogReader {
     if (header === undefined || data === undefined) {
       const part = header === undefined ? 'header' : 'body'
       const what = `the ${part} of entry ${index} fails its checksum`
-      onRotten(index, { sequence: span.sequence, offset }, new DamagedLogError(this.#path(span), offset, what))
+      onCorrupt(index, { sequence: span.sequence, offset }, new DamagedLogError(this.#path(span), offset, what))
       return
     }
     const { type, term } = header

@@ -17,7 +17,7 @@ export interface PendingAppend {
   readonly head: PlainRecord | undefined
   readonly entries: readonly Entry[]
   /** The entries are retained entries, so they are not part of the log. */
-  readonly isKept: boolean
+  readonly isRetained: boolean
   /** Term of the entry before the first one; 0 for retained entries. */
   readonly previousTerm: Term
   /**

@@ -26,7 +26,7 @@ export const RECORD_HEADER_BYTES = 48
 
 /**
  * These numbers are on disk: never renumber. Entries keep their own numbers; retained entries have their own number
- * plus `KEPT`.
+ * plus `RETAINED`.
  */
 export const RecordType = {
   ...EntryType,
@@ -48,7 +48,7 @@ export type RecordType = (typeof RecordType)[keyof typeof RecordType]
  * Marks retained entries: entries at or below the log's base that messages still refer to. They are no longer part of
  * the log.
  */
-const KEPT = 32
+const RETAINED = 32
 const TWO_32 = 0x1_0000_0000
 
 const entryTypes: ReadonlySet<number> = new Set(Object.values(EntryType))
@@ -58,7 +58,7 @@ export interface RecordHeader {
   readonly group: GroupId
   readonly type: RecordType
   /** The record is a retained entry, and `type` is the type of that entry. */
-  readonly isKept: boolean
+  readonly isRetained: boolean
   readonly term: number
   readonly index: number
   /** For an entry in the log: the term of the entry before it. Else 0. */
@@ -80,7 +80,7 @@ export function termBits(term: number): number {
 export function encodeRecordHeader(target: Buffer, at: number, header: RecordHeader, seed: number): void {
   target.writeUInt32LE(header.bodyChecksum, at + 4)
   target.writeUInt32LE(header.bodyBytes, at + 8)
-  target.writeUInt32LE(header.isKept ? header.type + KEPT : header.type, at + 12)
+  target.writeUInt32LE(header.isRetained ? header.type + RETAINED : header.type, at + 12)
   target.writeUInt32LE(header.group.id, at + 16)
   target.writeUInt32LE(termBits(header.previousTerm), at + 20)
   writeUint64(target, at + 24, header.group.incarnation)
@@ -94,13 +94,13 @@ export function decodeRecordHeader(source: Buffer, at: number, seed: number): Re
   if (at + RECORD_HEADER_BYTES > source.length) return undefined
   if (source.readUInt32LE(at) !== crc32(source.subarray(at + 4, at + RECORD_HEADER_BYTES), seed)) return undefined
   const written = source.readUInt32LE(at + 12)
-  const isKept = entryTypes.has(written - KEPT)
-  if (!isKept && !entryTypes.has(written) && !otherTypes.has(written)) return undefined
+  const isRetained = entryTypes.has(written - RETAINED)
+  if (!isRetained && !entryTypes.has(written) && !otherTypes.has(written)) return undefined
   return {
     bodyChecksum: source.readUInt32LE(at + 4),
     bodyBytes: source.readUInt32LE(at + 8),
-    type: (isKept ? written - KEPT : written) as RecordType,
-    isKept,
+    type: (isRetained ? written - RETAINED : written) as RecordType,
+    isRetained,
     group: { id: source.readUInt32LE(at + 16), incarnation: readUint64(source, at + 24) },
     previousTerm: source.readUInt32LE(at + 20),
     term: readUint64(source, at + 32),

@@ -19,7 +19,7 @@ export interface FoundBatch {
   /** Where a record's header is bad. The records of this batch from there on are lost. */
   readonly brokenAt: number | undefined
   /** Every byte of the batch is as it was written. */
-  readonly isWhole: boolean
+  readonly isIntact: boolean
   /** Where the walk expected a batch, if that was before this one. */
   readonly skippedFrom: number | undefined
 }

@@ -1,5 +1,5 @@
 /** Lets a limited number of tasks run at a time. The others wait in FIFO order. */
-export class Slots {
+export class Semaphore {
   readonly #count: number
   #free: number
   readonly #waiting: (() => void)[] = []

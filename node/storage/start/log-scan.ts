@@ -110,7 +110,7 @@ export class LogScan {
       this.#passMissing(next, sequence)
       next = sequence + 1
       if (sequence <= this.#used) await this.#scanSegment(sequence)
-      else await this.#judgeUnused(sequence)
+      else await this.#checkUnused(sequence)
     }
     if (this.#present.length === 0 && this.#options.mustExist) this.#damage(next, 0, 'the log is missing')
     else if (this.catalog.size > 0 && this.#highest === this.#used) this.#missSuccessor(this.#used + 1)
@@ -143,8 +143,8 @@ export class LogScan {
   /** The file after the segment in use is missing. It was created before that segment took its first batch. */
   #missSuccessor(sequence: number): void {
     // An earlier start may have reported this, and may have ended before it created the file again.
-    const isTold = this.#acceptedIn({ sequence, offset: 0 }) !== undefined
-    if (!isTold) this.#damage(sequence, 0, 'the segment is missing')
+    const isReported = this.#acceptedIn({ sequence, offset: 0 }) !== undefined
+    if (!isReported) this.#damage(sequence, 0, 'the segment is missing')
   }
 
   // ---- files
@@ -242,13 +242,13 @@ export class LogScan {
       last = batch
     }
     const isProven = last === undefined || last.offset === SEGMENT_HEADER_BYTES ? this.#isFirstBatchSynced : false
-    const isTorn = last !== undefined && !last.isWhole && !isProven
+    const isTorn = last !== undefined && !last.isIntact && !isProven
     if (isTorn && last?.skippedFrom !== undefined) this.#damage(sequence, last.skippedFrom, this.#badBatch)
     if (last !== undefined && !isTorn) this.#take(last, sequence)
     if (last === undefined && isProven) this.#damage(sequence, SEGMENT_HEADER_BYTES, 'the first batch is bad')
     const end = endOf(last, isTorn)
-    this.#judgeRest(segment, end)
-    if (last === undefined || last.isWhole) this.#writeAgain(segment, last)
+    this.#checkRest(segment, end)
+    if (last === undefined || last.isIntact) this.#writeAgain(segment, last)
     // Nothing more is written to a damaged segment.
     const isSound = header !== undefined && bytes.length >= header.segmentBytes
     this.#end = { sequence, offset: end, segmentBytes: isSound ? header.segmentBytes : end }
@@ -269,11 +269,11 @@ export class LogScan {
   }
 
   /** Checks a segment that was only prepared, or whose first batch was in progress. */
-  async #judgeUnused(sequence: number): Promise<void> {
-    this.#judgeRest(await this.#segments.read(sequence), 0)
+  async #checkUnused(sequence: number): Promise<void> {
+    this.#checkRest(await this.#segments.read(sequence), 0)
   }
 
-  #judgeRest({ sequence, bytes }: Segment, offset: number): void {
+  #checkRest({ sequence, bytes }: Segment, offset: number): void {
     const end = endOfContent(bytes, offset)
     if (end > offset) this.rests.push({ sequence, offset, bytes: end - offset })
   }

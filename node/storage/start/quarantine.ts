@@ -7,7 +7,7 @@ import { ensureDirectory } from '../files/directories.ts'
 import type { Files } from '../files/files.ts'
 
 /** Resolves with the folder's path when the move is durable. Names that do not exist are left out. */
-export async function setAside(
+export async function quarantine(
   files: Files,
   dataDir: string,
   wallMs: number,

@@ -11,7 +11,7 @@
 import type { LogIndex, RecoveredLog, SnapshotMark, Term } from '../../../raft/index.ts'
 import type { CheckpointOrigin } from '../store/checkpoints.ts'
 
-export interface Misfit {
+export interface Mismatch {
   /** The log must continue after this entry. */
   readonly base: { readonly index: LogIndex; readonly term: Term }
   /** Whether the reset loses synced entries. */
@@ -23,7 +23,7 @@ export interface Misfit {
 export function findMisfit(
   log: RecoveredLog,
   checkpoint: { readonly mark: SnapshotMark; readonly origin: CheckpointOrigin } | undefined,
-): Misfit | undefined {
+): Mismatch | undefined {
   const { index, term } = checkpoint?.mark ?? { index: 0, term: 0 }
   const base = { index, term }
   if (log.firstIndex > index + 1) {

@@ -74,9 +74,9 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
     forgets: !isComplete || (scan.rests.length > 0 && scan.wasUsed),
   }
   if (report.torn !== undefined || report.damages.length > 0 || report.forgets) await onDoubt(report)
-  await mend(scan, segments)
-  const isTold = isComplete && accepted.length === 0
-  return { end: scan.end, groups, catalog, report, accepted: isTold ? undefined : accepted }
+  await fixFiles(scan, segments)
+  const isReported = isComplete && accepted.length === 0
+  return { end: scan.end, groups, catalog, report, accepted: isReported ? undefined : accepted }
 }
 
 /** Whether all synced data is present, as far as the records show. */
@@ -101,7 +101,7 @@ function newestMembership(groups: Map<string, GroupHistory>, { checkpoint }: Sca
 /**
  * Repairs the files. Apart from the records that are appended afterwards, only this part of a start changes the disk.
  */
-async function mend(scan: LogScan, segments: SegmentFiles): Promise<void> {
+async function fixFiles(scan: LogScan, segments: SegmentFiles): Promise<void> {
   const { again, rests, leftovers, absent } = scan
   if (again !== undefined) await segments.write(again.sequence, again.data, again.offset)
   for (const rest of rests) await segments.wipe(rest.sequence, rest.offset, rest.bytes)

@@ -33,7 +33,7 @@ export function readBoot(files: Files, dataDir: string): Promise<number> {
     } finally {
       await file.close()
     }
-    return read === BYTES && isWhole(bytes) ? readUint64(bytes, NUMBER_AT) : 0
+    return read === BYTES && isIntact(bytes) ? readUint64(bytes, NUMBER_AT) : 0
   })
 }
 
@@ -61,7 +61,7 @@ function encode(bootId: number): Buffer {
   return bytes
 }
 
-function isWhole(bytes: Buffer): boolean {
+function isIntact(bytes: Buffer): boolean {
   return bytes.readUInt32LE(0) === crc32(bytes.subarray(MAGIC_AT)) && bytes.subarray(MAGIC_AT, NUMBER_AT).equals(MAGIC)
 }
 

@@ -53,7 +53,7 @@ export interface IdentityRecord {
 }
 
 /** How the record was found. `missing` and `damaged`: it was rebuilt from the log. */
-export type IdentityOrigin = 'stored' | 'minted' | 'missing' | 'damaged'
+export type IdentityOrigin = 'stored' | 'generated' | 'missing' | 'damaged'
 
 export class Identity {
   readonly origin: IdentityOrigin
@@ -189,7 +189,7 @@ async function findRecord(options: IdentityOptions): Promise<{ record: IdentityR
   if (stored !== undefined && stored !== 'damaged') return { record: stored, origin: 'stored' }
   const origin = stored ?? 'missing'
   if (origin === 'missing' && !logExists) {
-    return { record: { nodeId, incarnation: mintIncarnation(), logBegun: false, bootId: 0 }, origin: 'minted' }
+    return { record: { nodeId, incarnation: mintIncarnation(), logBegun: false, bootId: 0 }, origin: 'generated' }
   }
   const identity = await options.readLogIdentity()
   if (identity !== undefined) return { record: { ...identity, rebuilt: true, logBegun: true, bootId: 0 }, origin }

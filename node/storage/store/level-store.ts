@@ -22,7 +22,7 @@ import { IdentityError, StorageFailedError } from '../errors.ts'
 import { ensureDirectory } from '../files/directories.ts'
 import type { Files } from '../files/files.ts'
 import type { Patience } from '../files/shortage-retry.ts'
-import { Slots } from '../log/semaphore.ts'
+import { Semaphore } from '../log/semaphore.ts'
 import { DamagedValueError, type Store, type StoreChange } from './store.ts'
 
 /** A change that deletes fewer keys frees little. Their space is reclaimed with the next change that deletes many. */
@@ -50,7 +50,7 @@ export class LevelStore implements Store {
   readonly #options: LevelStoreOptions
   readonly #level: ServerLevel
   /** Reads and writes run one at a time. */
-  readonly #lane = new Slots(1)
+  readonly #semaphore = new Semaphore(1)
   #failure: StorageFailedError | undefined
   #closed: Promise<void> | undefined
   /** The lowest and the highest key that were deleted since the last compaction began. */
@@ -82,7 +82,7 @@ export class LevelStore implements Store {
     const { directory } = this.#options
     return this.#pass(`the store in ${directory} cannot be read`, async () => {
       const sealed = await this.#level.get(key, { fillCache: false }).catch((error: unknown) => {
-        if (isRot(error)) throw new DamagedValueError(key, directory)
+        if (isCorruption(error)) throw new DamagedValueError(key, directory)
         throw error
       })
       return sealed && unseal(key, sealed, directory)
@@ -114,7 +114,7 @@ export class LevelStore implements Store {
   }
 
   async #close(): Promise<void> {
-    await this.#lane.idle()
+    await this.#semaphore.idle()
     this.#garbage = undefined
     await this.#compaction
     this.#failure ??= new StorageFailedError(`the store in ${this.#options.directory} is closed`)
@@ -122,28 +122,28 @@ export class LevelStore implements Store {
   }
 
   #pass<T>(what: string, work: () => Promise<T>): Promise<T> {
-    return this.#lane.run(async () => {
+    return this.#semaphore.run(async () => {
       if (this.#failure !== undefined) throw this.#failure
       try {
-        return await this.#waitOut(work)
+        return await this.#withRetry(work)
       } catch (error) {
         if (error instanceof DamagedValueError) throw error
         const failure = this.#fail(what, error)
-        throw isRot(error) ? storeDamaged(this.#options.directory, error) : failure
+        throw isCorruption(error) ? storeDamaged(this.#options.directory, error) : failure
       }
     })
   }
 
-  #waitOut<T>(work: () => Promise<T>): Promise<T> {
+  #withRetry<T>(work: () => Promise<T>): Promise<T> {
     const { patience } = this.#options
     if (patience === undefined) return work()
-    return patience.run(async (isAgain) => {
-      if (isAgain) await this.#openAnew()
+    return patience.run(async (isRetry) => {
+      if (isRetry) await this.#reopen()
       return work()
     })
   }
 
-  async #openAnew(): Promise<void> {
+  async #reopen(): Promise<void> {
     await this.#compaction
     await this.#level.close()
     await this.#level.open()
@@ -189,7 +189,7 @@ async function openLevel(directory: string): Promise<ServerLevel> {
     if (codeOf(cause) === 'LEVEL_LOCKED') {
       throw new IdentityError('DirectoryInUse', `another process uses ${directory}`, { cause: error })
     }
-    if (isRot(cause)) throw storeDamaged(directory, cause)
+    if (isCorruption(cause)) throw storeDamaged(directory, cause)
     throw new StorageFailedError(`the store in ${directory} cannot be opened`, { cause })
   }
 }
@@ -198,7 +198,7 @@ async function openLevel(directory: string): Promise<ServerLevel> {
  * Whether LevelDB found corruption. Corrupt metadata may also make it read past the end of a file, or open a file that
  * never existed. LevelDB reports these two cases as system errors. Real system errors have other messages here.
  */
-function isRot(error: unknown): boolean {
+function isCorruption(error: unknown): boolean {
   const code = codeOf(error)
   if (code !== 'LEVEL_IO_ERROR') return code === 'LEVEL_CORRUPTION'
   return /: (Invalid argument|No such file or directory)$/.test((error as Error).message)
@@ -222,7 +222,7 @@ function seal(key: string, value: Uint8Array): Buffer {
 }
 
 function unseal(key: string, sealed: Buffer, directory: string): Uint8Array {
-  const isWhole = sealed.length >= HEADER_BYTES && sealed.readUInt32LE(0) === crc32(sealed.subarray(4), crc32(key))
-  if (!isWhole || sealed[4] !== FORMAT) throw new DamagedValueError(key, directory)
+  const isIntact = sealed.length >= HEADER_BYTES && sealed.readUInt32LE(0) === crc32(sealed.subarray(4), crc32(key))
+  if (!isIntact || sealed[4] !== FORMAT) throw new DamagedValueError(key, directory)
   return sealed.subarray(HEADER_BYTES)
 }

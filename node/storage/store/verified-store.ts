@@ -22,7 +22,7 @@ interface Contents {
   readonly values: Readonly<Record<string, number>>
 }
 
-export class ListedStore implements Store {
+export class VerifiedStore implements Store {
   readonly #store: Store
   /** Checksum of each listed value, writes in progress included; undefined: the value is known to be absent. */
   readonly #sums: Map<string, number | undefined>
@@ -36,11 +36,11 @@ export class ListedStore implements Store {
   }
 
   /** Wraps the store, which from now on must be used only through the wrapper. */
-  static async open(store: Store): Promise<ListedStore> {
+  static async open(store: Store): Promise<VerifiedStore> {
     const contents = await readContents(store)
-    if (contents !== undefined) return new ListedStore(store, new Map(Object.entries(contents.values)), true)
+    if (contents !== undefined) return new VerifiedStore(store, new Map(Object.entries(contents.values)), true)
     const keys = await store.keys('')
-    return new ListedStore(store, await sumsOf(store, keys.filter(isListed)), keys.length === 0)
+    return new VerifiedStore(store, await sumsOf(store, keys.filter(isListed)), keys.length === 0)
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {

@@ -175,7 +175,7 @@ export class RaftLike {
     const references = this.truth.map(({ index }) => index).filter(isLive)
     const missing = (await this.log.missing(references)).map((index) => this.truth[index - 1] as Entry)
     for (const _ of missing) this.#records.push({ type: 'kept' })
-    this.#await(this.log.keep(missing))
+    this.#await(this.log.retain(missing))
     await settle.call(this.world, Promise.all(this.#unanswered))
     this.checkpoint = { mark: this.#markAt(target), origin: 'installed' }
     this.needed = new Set(references)
@@ -321,7 +321,7 @@ export class RaftLike {
     })
     this.seen.repaired += fetched.length
     for (const _ of fetched) this.#records.push({ type: 'kept' })
-    this.#await(this.log.keep(fetched))
+    this.#await(this.log.retain(fetched))
     await this.world.settle(Promise.all(this.#unanswered))
   }
 

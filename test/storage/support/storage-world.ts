@@ -6,7 +6,7 @@
 import { type NodeStorage, openStorage, type StorageOptions } from '../../../node/storage/open-storage.ts'
 import { type CheckpointOrigin, Checkpoints } from '../../../node/storage/store/checkpoints.ts'
 import type { Store } from '../../../node/storage/store/store.ts'
-import { ListedStore } from '../../../node/storage/store/verified-store.ts'
+import { VerifiedStore } from '../../../node/storage/store/verified-store.ts'
 import { type Entry, EntryType, type LogStorage, type SnapshotMark } from '../../../raft/index.ts'
 import { SimulatedStore } from '../../simulation/simulated-store.ts'
 import { Random } from '../../support/random.ts'
@@ -165,7 +165,7 @@ export class StorageWorld {
   /** Changes the store of the stopped node, through its table of contents. */
   #change(change: (store: Store) => Promise<unknown>): Promise<void> {
     const run = async (): Promise<void> => {
-      const store = await ListedStore.open(await this.store.open())
+      const store = await VerifiedStore.open(await this.store.open())
       await change(store)
       await store.close()
     }
