@@ -87,6 +87,16 @@ function acceptOfQueue(
   for (const group of new Set(showsOrder ? [...got.keys()].map(groupOf) : [])) {
     followTies(model, queue, [...got.keys()], (each) => groupOf(each) === group)
   }
+  // Each consumer's own deliveries always show their order.
+  for (const taker of showsOrder ? [] : takers) {
+    for (const group of new Set(taker.got.map(groupOf))) {
+      followTies(
+        model,
+        queue,
+        taker.got.filter((each) => groupOf(each) === group),
+      )
+    }
+  }
   const order = handOut(model, queue, got, problems)
   for (const taker of takers) {
     const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
