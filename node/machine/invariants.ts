@@ -214,7 +214,7 @@ export const invariants: readonly Invariant[] = [
     *breaches(state) {
       const { queues, unassigned } = state
       const marked = new Set(unassigned)
-      if (marked.size !== unassigned.length) yield 'a queue waits twice'
+      if (marked.size !== unassigned.size) yield 'a queue waits twice'
       for (const queue of marked) if (!queue.marked) yield nameOf(queue)
       for (const queue of queues.values()) {
         const mustWait = isAssignable(state, queue)
@@ -283,7 +283,7 @@ export const invariants: readonly Invariant[] = [
       ] as const) {
         const times = all.filter(isRunning).map(({ atMs }) => atMs)
         const firstMs = times.reduce((first, atMs) => Math.min(first, atMs), Number.POSITIVE_INFINITY)
-        if (times.length !== heap.length) yield `${heap.length} timers run, and ${times.length} have an owner`
+        if (times.length !== heap.size) yield `${heap.size} timers run, and ${times.length} have an owner`
         if (firstMs !== (heap.first?.atMs ?? Number.POSITIVE_INFINITY)) yield `the first timer runs at ${firstMs}`
       }
     },

@@ -160,7 +160,7 @@ export class Machine {
    */
   nextTimerMs(): number | undefined {
     const { work, unassigned, timers, waits, timeMs } = this.#state
-    if (work.length > 0 || unassigned.length > 0) return timeMs
+    if (work.size > 0 || unassigned.size > 0) return timeMs
     const [timer, wait] = [timers.first?.atMs, waits.first?.atMs]
     return timer === undefined || wait === undefined ? (timer ?? wait) : Math.min(timer, wait)
   }
@@ -414,7 +414,7 @@ export class Machine {
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
     state.appliedIndex = first
     // Each entry does a bounded amount of this work.
-    while (state.work.length > 0 || state.unassigned.length > 0) this.apply(state.appliedIndex + 1, 0, advance)
+    while (state.work.size > 0 || state.unassigned.size > 0) this.apply(state.appliedIndex + 1, 0, advance)
     state.boots.clear()
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)
     state.appliedIndex = index

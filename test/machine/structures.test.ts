@@ -4,9 +4,9 @@ import { ordered, withTtl } from '../../node/machine/backlog/message-metadata.ts
 import { byOrder, type MessageRun, partOf } from '../../node/machine/backlog/order-key.ts'
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
 import { OpenDeliveries } from '../../node/machine/backlog/unacked.ts'
-import { Fifo } from '../../node/machine/base/fifo.ts'
+import { partitionPoint } from '../../node/machine/base/binary-search.ts'
 import { holdsRun, intersectRuns, normalizeRuns, type Run } from '../../node/machine/base/ranges.ts'
-import { Timer, TimerHeap } from '../../node/machine/base/timers.ts'
+import { Timer, Timers } from '../../node/machine/base/timers.ts'
 import { fc, runs } from '../support/property.ts'
 
 /** Messages that stand where they were published. */
@@ -245,11 +245,11 @@ describe('open deliveries', () => {
 })
 
 describe('timers', () => {
-  it('run in order of time, rank and id, however they were set, moved and stopped', () => {
+  it('run in order of time, kind and id, however they were set, moved and stopped', () => {
     const step = fc.record({ timer: fc.nat({ max: 19 }), atMs: fc.nat({ max: 8 }), action: fc.nat({ max: 3 }) })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
-        const heap = new TimerHeap<string>()
+        const heap = new Timers<string>()
         const timers = Array.from({ length: 20 }, (_, i) => new Timer(`t${i}`, i % 3, i))
         for (const { timer: i, atMs, action } of steps) {
           const timer = timers[i]!
@@ -258,7 +258,7 @@ describe('timers', () => {
           else heap.set(timer, atMs)
         }
         const running = timers.filter((timer) => timer.slot >= 0)
-        running.sort((a, b) => a.atMs - b.atMs || a.rank - b.rank || a.id - b.id)
+        running.sort((a, b) => a.atMs - b.atMs || a.kind - b.kind || a.id - b.id)
         for (const timer of running) {
           expect(heap.first).toBe(timer)
           heap.stop(timer)
@@ -269,7 +269,7 @@ describe('timers', () => {
   })
 
   it('are moved earlier by setNoLater, never later', () => {
-    const heap = new TimerHeap<string>()
+    const heap = new Timers<string>()
     const timer = new Timer('t', 0, 0)
     for (const [atMs, expected] of [
       [5, 5],
@@ -310,24 +310,13 @@ describe('runs', () => {
   })
 })
 
-describe('a fifo', () => {
-  it('gives what it got, in order', () => {
+describe('a binary search', () => {
+  it('finds the same index as a linear search', () => {
     fc.assert(
-      fc.property(fc.array(fc.nat({ max: 6 }), { maxLength: 40 }), (steps) => {
-        const fifo = new Fifo<number>()
-        const expected: number[] = []
-        for (const [i, n] of steps.entries()) {
-          if (n > 3) {
-            fifo.shift()
-            expected.shift()
-          } else {
-            for (let k = 0; k < n; k++) {
-              fifo.push(i)
-              expected.push(i)
-            }
-          }
-          expect([fifo.length, fifo.first, [...fifo]]).toEqual([expected.length, expected[0], expected])
-        }
+      fc.property(fc.array(fc.nat({ max: 9 })), fc.nat({ max: 10 }), (values, wanted) => {
+        const sorted = values.toSorted((a, b) => a - b)
+        const expected = sorted.filter((value) => value < wanted).length
+        expect(partitionPoint(sorted.length, (i) => sorted[i]! < wanted)).toBe(expected)
       }),
     )
   })

@@ -5,9 +5,10 @@
  * is then set to a millisecond later, after all due timers, and continues in this entry if budget remains, or else in a
  * later one. So work that spans many entries, such as releasing a million delayed messages, delays only its own queue.
  */
+
+import { Deque } from '../../../wire/collections/deque.ts'
 import { TIMER_RUN_MAX } from '../base/constants.ts'
-import { Fifo } from '../base/fifo.ts'
-import type { Timer, TimerHeap } from '../base/timers.ts'
+import type { Timer, Timers } from '../base/timers.ts'
 import { expire, routeDeferred } from '../delivery/dead-letters.ts'
 import { joinScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, mark } from '../delivery/dispatch.ts'
@@ -74,14 +75,14 @@ const rules: { readonly [T in Due['type']]: (step: Step, due: DueOf<T>, most: nu
 export function runDueTimers(step: Step): void {
   const { timers, timeMs, clockTimers, clockMs } = step.state
   runTimers(step, timers, timeMs)
-  if (clockTimers.length > 0) runTimers(step, clockTimers, clockMs)
+  if (clockTimers.size > 0) runTimers(step, clockTimers, clockMs)
 }
 
 /** In order of time, kind and id. */
-function runTimers(step: Step, timers: TimerHeap<Due>, nowMs: number): void {
+function runTimers(step: Step, timers: Timers<Due>, nowMs: number): void {
   const takeTurns = doTimersTakeTurns(step.state)
   /** Timers that have run and have work left. */
-  const unfinished = new Fifo<Timer<Due>>()
+  const unfinished = new Deque<Timer<Due>>()
   while (step.work > 0) {
     const first = timers.first
     const isDue = first !== undefined && first.atMs <= nowMs
@@ -168,7 +169,7 @@ export function endWaits(step: Step): void {
   const takeTurns = doTimersTakeTurns(state)
   let left = takeTurns ? TIMER_RUN_MAX : step.work
   for (let wait = waits.first; wait !== undefined && wait.atMs <= timeMs && left > 0; wait = waits.first) {
-    if (work.length > 0 || unassigned.length > 0) return
+    if (work.size > 0 || unassigned.size > 0) return
     const { id, session, queue } = wait.due
     left--
     if (queue.backlog.dueMs <= timeMs || queue.backlog.scheduledMs <= clockMs || hasExpired(state, queue)) {

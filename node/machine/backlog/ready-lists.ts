@@ -4,6 +4,7 @@
  *
  * Two heaps order the lists: one by the age of their first messages, and one by the expiry of these.
  */
+import { partitionPoint } from '../base/binary-search.ts'
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
@@ -96,14 +97,7 @@ export class Lines {
 
   /** Returns the first index in `#keys` whose key is not below this one. */
   #placeOf(key: string): number {
-    let low = 0
-    let high = this.#keys.length
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if (this.#keys[middle]! < key) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(this.#keys.length, (i) => this.#keys[i]! < key)
   }
 
   #line(key: string): KeyedLine {

@@ -32,6 +32,10 @@ export class Heap<T> {
     this.#isBefore = isBefore
   }
 
+  get size(): number {
+    return this.#items.length
+  }
+
   get first(): T | undefined {
     return this.#items[0]
   }

@@ -2,6 +2,7 @@
  * Sets of delivery numbers, as sorted runs [first, count] that do not overlap. They name the deliveries that a client
  * still holds when it reconnects.
  */
+import { partitionPoint } from './binary-search.ts'
 export type Run = readonly [first: number, count: number]
 export type Runs = readonly Run[]
 
@@ -43,14 +44,6 @@ export function intersectRuns(a: Runs, b: Runs): Runs {
 
 /** Whether a normalized set has the number. */
 export function holdsRun(runs: Runs, number: number): boolean {
-  let low = 0
-  let high = runs.length
-  while (low < high) {
-    const middle = (low + high) >> 1
-    const [first, count] = runs[middle]!
-    if (number < first) high = middle
-    else if (number >= first + count) low = middle + 1
-    else return true
-  }
-  return false
+  const run = runs[partitionPoint(runs.length, (i) => runs[i]![0] + runs[i]![1] <= number)]
+  return run !== undefined && run[0] <= number
 }

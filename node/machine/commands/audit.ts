@@ -2,7 +2,9 @@
  * Selects the commands of clients for the audit log: changes that operators make. The effect names the user, the action
  * and the result, and holds no secrets. The node of the session logs it (node/gateway/gateway.ts).
  */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { limits } from '../../../wire/limits.ts'
 import { settingsText } from '../checkpoint/settings.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { isSubscription } from '../routing/authorize.ts'
@@ -38,9 +40,6 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['unbindExchange', 'exchange'],
   ['listen', 'pattern'],
 ])
-/** Bad input may be longer than any name. */
-const SUBJECT_CHARS_MAX = 255
-
 /**
  * Call it before the command. Returns the function that reports the result, or undefined if the command is not audited.
  */
@@ -64,7 +63,8 @@ export function auditOf(
       to,
       user: session.user,
       action,
-      subject: subject.slice(0, SUBJECT_CHARS_MAX),
+      // Invalid input may be longer than any name.
+      subject: subject.slice(0, limits.nameBytesMax),
       ...(detail !== undefined && { detail }),
       ...(code !== undefined && { code }),
     })
@@ -110,7 +110,7 @@ function watchSettings(state: State, queue: string): () => boolean {
 
 /** Names the binding that the command is about, if any. */
 function bindingText({ type, pattern, key, queue, toExchange }: Fields): string | undefined {
-  const quoted = (name: Value) => `'${typeof name === 'string' ? name.slice(0, SUBJECT_CHARS_MAX) : ''}'`
+  const quoted = (name: Value) => `'${typeof name === 'string' ? name.slice(0, limits.nameBytesMax) : ''}'`
   if (type === 'bind' || type === 'unbind') return `pattern ${quoted(pattern)}`
   if (type !== 'bindExchange' && type !== 'unbindExchange') return undefined
   return `key ${quoted(key)} to ${queue === undefined ? `exchange ${quoted(toExchange)}` : `queue ${quoted(queue)}`}`

@@ -9,8 +9,10 @@
  *
  *       frame | u16[count] number of each message, unless these are 0, 1, 2, … | u16 number of the frame
  */
+
 import { logHeader } from '../../../wire/frame.ts'
 import { PublishFrame } from '../../../wire/frames/publish.ts'
+import { partitionPoint } from '../base/binary-search.ts'
 import { CutFormat, cutFormatOf, frameCount, frameEnd, frameStart } from './entry.ts'
 
 export const NUMBER_BYTES = 2
@@ -91,14 +93,6 @@ function frameNumberAt(view: DataView, row: number): number {
 
 /** Returns the row that has this number. The numbers rise. */
 function search(rows: number, number: number, numberAt: (row: number) => number): number | undefined {
-  let low = 0
-  let high = rows
-  while (low < high) {
-    const middle = (low + high) >> 1
-    const found = numberAt(middle)
-    if (found === number) return middle
-    if (found < number) low = middle + 1
-    else high = middle
-  }
-  return undefined
+  const row = partitionPoint(rows, (each) => numberAt(each) < number)
+  return row < rows && numberAt(row) === number ? row : undefined
 }

@@ -7,6 +7,7 @@
  *
  * The set is built once, from one state, so it supports no removal.
  */
+import { partitionPoint } from '../base/binary-search.ts'
 import { EntrySet } from '../base/index-set.ts'
 import { normalizeRuns, type Run } from '../base/ranges.ts'
 
@@ -82,7 +83,7 @@ export class References {
   }
 
   /**
-   * The number of live messages of the entry. Allocates nothing, since compaction calls it for every retained entry.
+   * The number of live messages of the entry. Builds no list, since compaction calls it for every retained entry.
    */
   count(index: number): number {
     let count = Number(this.#firsts.has(index))
@@ -145,12 +146,5 @@ function firstRow(page: Page, value: number): number {
   const { runs } = page
   if (!page.isSorted) runs.subarray(0, page.count).sort()
   page.isSorted = true
-  let low = 0
-  let high = page.count
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (runs[middle]! < value) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(page.count, (row) => runs[row]! < value)
 }

@@ -19,7 +19,7 @@ import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { type Death, destinationOf, type History, NO_HOPS, type Transfer } from '../backlog/message-metadata.ts'
 import { DEAD_LETTER_COPIES_MAX, DEATHS_KEPT_MAX } from '../base/constants.ts'
-import { type Queue, type State, settingOf } from '../state/state.ts'
+import { type Queue, type QueueExchange, type State, settingOf } from '../state/state.ts'
 import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
 
 /** Maximum length of the destination that a message stores. Routing keys that do not fit are dropped from the end. */
@@ -111,11 +111,12 @@ export function deadLetterRoute(
   const { deaths, sent, transfer } = history
   const { exchange, keys } = wayOf(deaths[0]!.to!)
   const headers = sent && destinedExchange(sent)?.headers
-  const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS)
+  const reached = new Set<QueueExchange>()
+  const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS, reached)
   const cost = 1 + (route.cost ?? 0)
   if ('code' in route) return { queues: [], cost }
   const way = { exchange, keys, headers }
-  if (route.reachesTopics && (arrivesWithoutRight(state, way) || exceedsCreator(state, deaths[0]!.queue, way)))
+  if (route.reachesTopics && (arrivesWithoutRight(state, way, reached) || exceedsCreator(state, deaths[0]!.queue, way)))
     return { queues: undefined, cost }
   if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
   const passed = queuesPassed(history) ?? queuesSinceRejection(deaths)

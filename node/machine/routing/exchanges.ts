@@ -26,17 +26,19 @@ const headersNeeded: Rejection = {
 /**
  * Returns the queues that get a message with these routing keys from the exchange, each once, in the order of their ids.
  * `headers` is a text from `headersText`. Without it, a message that reaches a headers exchange is refused.
+ * The exchanges that the message reaches are added to `reached`, which must be empty.
  */
 export function routeExchange(
   state: State,
   name: string,
   keys: readonly string[],
   headers?: string,
+  reached?: Set<QueueExchange>,
 ): Route | RoutingRejection {
   if (name === DEFAULT_EXCHANGE) return { queues: queuesNamed(state, keys), cost: keys.length }
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
-  const { queues, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers)
+  const { queues, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers, reached)
   if (usesHeaders && headers === undefined) return { ...headersNeeded, cost }
   const reachesTopics = exchanges.has(state.exchanges.get(TOPICS_EXCHANGE)!)
   return { queues: [...queues].sort((a, b) => a.id - b.id), cost: cost + queues.size, usesHeaders, reachesTopics }
@@ -46,13 +48,17 @@ export function routeExchange(
  * Whether a dead letter would arrive on a topic for which no user was authorized to publish. A dead letter has no
  * publisher, so the bindings that lead to `amq.topic` authorize it: their creators had the right for the keys that they
  * match. One matching key must not authorize the other keys.
+ *
+ * `exchanges` are those that the dead letter reaches, and must include `amq.topic`.
  */
-export function arrivesWithoutRight(state: State, { exchange, keys, headers }: ExchangeDestination): boolean {
+export function arrivesWithoutRight(
+  state: State,
+  { exchange, keys, headers }: ExchangeDestination,
+  exchanges: ReadonlySet<QueueExchange>,
+): boolean {
   if (keys.length < 2 || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
-  const [from, topics] = [state.exchanges.get(exchange), state.exchanges.get(TOPICS_EXCHANGE)!]
-  if (from === undefined || from === topics) return false
-  const { exchanges } = spread(state, from, keys, headers ?? NO_HEADERS)
-  if (!exchanges.has(topics)) return false
+  if (exchange === TOPICS_EXCHANGE) return false
+  const topics = state.exchanges.get(TOPICS_EXCHANGE)!
   const read = new Headers(headers ?? NO_HEADERS)
   const leadsThere = (each: QueueExchange, some: readonly string[]) =>
     [...each.match(some, read).bindings].some(({ to }) => to === topics)
@@ -84,13 +90,14 @@ export function spread(
   from: QueueExchange,
   keys: readonly string[],
   headers: string | undefined,
+  exchanges = new Set<QueueExchange>(),
 ): Spread {
   const queues = new Set<Queue>()
   const read = new Headers(headers ?? NO_HEADERS)
   let cost = 1
   let usesHeaders = false
   // The set is a worklist: the loop also visits the exchanges that it adds.
-  const exchanges = new Set([from])
+  exchanges.add(from)
   for (const each of exchanges) {
     usesHeaders ||= each.needsHeaders
     if (usesHeaders && headers === undefined) break

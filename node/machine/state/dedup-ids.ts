@@ -12,6 +12,7 @@
  * The ids of a deleted queue are released: they count for no limit, but their rows stay. When half of all rows are
  * released, an incremental sweep drops them and copies the other rows to new pages.
  */
+import { partitionPoint } from '../base/binary-search.ts'
 import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
 import { type DedupName, nameText } from './dedup-key.ts'
 
@@ -250,7 +251,7 @@ export class DedupIds {
   /** Returns the number of rows visited. */
   #continueSweep({ timeMs, left }: Sweep, nowMs: number, most: number): number {
     const times = this.#times
-    const start = firstFrom(times, timeMs)
+    const start = partitionPoint(times.length, (i) => times[i]! < timeMs)
     let [end, visited] = [start, 0]
     for (; end < times.length && visited < most; end++) {
       const group = this.#groups.get(times[end]!)!
@@ -434,17 +435,6 @@ export class CapturedIds {
     const isReleased = releasedAt <= this.#releases
     return { name, session, sequence, untilMs, user: isReleased ? '' : user, isReleased }
   }
-}
-
-/** The index of the first of the rising times that is not below `timeMs`. */
-function firstFrom(times: readonly number[], timeMs: number): number {
-  let [low, high] = [0, times.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (times[middle]! < timeMs) low = middle + 1
-    else high = middle
-  }
-  return low
 }
 
 /** The offset of the hash's bucket, chosen by the low bits of the hash. */

@@ -9,17 +9,17 @@
  * invariants.ts.
  */
 
+import { Deque } from '../../../wire/collections/deque.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { ChangeableSettings, KeptSettings } from '../../../wire/model/queue-settings.ts'
 import { Backlog } from '../backlog/backlog.ts'
 import { OpenDeliveries } from '../backlog/unacked.ts'
-import { Fifo } from '../base/fifo.ts'
 import type { Runs } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
-import { Timer, TimerHeap } from '../base/timers.ts'
+import { Timer, Timers } from '../base/timers.ts'
 import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Exchange, Exchanges } from './exchanges.ts'
@@ -494,14 +494,14 @@ export class State {
   readonly bindings = new TopicTrie<Queue>()
   readonly exchanges = new Exchanges<Queue>()
   readonly listening = new TopicTrie<Listening>()
-  readonly timers = new TimerHeap<Due>()
+  readonly timers = new Timers<Due>()
   /** Timers that run by `clockMs`. */
-  readonly clockTimers = new TimerHeap<Due>()
+  readonly clockTimers = new Timers<Due>()
   /** Timeouts of waiting receives. Separate from the other timers, because they run at the end of an entry. */
-  readonly waits = new TimerHeap<Consumer>()
-  readonly work = new Fifo<Work>()
+  readonly waits = new Timers<Consumer>()
+  readonly work = new Deque<Work>()
   /** Queues that may have both a message and a consumer with credit. */
-  readonly unassigned = new Fifo<Queue>()
+  readonly unassigned = new Deque<Queue>()
   readonly totals: Totals = {
     published: 0,
     routedCopies: 0,
