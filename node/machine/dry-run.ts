@@ -51,7 +51,7 @@ export class DryRun {
     return run
   }
 
-  /** Applies a command in MessagePack to the copy. Returns why the cluster would refuse it. */
+  /** Applies a command in MessagePack to the copy. Returns why the cluster would reject it. */
   apply(command: Uint8Array): Rejection | undefined {
     // The reader expects the header of a frame before the command, and does not look at it.
     const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)

@@ -47,7 +47,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 2,
-    sentence: 'the lease of a session runs while the session is detached, and its grace runs only then',
+    sentence: 'the lease of a session runs while the session is detached, and its grace period runs only then',
     *breaches({ sessions }) {
       for (const session of sessions.values()) {
         const isDetached = session.attached === undefined
@@ -57,7 +57,8 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 3,
-    sentence: 'a session keeps outcomes of sequences that were judged and that its client has not seen, in their order',
+    sentence:
+      'a session keeps outcomes of sequences that were applied and that its client has not seen, in their order',
     *breaches({ sessions, outcomes }) {
       let kept = 0
       for (const session of sessions.values()) {
@@ -92,7 +93,8 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 5,
-    sentence: 'a consumer has at most its prefetch of open deliveries, whose numbers rise and were given before',
+    sentence:
+      'a consumer has at most its prefetch of unacked deliveries, whose numbers increase and were assigned before',
     *breaches(state) {
       for (const consumer of consumersOf(state)) {
         const { open, prefetch, nextDelivery } = consumer
@@ -110,7 +112,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 6,
     sentence:
-      'a session, its channels and a queue count the open deliveries of their consumers, those that are about to return too',
+      'a session, its channels and a queue count the unacked deliveries of their consumers, including those being requeued',
     *breaches(state) {
       const ofSession = new Map<Session, number>()
       const ofQueue = new Map<Queue, number>()
@@ -132,8 +134,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 7,
-    sentence:
-      'a message is in a queue once, and among those with the same key or priority what was delivered before comes first',
+    sentence: 'a message is in a queue once, and among those with the same key or priority requeued ones come first',
     *breaches(state) {
       const delivered = new Map<Queue, MessageRun[]>()
       for (const consumer of consumersOf(state)) {
@@ -180,7 +181,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 9,
-    sentence: 'the consumers that take turns are those with credit whose session is attached, each once',
+    sentence: 'the consumers in the rings are those with credit whose session is attached, each once',
     *breaches({ queues }) {
       for (const queue of queues.values()) {
         const takers = new Set<Consumer>()
@@ -210,11 +211,11 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 10,
-    sentence: 'a queue that has a message and a consumer for it waits to be served, once',
+    sentence: 'a queue that has a message and a consumer for it is listed as dirty, once',
     *breaches(state) {
       const { queues, unassigned } = state
       const marked = new Set(unassigned)
-      if (marked.size !== unassigned.size) yield 'a queue waits twice'
+      if (marked.size !== unassigned.size) yield 'a queue is listed twice'
       for (const queue of marked) if (!queue.marked) yield nameOf(queue)
       for (const queue of queues.values()) {
         const mustWait = isAssignable(state, queue)
@@ -224,7 +225,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 11,
-    sentence: 'a receive waits until it gets something, and is over when nothing of that is open any more',
+    sentence: 'a receive waits until it gets messages, and ends when none of them is in flight',
     *breaches({ consumers, queues }) {
       for (const consumer of consumers.values()) {
         const { wait, served, open, queue } = consumer
@@ -262,7 +263,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 13,
-    sentence: 'only timers of what is still there run, and the first one of a heap runs before all others',
+    sentence: 'only timers of existing objects run, and the first one of a heap runs before all others',
     *breaches({ sessions, consumers, queues, redrives, timers, clockTimers, waits, forgetting }) {
       const running: Timer<unknown>[] = [forgetting]
       const waiting: Timer<unknown>[] = []
@@ -290,7 +291,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 14,
-    sentence: 'what has begun and is not finished is listed as work',
+    sentence: 'unfinished work is listed as deferred work',
     *breaches(state) {
       const { sessions, queues, consumers, work } = state
       const returning = new Set<Consumer>()
@@ -302,7 +303,7 @@ export const invariants: readonly Invariant[] = [
         returning.add(item.about)
         returns++
       }
-      if (returning.size !== returns) yield 'a consumer returns twice what it has open'
+      if (returning.size !== returns) yield 'a consumer has two pending requeues'
       for (const consumer of consumersOf(state)) {
         if ((consumer.held !== undefined) !== returning.has(consumer)) yield nameOf(consumer)
       }
@@ -366,7 +367,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 17,
-    sentence: 'a queue counts those that name it for their dead letters, and what consumers keep is open',
+    sentence: 'a queue counts those that name it for their dead letters, and kept and started deliveries are unacked',
     *breaches({ queues, consumers }) {
       const named = new Map<unknown, number>()
       for (const { name, settings } of queues.values()) {
@@ -400,7 +401,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 19,
-    sentence: 'a key is busy with its messages that are in work, wait for a retry, or must be handed out alone',
+    sentence: 'a key is busy with its messages that are in flight, wait for a retry, or are suspects',
     *breaches(state) {
       const busy = new Map<Queue, MessageRun[]>()
       for (const queue of state.queues.values()) {
@@ -430,7 +431,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 27,
-    sentence: 'an id of a message is remembered once, until a timer runs, and counted',
+    sentence: 'a dedup id is stored once, is counted, and has a timer for its expiry',
     *breaches({ dedup, forgetting, timeMs }) {
       const counting = new Set<string>()
       let size = 0
@@ -470,7 +471,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 29,
-    sentence: 'no consumer is there that its user may not have',
+    sentence: 'the user of each consumer has the right to its queue',
     *breaches(state) {
       for (const consumer of state.consumers.values()) {
         if (lackOfQueue(state, consumer.session, consumer.queue.name) !== undefined) yield nameOf(consumer)
@@ -479,7 +480,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 30,
-    sentence: 'an exchange and what it is bound to list the bindings between them, and both are there',
+    sentence: 'the source and the target of a binding both exist and list it',
     *breaches({ exchanges, queues }) {
       let listed = 0
       for (const exchange of exchanges) {

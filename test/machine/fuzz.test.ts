@@ -45,7 +45,7 @@ describe('apply', () => {
     )
   })
 
-  it('never throws on frames of random bytes; those that are refused change nothing', () => {
+  it('never throws on frames of random bytes; those that are rejected change nothing', () => {
     const body = fc.uint8Array({ maxLength: 200, size: 'max' })
     const kind = fc.constantFrom(...Object.values(FrameKind), 0, 255)
     const number = fc.oneof(fc.nat({ max: 9 }), fc.double(), fc.constantFrom(2 ** 53, -1, 0.5))
@@ -127,7 +127,7 @@ describe('apply', () => {
     )
   })
 
-  it('refuses what is not a sequence number under sequence 0', () => {
+  it('rejects what is not a sequence number under sequence 0', () => {
     const { world, client, twin } = twins()
     for (const sequence of [Number.NaN, 0, -1, 1.5, 2 ** 60]) {
       const effects = world.apply(
@@ -140,7 +140,7 @@ describe('apply', () => {
     expect(world.machine.stateHash()).toBe(twin.stateHash())
   })
 
-  it('refuses an entry from beyond the end of time, which would stop the timers for good', () => {
+  it('rejects an entry from beyond the end of time, which would stop the timers for good', () => {
     const { world, twin } = twins()
     const late = [2 ** 60, Number.POSITIVE_INFINITY, Number.NaN]
     const stamps = late.flatMap((ms) => [
@@ -163,7 +163,7 @@ describe('apply', () => {
     expect(world.machine.wallMs).toBeGreaterThan(1_600_000_000_000)
   })
 
-  it('insists on rising indexes: an entry applied twice is a defect of the caller', () => {
+  it('requires increasing indexes: an entry applied twice is a defect of the caller', () => {
     const machine = new Machine()
     machine.apply(3, 1, new Uint8Array())
     expect(() => machine.apply(3, 1, new Uint8Array())).toThrow(/entry 3 after entry 3/)
@@ -223,7 +223,7 @@ describe('the reader of commands', () => {
     ['an array of four billion', [0x81, 0xa1, 0x61, 0xdd, 0xff, 0xff, 0xff, 0xff]],
     ['a map of four billion', [0xdf, 0xff, 0xff, 0xff, 0xff]],
     ['a nest without end', [0x81, 0xa1, 0x61, ...new Array(40).fill(0x91), 0x01]],
-  ])('refuses %s', (_, bytes) => {
+  ])('rejects %s', (_, bytes) => {
     expect(read(Uint8Array.from(bytes))).toBeUndefined()
   })
 

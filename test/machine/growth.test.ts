@@ -15,7 +15,7 @@ import { World } from './support/world.ts'
 
 afterEach(() => vi.restoreAllMocks())
 
-it('finds the way of a topic once, even if twenty thousand topics are in use', () => {
+it('finds the route of a topic once, even if twenty thousand topics are in use', () => {
   const world = new World()
   const client = world.open()
   client.control({ type: 'declareQueue', queue: 'q' })
@@ -38,7 +38,7 @@ it('checks an ordinary topic without encoding it, since each new topic is checke
   expect(encodings).not.toHaveBeenCalled()
 })
 
-it('looks for a checkpoint once at each queue that has messages, and not at the others', () => {
+it('captures each queue that has messages once for a checkpoint, and no other queue', () => {
   const world = new World()
   const client = world.open()
   for (let i = 0; i < 1000; i++) client.control({ type: 'declareQueue', queue: `q${i}` })

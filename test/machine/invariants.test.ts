@@ -10,7 +10,10 @@ import { World } from './support/world.ts'
 
 interface Scene {
   readonly state: State
-  /** Has consumers, of which `busy` holds messages and `idle` has credit; messages came back, are delayed, or were never delivered. */
+  /**
+   * Has consumers, of which `busy` holds messages and `idle` has credit. Its messages are requeued, delayed, or were
+   * never delivered.
+   */
   readonly queue: Queue
   readonly busy: Consumer
   readonly idle: Consumer
@@ -20,7 +23,7 @@ interface Scene {
   readonly detached: Session
 }
 
-/** A state in which each invariant has something to say. */
+/** A state to which each invariant applies. */
 function scene(): Scene {
   const world = new World()
   const client = world.open()
@@ -100,7 +103,7 @@ const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
   ],
   6: [({ attached }) => attached.open++, ({ queue }) => queue.unsettled--],
   7: [
-    // A message that nobody got, one that a consumer has, and one behind all others, as if they had come back.
+    // Requeues a message that was never delivered, one that is in flight, and one that sorts after all others.
     ({ queue }) => queue.backlog.giveBack(firstOf(queue)),
     ({ queue, busy }) => queue.backlog.giveBack(busy.open.runAt(busy.open.startRow, busy.open.startRow + 1), 1e9),
     ({ queue }) => queue.backlog.giveBack(messages(1e6)),
@@ -217,7 +220,7 @@ it.each(invariants)('invariant $number is checked: $sentence', ({ number }) => {
   }
 })
 
-it('a broken invariant of the machine is one to those who ask raft/ for it, and bad input is not', () => {
+it('isInvariantError of raft/ recognises a broken invariant of the machine, and not bad input', () => {
   const machine = new Machine()
   const thrownBy = (act: () => void): unknown => {
     try {

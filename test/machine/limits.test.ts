@@ -107,7 +107,7 @@ describe('what the whole cluster may have', () => {
     ])
     const again = (count: number) => world.apply(last.publishAt(OUTCOMES_RESERVED + 1, ...bad(count)))
     expect(again(1)).toMatchObject([{ type: 'confirm' }, { type: 'gap' }])
-    // Seen ones make room, closed sessions too.
+    // Seen outcomes free capacity, and so do closed sessions.
     clients[0]!.seen = 10
     clients[0]!.settleItems()
     expect(typesOf(again(2))).toEqual(['confirm', 'gap'])
@@ -138,7 +138,7 @@ function publishFrames(world: World, client: Client, topic: string, frames: numb
 }
 
 describe('a queue that is full', () => {
-  it('refuses messages for all queues that they are for, each message by itself, until something is settled', () => {
+  it('rejects messages for all queues that they are for, each message by itself, until something is settled', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', 'a.*')
@@ -159,7 +159,7 @@ describe('a queue that is full', () => {
     ])
     expect(ready()).toEqual([max - 100, 2])
     expect(world.machine.totals).toMatchObject({ published: max + 1, routedCopies: max + 2 })
-    // What was refused stays so; what is settled makes room.
+    // A rejected message stays rejected. Settling frees capacity.
     client.settle(consumer, 1, 1)
     expect(codeOf(world.apply(client.publishAt(first + 1, 'a.b')))).toBe('QueueFull')
     expect(typesOf(client.publish('a.b'))).toEqual(['confirm'])
@@ -209,7 +209,7 @@ describe('the publishes of one entry', () => {
     return { world, client }
   }
 
-  it('take a bounded number of ways to queues; the rest is a gap, to be sent again', () => {
+  it('have a routing budget; the rest is a gap, to be sent again', () => {
     const queues = 1000
     const { world, client } = wide(queues)
     const alternating = new Array<string[]>(1000).fill(['a', 'b']).flat()
@@ -218,7 +218,7 @@ describe('the publishes of one entry', () => {
     const effects = world.apply(frame)
     expect(typesOf(effects)).toEqual(['confirm', 'gap'])
     const judged = world.machine.totals.published
-    // Each topic costs what it takes to find its queues, then each run takes a way to each of them.
+    // Each topic is charged for finding its queues, then each run for each of these queues.
     expect(judged).toBeGreaterThan(ROUTING_PER_ENTRY_MAX / queues - 5)
     expect(judged).toBeLessThanOrEqual(ROUTING_PER_ENTRY_MAX / queues + 1)
     expect(effects).toMatchObject([
@@ -257,7 +257,7 @@ describe('the publishes of one entry', () => {
     expect(twin.stateHash()).toBe(world.machine.stateHash())
   })
 
-  it('pay for patterns that are looked at and do not match', () => {
+  it('pay for patterns that are visited and do not match', () => {
     const world = new World()
     const client = world.open()
     // Every mix of words and wildcards before a last word that no topic has: many trie nodes for each topic, no queue.
@@ -273,7 +273,7 @@ describe('the publishes of one entry', () => {
   })
 })
 
-describe('the memory of routes', () => {
+describe('the route cache', () => {
   it('is bounded in topics and in what they lead to together', () => {
     const cache = new TopicCache<number>()
     for (let i = 0; i < ROUTES_CACHED_MAX; i++) cache.set(`t${i}`, i, 1)

@@ -41,7 +41,7 @@ describe('the references of a state', () => {
           const positions = expected.get(index) ?? new Set()
           for (let n = 0; n < count; n++) positions.add(messagePosition(frame, first + n))
           expected.set(index, positions)
-          // A look sorts a page, to which more is added later.
+          // A lookup sorts a page, to which more is added later.
           if (i % 50 === 0) for (const look of looks) references.messages(look)
         }
         expect([...references]).toEqual([...expected.keys()].sort((a, b) => a - b))
@@ -93,10 +93,10 @@ describe('the references of a state', () => {
   })
 })
 
-describe('an entry from which messages were cut', () => {
+describe('a compacted entry', () => {
   const bodies = fc.array(fc.string({ maxLength: 30 }), { minLength: 1, maxLength: 12 })
 
-  it('has the needed messages at their places, and says that the others are gone, however often it is cut', () => {
+  it('has the needed messages at their positions and lacks the others, however often it is compacted', () => {
     const frames = fc.array(bodies, { minLength: 1, maxLength: 5 })
     fc.assert(
       fc.property(
@@ -142,7 +142,7 @@ describe('an entry from which messages were cut', () => {
     expect(reader.readError({ ...whole, data }, messagePosition(0, 1))).toBeUndefined()
   })
 
-  it('takes the same room for a message, however many neighbours and frames there were', () => {
+  it('takes the same space for a message, however many neighbours and frames there were', () => {
     const sizeAmong = (neighbours: number, frames: number) => {
       const frame = publishFrame(['a'.repeat(128), ...new Array<string>(neighbours).fill('b'.repeat(128))])
       return cutEntry(entryOf(new Array(frames).fill(frame)).data, [[0, 1]]).length
@@ -183,7 +183,7 @@ describe('an entry from which messages were cut', () => {
     expect(new MessageReader().read(cut, 1, 1)).toEqual(new MessageReader().read(whole, 1, 1))
   })
 
-  it('leaves out a message that is asked for, but was cut before by the node that gave the entry', () => {
+  it('leaves out a requested message that the sending node had removed before', () => {
     const whole = entryOf([publishFrame(['a'.repeat(501), 'b', 'c'.repeat(501)]), publishFrame(['d'])])
     const first = cutEntry(whole.data, [[1, 2]])
     const data = cutEntry(first, [
@@ -199,7 +199,7 @@ describe('an entry from which messages were cut', () => {
     ])
   })
 
-  it('is read in the first format too, and can be cut once more', () => {
+  it('is read in the first format too, and can be compacted again', () => {
     // Commit 97d6b7f wrote these bytes. Frame 0 is gone. Of the messages 'a', 'bb' and 'c' in frame 1, the last two are left.
     const hex = [
       '010102000000000000000000000014400000000000001840200000007d000000010100005d0000000000000000001c400000',

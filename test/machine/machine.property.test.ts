@@ -25,7 +25,8 @@ describe('random logs of all features together', () => {
       for (const each of restarts) coverage.seeCheckpoint(each)
       checkpoints.push(...restarts.filter(({ version }) => version >= 4))
     })
-    // An overload takes as long as several logs, so it goes on from those checkpoints where it adds most pairs of sections.
+    // An overload takes as long as several logs, so it starts from those checkpoints where it adds most pairs of
+    // sections.
     const overloadSome = () => {
       const gain = (each: Restart) => coverage.gainWith(each, Section.held)
       for (let i = 0; i < OVERLOADS_PER_BATCH_MAX; i++) {

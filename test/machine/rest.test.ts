@@ -1,4 +1,6 @@
-/** A cluster without clients comes to rest: after a bounded number of entries it has no timer left, whatever was set up. */
+/**
+ * A cluster without clients becomes idle: after a bounded number of entries it has no timer left, whatever was set up.
+ */
 import { expect, it } from 'vitest'
 import { mintId } from '../../node/machine/entry/entry.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'

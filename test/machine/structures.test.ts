@@ -9,7 +9,7 @@ import { holdsRun, intersectRuns, normalizeRuns, type Run } from '../../node/mac
 import { Timer, Timers } from '../../node/machine/base/timers.ts'
 import { fc, runs } from '../support/property.ts'
 
-/** Messages that stand where they were published. */
+/** Messages whose order key follows from their position in the log. */
 function published(index: number, position: number, count = 1, attempts = 0): MessageRun {
   return { index, position, count, attempts, orderIndex: 0, orderNumber: 0, history: undefined }
 }
@@ -40,7 +40,7 @@ describe('ready messages', () => {
     )
   })
 
-  it('keep the times of each message, also where histories are shared and a block is used again', () => {
+  it('keep the times of each message, also where metadata is shared and a block is reused', () => {
     const message = fc.record({
       ttlMs: fc.option(fc.nat({ max: 3 })),
       nowMs: fc.nat({ max: 2 }),
@@ -79,7 +79,7 @@ describe('sorted messages', () => {
     return taken
   }
 
-  it('come out by time and place, however many heaps they are in, and a capture keeps what it had', () => {
+  it('come out by time and order key, however many heaps they are in, and a capture keeps what it had', () => {
     const dueMs = fc.oneof(fc.nat({ max: 3 }), fc.nat({ max: 100 }), fc.constantFrom(0.25, 2 ** 52))
     const row = fc.record({
       dueMs,
@@ -96,7 +96,7 @@ describe('sorted messages', () => {
         const expected: Due[] = []
         const captures: [SortedMessages | undefined, Due[]][] = []
         for (const { dueMs, index, position, take, isCaptured } of rows) {
-          // Some messages have joined their queue later than they were published.
+          // Some messages were enqueued later than they were published.
           const joined = position % 3 === 0 ? { orderIndex: 9 - index, orderNumber: 2 ** 32 * position } : {}
           const run = { ...published(index, 4 * position, 1 + (position % 4), position % 9), ...joined }
           messages.push(dueMs, run)
@@ -134,7 +134,7 @@ function addTo(open: OpenDeliveries, delivery: number): void {
   open.add(delivery, published(delivery * 10, delivery * 7), 1 + (delivery % 3), delivery * 2)
 }
 
-describe('open deliveries', () => {
+describe('unacked deliveries', () => {
   it('find, keep and forget what a map would', () => {
     const step = fc.oneof(
       fc.record({ add: fc.integer({ min: 1, max: 20 }) }),
@@ -175,7 +175,10 @@ describe('open deliveries', () => {
   })
 
   it('are captured as they are, whatever is added, settled or moved afterwards', () => {
-    /** Flat, and compared by hand: each capture is looked at after each step, and that took the framework half a minute on a busy machine. */
+    /**
+     * A flat array that is compared by hand: each capture is checked after each step, and `toEqual` is too slow for
+     * that.
+     */
     const numbersOf = (of: OpenDeliveries) => {
       const numbers: number[] = []
       for (let row = of.startRow; row < of.endRow; row++) {
@@ -218,7 +221,7 @@ describe('open deliveries', () => {
     )
   })
 
-  it('are not squeezed where a capture reads them', () => {
+  it('are not compacted in place while a capture reads them', () => {
     const open = new OpenDeliveries()
     for (let delivery = 1; delivery <= 16; delivery++) addTo(open, delivery)
     open.remove(1, 12)

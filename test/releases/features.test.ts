@@ -83,7 +83,7 @@ async function check(mesh: TestMesh, told: Told, late: readonly string[]): Promi
   await eventually(() => new Set(statuses().map(({ stateHash }) => stateHash)).size === 1, { what: 'the states agree' })
 }
 
-/** Only looks. */
+/** Checks the state without changing it. */
 async function expectState(client: Client, { definitions, messages }: Told): Promise<void> {
   // The auto-delete queue goes when the session of its former consumer ends.
   const lasting = <T extends { queue: string }>(queues: readonly T[] = []) =>
@@ -134,7 +134,7 @@ async function expectUsers(mesh: TestMesh): Promise<void> {
     await expect(client.publish('other', 1)).rejects.toMatchObject({ code: 'Forbidden' })
 }
 
-/** The move goes on, and loses, repeats and reorders nothing. */
+/** The move continues, and loses, repeats and reorders nothing. */
 async function expectMove(client: Client): Promise<void> {
   const arrived = async () => (await client.queue('to').stats({ consistent: true })).ready
   const before = await arrived()

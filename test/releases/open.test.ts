@@ -79,7 +79,8 @@ describe.each(releases.map(({ name }) => name))('data that release %s wrote', (r
       ])
     }
     const orders = await takeAll(client, 'orders')
-    // A client of the release held one message when all processes ended. It returns when that client is given up.
+    // A client of the release held one message when all processes ended. It is requeued when that client's grace period
+    // ends.
     const isBack = orders.told.length > early.length + late.length + torn.length
     if (isBack) orders.ids.shift()
     expect(isBack ? orders.told.shift() : (await takeAll(client, 'orders')).told[0]).toEqual(held)

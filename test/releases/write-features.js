@@ -17,7 +17,7 @@ const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const TOKEN = 'the-token-of-the-operators'
 const AMQP_ADDRESS = '127.0.0.1:7390'
-/** In the bodies of messages that compactions must cut out. */
+/** A marker in the bodies of messages that compaction must remove. */
 const NEIGHBOUR = 'a settled neighbour'
 const ROUNDS_MAX = 60
 

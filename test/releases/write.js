@@ -3,8 +3,8 @@
  * `node test/releases/write.js PROJECT NAME`. PROJECT is a folder with that release in its node_modules. The result is
  * the folders `sole` and `three` in test/releases/NAME/, with one compressed file for each file of a node.
  *
- * The directories have all that the first release knew: queues of each kind, bindings, messages that wait, are
- * delayed, are held or came back, a checkpoint with a log after it, and a last write that was torn. This file is plain
+ * The directories have everything that the first release supported: queues of each kind, bindings, messages that are
+ * ready, delayed, in flight or requeued, a checkpoint with a log after it, and a torn last write. This file is plain
  * JavaScript, since the release runs without the tools of the checkout.
  */
 import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
@@ -63,7 +63,7 @@ async function fill(servers) {
   await client.close()
 }
 
-/** Kills all processes while messages are held, so that the log ends without a goodbye. */
+/** Kills all processes while messages are in flight, so that the log ends without a graceful shutdown. */
 async function leaveInTheMidst(servers, nodes) {
   const client = await connect({ servers, name: 'second' })
   await client.queue('temporary').declare({ durable: false })
@@ -78,7 +78,7 @@ async function leaveInTheMidst(servers, nodes) {
     const { ready, unsettled, delayed, bindings } = await client.queue(queue).stats({ consistent: true })
     queues[queue] = { ready, unsettled, delayed, bindings }
   }
-  // This write is torn later, so nobody may rely on its confirmation.
+  // This write is torn later, so no test may rely on its confirmation.
   await client.publish('orders.torn', { order: 'torn' })
   const ends = nodes.map((node) => end(node, 'SIGKILL'))
   await Promise.all(ends)

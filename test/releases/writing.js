@@ -46,7 +46,7 @@ export async function ready(cluster) {
 
 export function pack(from, to) {
   for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
-    // LevelDB's lock file and its diary (LOCK, LOG) are not data.
+    // LevelDB's lock file and its text log (LOCK, LOG) are not data.
     if (!entry.isFile() || /^LO(CK|G)/.test(entry.name)) continue
     const file = path.join(entry.parentPath, entry.name)
     const packed = path.join(to, `${path.relative(from, file)}.gz`)

@@ -108,7 +108,7 @@ function judgeFrame(
   if (judged < count) step.effects.push({ type: 'gap', to, expected: session.lastSequence + 1 })
 }
 
-/** Sends the outcomes of messages that were judged before once more. */
+/** Sends the outcomes of messages that were applied before once more. */
 function repeatOutcomes(step: Step, session: Session, to: Attachment, first: number, count: number): void {
   if (session.outcomes.size === 0) return
   for (let sequence = first; sequence < first + count; sequence++) {
@@ -117,7 +117,7 @@ function repeatOutcomes(step: Step, session: Session, to: Attachment, first: num
   }
 }
 
-/** Judges the messages from number `from` on. Returns the number of the first one that was not judged. */
+/** Applies the messages from number `from` on. Returns the number of the first one that was not applied. */
 function publishFrom(step: Step, session: Session, to: Attachment, frame: PublishFrame, from: number): number {
   const { state } = step
   const { count } = frame

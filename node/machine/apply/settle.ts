@@ -3,7 +3,7 @@
  * item finds nothing open, and a late one can never settle a redelivery (trap 40). Deliveries that are not open are
  * reported to the client as stale.
  *
- * The work depends on the number of open deliveries, and not on the length of the runs in the frame.
+ * The work depends on the number of unacked deliveries, and not on the length of the runs in the frame.
  */
 import { logHeader } from '../../../wire/frame.ts'
 import {
@@ -91,7 +91,7 @@ export function isHeld({ open, held }: Consumer, delivery: number): boolean {
 }
 
 /**
- * Settles the open deliveries of one run, and lists the others in `stale`. Returns its work, in rows.
+ * Settles the unacked deliveries of one run, and lists the others in `stale`. Returns its work, in rows.
  * It stops behind the last open row. The limit for such rows is part of the machine version.
  */
 export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, stale: StaleRun[]): number {

@@ -463,7 +463,7 @@ export class Backlog {
   }
 
   #rankOf({ history }: MessageRun): Rank {
-    // Dead letters are handed out by age alone.
+    // Dead letters are delivered by age alone.
     if (history === undefined || history.isDead || history.priority === defaults.priority) return this.#usual
     return this.#rankOfPriority(history.priority)
   }

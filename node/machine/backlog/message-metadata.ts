@@ -57,11 +57,11 @@ export interface History {
   /** The machine time at which it was enqueued. 0 if the queue had no TTL then, and before machine version 5. */
   readonly joinedMs: number
   /**
-   * The size of the message, rounded up to 7 significant bits, so that many messages share a history. 0: unknown. Only
+   * The size of the message, rounded up to 7 significant bits, so that many messages share metadata. 0: unknown. Only
    * messages that may come to a queue with `maxBytes` need it.
    */
   readonly bytes: number
-  /** Messages with the same key are handed out one after the other. */
+  /** Messages with the same key are delivered one after the other. */
   readonly key: string | undefined
   /** The priority level in its queue (state/priorities.ts). */
   readonly priority: number
@@ -228,7 +228,7 @@ export function withDestination(history = none, sent: string): History {
   return { ...history, sent }
 }
 
-/** The history of a message of this size. Undefined if there is nothing special about the message. */
+/** The metadata of a message of this size. Undefined if there is nothing special about the message. */
 export function withSize(history: History | undefined, bytes: number): History | undefined {
   if (bytes === 0) return history
   if (history !== undefined && history !== none) return { ...history, bytes }
@@ -259,7 +259,7 @@ export function withJoinTime(history = none, nowMs: number): History {
   return withTimes(history, history.ttlMs, history.expiresMs, nowMs)
 }
 
-/** Returns the history with other times. It copies field by field, since a spread takes several times as long. */
+/** Returns the metadata with other times. It copies field by field, since a spread takes several times as long. */
 export function withTimes(history: History, ttlMs: number, expiresMs: number, joinedMs: number): History {
   const { failures, marks, deaths, isDead, bytes, key, priority, given, sent, transfer } = history
   return { failures, marks, deaths, isDead, ttlMs, expiresMs, joinedMs, bytes, key, priority, given, sent, transfer }

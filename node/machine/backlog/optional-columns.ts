@@ -14,7 +14,7 @@ export class RareColumns {
   /** 0: the order key follows from the message's position in the log. Undefined while this holds for all messages. */
   #indexes: Float64Array | undefined
   #numbers: Float64Array | undefined
-  /** Undefined while no message has a history. */
+  /** Undefined while no message has metadata. */
   #histories: (History | undefined)[] | undefined
 
   constructor(rows: number) {
@@ -33,7 +33,7 @@ export class RareColumns {
     return this.#histories?.[row]
   }
 
-  /** Whether the message in the row has this order index, and this history. */
+  /** Whether the message in the row has this order index, and this metadata. */
   isAlike(row: number, orderIndex: number, history: History | undefined): boolean {
     return this.indexAt(row) === orderIndex && isSameHistory(this.#histories?.[row], history)
   }

@@ -51,7 +51,7 @@ export function partOf(run: MessageRun, from: number, count: number): MessageRun
   return { index, position: position + from, count, attempts, orderIndex, orderNumber, history }
 }
 
-/** Returns the same messages with another history. It copies field by field, like `partOf`. */
+/** Returns the same messages with another metadata. It copies field by field, like `partOf`. */
 export function withHistory(run: MessageRun, history: History | undefined): MessageRun {
   const { index, position, count, attempts, orderIndex, orderNumber } = run
   return { index, position, count, attempts, orderIndex, orderNumber, history }

@@ -35,7 +35,7 @@ export class Line {
     this.#returned.push(0, run)
   }
 
-  /** Takes the first message, and those that follow it directly, at most `most` in all. The line must not be empty. */
+  /** Takes the first message, and those that follow it directly, at most `most` in all. The list must not be empty. */
   take(most: number): MessageRun {
     return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
   }

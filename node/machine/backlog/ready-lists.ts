@@ -10,7 +10,7 @@ import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
 import { type CapturedLine, Line } from './ready-list.ts'
 
-/** A line that is not empty. */
+/** A list that is not empty. */
 class KeyedLine extends Line implements Slots {
   readonly key: string
   readonly slots = [-1, -1]
@@ -38,12 +38,12 @@ export class Lines {
     return this.#length
   }
 
-  /** The first message of all lines. */
+  /** The first message of all lists. */
   get first(): MessageRun | undefined {
     return this.#byAge.first?.head
   }
 
-  /** The first message of the line, if there is one. */
+  /** The first message of the list, if there is one. */
   firstOf(key: string): MessageRun | undefined {
     return this.#byKey.get(key)?.head
   }
@@ -52,7 +52,7 @@ export class Lines {
     return this.#byKey.get(key)?.length ?? 0
   }
 
-  /** The message that expires before the first messages of all other lines. */
+  /** The message that expires before the first messages of all other lists. */
   get expiresFirst(): MessageRun | undefined {
     return this.#byExpiry.first?.head
   }
@@ -69,12 +69,12 @@ export class Lines {
     this.#changed(line, run.count)
   }
 
-  /** Takes the first message of all lines, and those that follow it directly, at most `most` in all. */
+  /** Takes the first message of all lists, and those that follow it directly, at most `most` in all. */
   take(most: number): MessageRun {
     return this.#takeFrom(this.#byAge.first!, most)
   }
 
-  /** Takes the first message of the line, and those that follow it directly. The line must not be empty. */
+  /** Takes the first message of the list, and those that follow it directly. The list must not be empty. */
   takeOf(key: string, most: number): MessageRun {
     return this.#takeFrom(this.#byKey.get(key)!, most)
   }

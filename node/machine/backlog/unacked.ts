@@ -3,7 +3,7 @@
  * delivery number. The numbers are consecutive, so settling a run of deliveries takes one search and a scan.
  *
  * A settled delivery leaves a hole. The hole goes away when all rows before it are gone too, or when the columns are
- * full and are compacted. So memory follows the number of open deliveries, even if the oldest one stays open for long.
+ * full and are compacted. So memory follows the number of unacked deliveries, even if the oldest one stays open for long.
  *
  * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
  * the columns with the list (copy on write).
@@ -36,7 +36,7 @@ export class OpenDeliveries {
   /** True while a capture may read the columns. They are copied before they change. */
   #isShared = false
 
-  /** Number of open deliveries. */
+  /** Number of unacked deliveries. */
   get size(): number {
     return this.#size
   }
@@ -158,7 +158,7 @@ export class OpenDeliveries {
     if (this.#deliveries.length > ROWS_KEPT) this.#columns(new OpenDeliveries())
   }
 
-  /** Returns a copy of the open deliveries, to be read later, or undefined if there are none. */
+  /** Returns a copy of the unacked deliveries, to be read later, or undefined if there are none. */
   capture(): OpenDeliveries | undefined {
     if (this.#size === 0) return undefined
     const copy = new OpenDeliveries()

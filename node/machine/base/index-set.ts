@@ -38,7 +38,7 @@ export class EntrySet {
     this.#size++
   }
 
-  /** Indexes in rising order. */
+  /** Indexes in ascending order. */
   *[Symbol.iterator](): IterableIterator<number> {
     for (const number of [...this.#pages.keys()].sort((a, b) => a - b)) {
       const page = this.#pages.get(number)!

@@ -33,7 +33,7 @@ const firstVersions = {
   hasQuotas: 5,
   /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
   releasesDedupIds: 5,
-  /** The audit log also has removed bindings and exchanges, refused settings, and every missing right. */
+  /** The audit log also has removed bindings and exchanges, rejected settings, and every missing right. */
   auditsRemovals: 5,
   /** Consumers have options such as a priority and a channel, and a session may have more of them. */
   hasConsumerOptions: 4,
@@ -83,7 +83,7 @@ const firstVersions = {
   tracksStarts: 5,
   /** A message without a size that goes to another queue counts with the average size of those in its first queue. */
   estimatesSizes: 5,
-  /** The work on open deliveries is counted without the holes among them, which a checkpoint does not keep. */
+  /** The work on unacked deliveries is counted without the holes among them, which a checkpoint does not keep. */
   countsNoHoles: 5,
   /** A flag of the message, not the name of a protocol, says that only its body counts toward `maxBytes`. */
   countsSizesByFlag: 5,

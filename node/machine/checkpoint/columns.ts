@@ -1,9 +1,9 @@
 /**
  * The columns in which a checkpoint stores boots, sessions, queues and consumers. Each column is described once.
  * Capture (capture.ts), restoration (restore.ts) and the table in docs/internals/STORAGE.md follow from it.
- * If a new field of one of these objects is neither stored nor listed as derived, the program does not compile.
+ * If a new field of one of these objects is neither stored nor listed as derived, the application does not compile.
  *
- * A row has its texts first, then its numbers, both in the order of the columns. This order is the format. A column
+ * A row has its strings first, then its numbers, both in the order of the columns. This order is the format. A column
  * that came with a later machine version is stored from that version on. Rows of earlier versions get its default.
  */
 
@@ -26,7 +26,7 @@ interface Since {
 interface ColumnType<V, R> extends Since {
   /** The value for rows that do not have the column. */
   readonly byDefault?: R
-  /** The texts of a row come before its numbers, so columns with texts are the first ones. */
+  /** The strings of a row come before its numbers, so columns with strings are the first ones. */
   readonly isText?: true
   store(value: V): number | string
   read(from: ChunkReader): R

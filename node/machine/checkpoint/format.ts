@@ -6,7 +6,7 @@
  *     piece    u8 section | u32 rows | the section's head, if it has one | rows
  *
  * The sections follow each other in the order of `Section`. A long section is split into pieces, and each piece can be
- * read without the others. A small number takes one byte. A text is its length in bytes, then its UTF-8. Every number
+ * read without the others. A small number takes one byte. A string is its length in bytes, then its UTF-8. Every number
  * can be written in one way only, so equal states give equal bytes.
  *
  * The reader checks each length before it reads or allocates anything.
@@ -65,7 +65,7 @@ export const Section = {
   overrides: 20,
   touched: 21,
   kept: 22,
-  /** Open deliveries that a handler has started. */
+  /** Unacked deliveries that a handler has started. */
   started: 70,
   redrives: 23,
   coming: 24,
@@ -209,12 +209,12 @@ export class ChunkWriter {
     this.#at = at
   }
 
-  /** Writes a text that is not only ASCII. Most names are ASCII. */
+  /** Writes a string that is not only ASCII. Most names are ASCII. */
   #wideText(text: string): void {
     this.encodedText(encoder.encode(text))
   }
 
-  /** Writes a text that is in UTF-8 already. */
+  /** Writes a string that is in UTF-8 already. */
   encodedText(text: Uint8Array): void {
     this.number(text.length)
     this.#bytes.set(text, this.#at)
@@ -278,7 +278,7 @@ export class ChunkReader {
       this.#need(8)
       const value = this.#view.getFloat64(this.#at, true)
       this.#at += 8
-      if (Number.isNaN(value)) throw new CheckpointFormatError('a number is none')
+      if (Number.isNaN(value)) throw new CheckpointFormatError('a number is NaN')
       return value
     }
     return this.#integer(first - LITERAL_END)
@@ -292,7 +292,8 @@ export class ChunkReader {
   /** Reads a number that must be an exact integer, and not negative. */
   integer(): number {
     const value = this.number()
-    if (!Number.isSafeInteger(value) || value < 0) throw new CheckpointFormatError(`${value} is no integer from 0 on`)
+    if (!Number.isSafeInteger(value) || value < 0)
+      throw new CheckpointFormatError(`${value} is not a non-negative integer`)
     return value
   }
 
@@ -305,7 +306,7 @@ export class ChunkReader {
 
   flag(): boolean {
     const value = this.byte()
-    if (value > 1) throw new CheckpointFormatError(`${value} is neither yes nor no`)
+    if (value > 1) throw new CheckpointFormatError(`${value} is not a boolean`)
     return value === 1
   }
 
@@ -317,7 +318,7 @@ export class ChunkReader {
     try {
       return decoder.decode(this.#bytes.subarray(start, this.#at))
     } catch {
-      throw new CheckpointFormatError('a text is not UTF-8')
+      throw new CheckpointFormatError('a string is not UTF-8')
     }
   }
 

@@ -2,24 +2,25 @@
  * How a checkpoint stores a message: its position in the log, its order key if it has an explicit one, and its metadata
  * if it has any. Writer and reader are both here, so that they stay in step.
  *
- *     log index, signed, as the difference to the row before | 4 × position + 2 if a history follows + 1 if an order key follows |
- *     order index, as the difference to the log index | order number | history
+ *     log index, signed, as the difference to the row before |
+ *     4 × position + 2 if metadata follows + 1 if an order key follows |
+ *     order index, as the difference to the log index | order number | metadata
  *
- * A history is 0 if it is the same as the last one in the piece, and otherwise:
+ * The metadata is 0 if it is the same as the last one in the piece, and otherwise:
  *
- *     1 + 4 × marks + flags | failures | ttlMs | expiresMs | bytes | number of deaths | deaths | priority and key | destination |
- *     priority that the place does not tell | joinedMs | hops, copies
+ *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
+ *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies
  *
  * The last five are there if the flags say so: 2, 16, 32, 64 and 128. Flag 1 is for a dead letter.
- * Priority and key are 2 × place among the priorities + 1 if a key follows, key. A death is:
+ * Priority and key are 2 × priority level + 1 if a key follows, key. A dead-letter record is:
  *
- *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs | from | to |
- *     origin | owner
+ *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs |
+ *     from | to | origin | owner
  *
  * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16, 32,
- * 128 and 256. Flag 64 is for the first death.
+ * 128 and 256. Flag 64 is for the first record.
  *
- * Machine version 3 has neither order keys nor histories, so its rows hold the plain position. In its rows of messages
+ * Machine version 3 has neither order keys nor metadata, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
  */
 import { deathReasons } from '../../../wire/frames/deliver.ts'
@@ -36,9 +37,9 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './for
 
 export type Place = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'history'>
 
-/** Flags of a history, beside 1 for a dead letter and 2 for an order. */
+/** Flags of metadata, beside 1 for a dead letter and 2 for an order. */
 const [SENT, GIVEN, JOINED, TRANSFER] = [16, 32, 64, 128]
-/** Flags of a death. */
+/** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER] = [8, 16, 32, 64, 128, 256]
 
 function flag(isSet: boolean, value: number): number {
@@ -74,15 +75,15 @@ export class PlaceWriter {
     this.#history = undefined
   }
 
-  /** Writes the place of the first of `count` messages that lie next to each other. */
+  /** Writes the first of `count` adjacent messages. */
   write(out: ChunkWriter, { index, position, orderIndex, orderNumber, history }: Place, count: number): void {
     const ahead = index - this.#index
     this.#index = index
     if (!rulesOf(this.#format.machineVersion).extendsCheckpoints) {
-      // The first release can't read entries with messages cut out.
+      // The first release can't read compacted entries.
       this.#references.addEntry(index)
       if (orderIndex !== 0 || history !== undefined) {
-        throw new InvariantError('a message has an order key or a history before machine version 4')
+        throw new InvariantError('a message has an order key or metadata before machine version 4')
       }
       if (this.#format.isReady) out.number(ahead)
       else out.signed(ahead)
@@ -199,7 +200,8 @@ export class PlaceReader {
   #readHistory(from: ChunkReader): History {
     const mixed = from.integer()
     if (mixed > 0) this.#history = this.#readNewHistory(from, mixed - 1)
-    if (this.#history === undefined) throw new CheckpointFormatError('a message has the history of no other one')
+    if (this.#history === undefined)
+      throw new CheckpointFormatError('a message refers to the metadata of an earlier one, but there is none')
     return this.#history
   }
 
@@ -212,7 +214,7 @@ export class PlaceReader {
     const count = from.integer()
     const isDead = hasFlag(flags, 1)
     if (marks > MARKS_MAX || flags >= 2 * TRANSFER || count > DEATHS_KEPT_MAX || (isDead && count === 0)) {
-      throw new CheckpointFormatError('a message has a history that cannot be')
+      throw new CheckpointFormatError('a message has invalid metadata')
     }
     const deaths = Array.from({ length: count }, () => this.#readDeath(from))
     const order = hasFlag(flags, 2) ? readOrder(from) : { key: undefined, priority: defaults.priority }
@@ -228,7 +230,7 @@ export class PlaceReader {
     const mixed = from.integer()
     const reason = deathReasons[mixed % AGAIN]
     if (reason === undefined || mixed >= 2 * OWNER) {
-      throw new CheckpointFormatError('a message died for no known reason')
+      throw new CheckpointFormatError('a dead-letter record has an unknown reason')
     }
     const attempts = from.integer()
     const wallMs = from.number()

@@ -267,7 +267,7 @@ export class Restoration {
 
   #burst(from: ChunkReader): void {
     const bursts = this.#bursts.get(known(this.#queues, from.integer()))?.[from.integer()]
-    if (bursts === undefined) throw new CheckpointFormatError('a key has handed out messages and is not in use')
+    if (bursts === undefined) throw new CheckpointFormatError('a rate limiter belongs to an unknown key')
     bursts.push({ fromMs: from.number(), untilMs: from.number(), count: from.integer() })
   }
 
@@ -334,13 +334,13 @@ export class Restoration {
   #wait({ wait, ended, served }: Consumer, atMs: number): void {
     const isWaiting = wait !== undefined && !ended && !served
     if (isWaiting !== Number.isFinite(atMs))
-      throw new CheckpointFormatError('a receive waits that must not, or does not')
+      throw new CheckpointFormatError('the timer of a receive does not match its state')
     if (isWaiting) this.state.waits.set(wait, atMs)
   }
 
   #heldRun(from: ChunkReader): void {
     const held = this.#held.get(known(this.#consumers, from.integer()))
-    if (held === undefined) throw new CheckpointFormatError('a consumer holds something without a pending return')
+    if (held === undefined) throw new CheckpointFormatError('a consumer has held deliveries without a pending requeue')
     held.push([from.integer(), from.integer()])
   }
 
@@ -352,7 +352,8 @@ export class Restoration {
 
   #touchedRun(from: ChunkReader): void {
     const touched = this.#touched.get(known(this.#consumers, from.integer()))
-    if (touched === undefined) throw new CheckpointFormatError('somebody had deliveries in hand that do not return')
+    if (touched === undefined)
+      throw new CheckpointFormatError('a consumer has handed-over deliveries without a pending requeue')
     touched.push([from.integer(), from.integer()])
   }
 
@@ -406,7 +407,7 @@ export class Restoration {
     const queue = known(this.#queues, from.integer())
     const consumer = known(this.#consumers, from.integer())
     if (consumer.queue !== queue || consumer.next !== undefined) {
-      throw new CheckpointFormatError('a consumer takes turns twice, or in a queue that is not its own')
+      throw new CheckpointFormatError('a consumer is in a ring twice, or in the ring of another queue')
     }
     joinTurns(consumer)
   }
@@ -425,7 +426,7 @@ export class Restoration {
 
   #unassigned(from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
-    if (queue.marked) throw new CheckpointFormatError('a queue is unassigned twice')
+    if (queue.marked) throw new CheckpointFormatError('a queue is listed as dirty twice')
     queue.marked = true
     this.state.unassigned.push(queue)
   }
@@ -436,7 +437,7 @@ export class Restoration {
     for (let row = 0; row < rows; row++) {
       const dueMs = from.number()
       if (dueMs > 0 !== (section === Section.delayed))
-        throw new CheckpointFormatError('a message is delayed and is not')
+        throw new CheckpointFormatError('the due time of a message does not match its section')
       const place = places.read(from)
       const attempts = from.integer()
       // A delivery that reached no handler is not an attempt, so a requeued message may have 0 attempts.
@@ -457,7 +458,7 @@ export class Restoration {
       const run = runOf(places.read(from), 1, 0)
       if (section === Section.coming) queue.backlog.postpone(run, dueMs)
       else queue.backlog.schedule(run, dueMs)
-      if (from.integer() !== 0) throw new CheckpointFormatError('a message was delivered before it joined its queue')
+      if (from.integer() !== 0) throw new CheckpointFormatError('a message was delivered before it was enqueued')
     }
     this.#copies += rows
   }

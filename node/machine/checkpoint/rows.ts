@@ -12,7 +12,7 @@ import { InvariantError } from '../base/invariant-error.ts'
 import { type ChunkWriter, Section } from './format.ts'
 import type { PlaceWriter } from './message-columns.ts'
 
-/** Rows of one section that can be read without others, such as the open deliveries of one consumer. */
+/** Rows of one section that can be read without others, such as the unacked deliveries of one consumer. */
 export interface Rows {
   readonly section: Section
   readonly isDone: boolean
@@ -34,7 +34,7 @@ const OPEN_WORK = 4
 const HEAP_WORK = 12
 const READY_WORK = 1
 
-/** A section of simple rows. Each row has a fixed number of texts, then a fixed number of numbers. */
+/** A section of simple rows. Each row has a fixed number of strings, then a fixed number of numbers. */
 export class TableRows implements Rows {
   readonly section: Section
   readonly #width: number
@@ -47,7 +47,7 @@ export class TableRows implements Rows {
   /** Number of rows that are not written yet. */
   #left = 0
 
-  /** A row has `width` numbers and `textWidth` texts. `rows` is the expected number of rows. */
+  /** A row has `width` numbers and `textWidth` strings. `rows` is the expected number of rows. */
   constructor(section: Section, width: number, rows = 0, textWidth = 0) {
     this.section = section
     this.#width = width
@@ -59,7 +59,7 @@ export class TableRows implements Rows {
     return this.#left === 0
   }
 
-  /** Begins a row. Its texts and numbers follow, by `text` and `put`. */
+  /** Begins a row. Its strings and numbers follow, by `text` and `put`. */
   row(): void {
     this.#left++
     if (this.#filled + this.#width <= this.#numbers.length) return
@@ -124,7 +124,7 @@ export class OutcomeRows implements Rows {
   }
 }
 
-/** The open deliveries of one consumer, in the order of their numbers. */
+/** The unacked deliveries of one consumer, in the order of their numbers. */
 export class OpenRows implements Rows {
   readonly section = Section.open
   readonly #consumer: number

@@ -71,7 +71,7 @@ export function auditOf(
   }
 }
 
-/** Says after a command whether it is reported. `code` is that of its refusal. */
+/** Says after a command whether it is reported. `code` is that of its rejection. */
 type ReportRule = (code: string | undefined) => boolean
 
 function reportRule(state: State, session: Session, fields: Fields): ReportRule {

@@ -157,7 +157,7 @@ function lackOfExchange(state: State, session: Session, name: Value): Rejection 
  */
 function lackOfWay(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { exchange, toExchange, queue, key } = fields
-  // The command refuses what is not valid.
+  // The command rejects what is not valid.
   if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
   if (typeof key !== 'string') return undefined
   const from = lackOfSource(state, session, exchange, key)

@@ -189,7 +189,7 @@ function publishedRun(
   return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, history }
 }
 
-/** The history of messages that are published into this queue. They have the same key and the same priority. */
+/** The metadata of messages that are published into this queue. They have the same key and the same priority. */
 function historyIn(state: State, queue: Queue, published: PublishFrame, { first, sent }: Part): History | undefined {
   const history = orderedIn(state, queue.settings.maxPriority, published.keyOf(first), published.priorityOf(first))
   return sent === undefined ? history : withDestination(history, sent)

@@ -17,7 +17,7 @@ import { expire, makeDeadLetters } from './dead-letters.ts'
 import { assign, watchRemoval } from './dispatch.ts'
 import { overflowOf } from './enqueue.ts'
 
-/** Whether one of the queues may refuse a message because of its settings. Runs for each publish. */
+/** Whether one of the queues may reject a message because of its settings. Runs for each publish. */
 export function mayRefuse(state: State, queues: readonly Queue[]): boolean {
   for (const queue of queues) {
     if (refuses(overflowOf(state, queue))) return true
@@ -37,13 +37,13 @@ export interface Ahead {
 
 const nothingAhead: Ahead = { messages: 0, bytes: 0 }
 
-/** A queue that refuses a message, and why. */
+/** A queue that rejects a message, and why. */
 export interface FullQueue {
   readonly queue: Queue
   readonly rejection: Rejection
 }
 
-/** Returns the queue that refuses a message of this size. Undefined: all of them take it. */
+/** Returns the queue that rejects a message of this size. Undefined: all of them take it. */
 export function findFull(
   step: Step,
   queues: readonly Queue[],
@@ -77,7 +77,7 @@ function limitReached(state: State, queue: Queue, bytes: number, ahead = nothing
   return `${waiting}, whose maxBytes is ${maxBytes}, and this one has ${bytes}`
 }
 
-/** How many messages of this size the queue takes before it refuses one. The size is a rounded one, or 0 if it is unknown. */
+/** How many messages of this size the queue takes before it rejects one. The size is a rounded one, or 0 if it is unknown. */
 export function capacityOf(state: State, queue: Queue, bytes: number): number {
   const { backlog, length } = queue
   const capacity = limits.queueMessagesMax - length
@@ -97,7 +97,7 @@ export function countsBytes(state: State, queue: Queue): boolean {
   return maxBytes !== undefined
 }
 
-/** Splits a run of published messages by their sizes, which go into their histories. `first` is its number in the frame. */
+/** Splits a run of published messages by their sizes, which go into their metadata. `first` is its number in the frame. */
 export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun): IterableIterator<MessageRun> {
   for (let i = 0; i < run.count; ) {
     const bytes = roundedSize(frame.countedSize(first + i))

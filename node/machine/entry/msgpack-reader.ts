@@ -5,9 +5,9 @@
  * The machine does not read commands with the library that writes them, for two reasons. The same bytes must mean the
  * same on every replica, whatever the version of the library and whether its native helper is installed (traps 31, 32).
  * And five bytes that announce an array of millions must not allocate it on every replica. So a length that is above
- * the number of bytes left is refused before anything is allocated.
+ * the number of bytes left is rejected before anything is allocated.
  *
- * Reading never throws, and values that are nested more deeply than in any command are refused.
+ * Reading never throws, and values that are nested more deeply than in any command are rejected.
  */
 import { LOG_HEADER_BYTES } from '../../../wire/frame.ts'
 

@@ -1,4 +1,4 @@
-/** Makes changed settings of a queue take effect, whether a program or an operator has changed them. */
+/** Makes changed settings of a queue take effect, whether an application or an operator has changed them. */
 import { SETTINGS_WORK } from '../base/constants.ts'
 import { mark } from '../delivery/dispatch.ts'
 import { overflowOf } from '../delivery/enqueue.ts'

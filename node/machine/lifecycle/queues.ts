@@ -29,7 +29,7 @@ export function createQueue(
   return queue
 }
 
-/** Replaces the settings that programs have declared. */
+/** Replaces the settings that applications have declared. */
 export function changeSettings(state: State, queue: Queue, settings: KeptSettings): void {
   countSettings(state, queue, -1)
   queue.settings = settings

@@ -59,7 +59,7 @@ function received(session: Session, { id, nextDelivery }: Consumer): Effect {
 }
 
 /**
- * Returns the open deliveries as effects. The rows of one effect have consecutive delivery numbers. Deliveries whose
+ * Returns the unacked deliveries as effects. The rows of one effect have consecutive delivery numbers. Deliveries whose
  * messages are about to return to the queue are left out.
  */
 function* openDeliveries(session: Session, consumer: Consumer): IterableIterator<Effect> {

@@ -50,7 +50,7 @@ function conditionOf({ key, arguments: values }: Binding<Queue>): Pick<ExchangeT
   return { key, ...(values !== NO_HEADERS && { arguments: values }) }
 }
 
-/** Compares rows with the same fields, which are all texts. */
+/** Compares rows with the same fields, which are all strings. */
 function byTexts(a: object, b: object): number {
   const [first, second] = [Object.values(a).join('\0'), Object.values(b).join('\0')]
   return first === second ? 0 : first < second ? -1 : 1

@@ -6,7 +6,7 @@ import { wallOf } from './stats.ts'
 
 /** A message that a consumer holds. */
 export interface Holding {
-  /** The place of the message in the log. */
+  /** The position of the message in the log. */
   readonly index: number
   readonly position: number
   readonly attempt: number
@@ -15,7 +15,7 @@ export interface Holding {
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** By the wall clock, milliseconds. Undefined if machine version 3 handed the message out. */
+  /** By the wall clock, milliseconds. Undefined if machine version 3 delivered the message. */
   readonly sinceMs?: number
   /** The message is requeued at this time, unless its consumer settles or extends it before. */
   readonly untilMs: number

@@ -6,7 +6,7 @@ import type { Attachment } from '../state/effect.ts'
 import { type Consumer, inForce, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
 
-/** Has the settings that apply, whoever has set them. */
+/** Includes the effective settings, whether declared or overridden. */
 export interface QueueStats extends QueueFigures {
   /** Patterns, sorted. */
   readonly bindings: readonly string[]
@@ -21,9 +21,9 @@ export interface QueueFigures extends ChangeableSettings {
   readonly exclusive: boolean
   /** Messages that can be delivered as soon as a consumer has credit. */
   readonly ready: number
-  /** Open deliveries. */
+  /** Unacked deliveries. */
   readonly unsettled: number
-  /** Messages that were given back with a delay that is not over. */
+  /** Messages that were requeued with a delay that is not over. */
   readonly delayed: number
   /** Number of consumers whose clients are connected, or will soon be again. Calls of `receive` do not count. */
   readonly consumers: number
@@ -31,7 +31,7 @@ export interface QueueFigures extends ChangeableSettings {
   readonly paused: boolean
   /** When the pause ends by itself, by the wall clock, milliseconds. */
   readonly resumesAtMs?: number
-  /** The settings that an operator has set, sorted. They win over those that a program declares. */
+  /** The settings that an operator has set, sorted. They win over those that an application declares. */
   readonly overridden?: readonly string[]
   /** Counters since the queue was declared. */
   readonly published: number
@@ -78,7 +78,7 @@ export interface SessionSummary {
   /** Number of consumers, including calls of `receive` that wait or hold messages. */
   readonly consumers: number
   readonly listeners: number
-  /** Open deliveries of all its consumers. */
+  /** Unacked deliveries of all its consumers. */
   readonly unsettled: number
   /** Number of outcomes that its client has not seen yet. */
   readonly outcomes: number

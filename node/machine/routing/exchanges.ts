@@ -25,7 +25,7 @@ const headersNeeded: Rejection = {
 
 /**
  * Returns the queues that get a message with these routing keys from the exchange, each once, in the order of their ids.
- * `headers` is a text from `headersText`. Without it, a message that reaches a headers exchange is refused.
+ * `headers` is a string from `headersText`. Without it, a message that reaches a headers exchange is rejected.
  * The exchanges that the message reaches are added to `reached`, which must be empty.
  */
 export function routeExchange(

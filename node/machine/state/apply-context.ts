@@ -75,7 +75,7 @@ export class Step {
 
   /** Returns the id for an object that the current frame creates. A frame can create one object of each kind. */
   mint(): number {
-    if (this.frame < 0) throw new InvariantError('an id is minted outside of a frame')
+    if (this.frame < 0) throw new InvariantError('an id is generated outside of a frame')
     return mintId(this.index, this.frame)
   }
 

@@ -79,7 +79,7 @@ export type Effect =
     }
   /**
    * The present state of a session that stayed attached while its node's machine was restored from a checkpoint. The
-   * effects of the entries in between were never performed here (`Machine.resume`). The session's open deliveries
+   * effects of the entries in between were never performed here (`Machine.resume`). The session's unacked deliveries
    * follow, even if they were delivered before.
    */
   | {

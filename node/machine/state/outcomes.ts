@@ -15,7 +15,7 @@ import type { Step } from './apply-context.ts'
 import type { Attachment } from './effect.ts'
 import type { Session, State } from './state.ts'
 
-/** The reason why something was refused. It is the same on every replica, like everything that is applied. */
+/** The reason why something was rejected. It is the same on every replica, like everything that is applied. */
 export interface Rejection {
   readonly code: ErrorCode
   readonly message: string
@@ -58,7 +58,7 @@ export function tell(step: Step, to: Attachment, outcome: OutcomeNotice): void {
 }
 
 /**
- * Refuses a frame that cannot be read. The frame has no effect, so its sequence is still free. The client gets sequence
+ * Rejects a frame that cannot be read. The frame has no effect, so its sequence is still free. The client gets sequence
  * 0 if the frame has no valid one.
  */
 export function refuseFrame(step: Step, to: Attachment, sequence: number, message: string): void {

@@ -10,7 +10,7 @@ import type { Queue, State } from './state.ts'
 /** The highest priority level that a message can have. */
 export const PRIORITY_PLACE_MAX = defaults.priority + limits.priorityMax
 
-/** The history of a message that is published into a queue with this `maxPriority`. */
+/** The metadata of a message that is published into a queue with this `maxPriority`. */
 export function orderedIn(
   state: State,
   maxPriority: number | undefined,
@@ -21,7 +21,7 @@ export function orderedIn(
   return ordered(key, placeIn(maxPriority, priority), hiddenIn(state, maxPriority, priority))
 }
 
-/** The history of a message that goes from one queue to another. */
+/** The metadata of a message that goes from one queue to another. */
 export function reordered(state: State, from: Queue, to: Queue, history: History): History {
   const [before, after] = [from.settings.maxPriority, to.settings.maxPriority]
   if (before === undefined && after === undefined) return history

@@ -24,7 +24,7 @@ export function countSizes(
   }
 }
 
-/** The history of a message that leaves the queue for another one. */
+/** The metadata of a message that leaves the queue for another one. */
 export function withEstimatedSize(
   { unsizedBytes, unsizedCount }: Queue,
   history: History | undefined,

@@ -137,7 +137,7 @@ export class Session {
   readonly exclusiveQueues = new Set<Queue>()
   /** Undefined if the session never had a channel, as is usual. */
   channels: Map<number, Channel> | undefined
-  /** Open deliveries of all its consumers. */
+  /** Unacked deliveries of all its consumers. */
   open = 0
   /** Runs while detached; ends the session. */
   readonly lease: Timer<Due>
@@ -206,7 +206,7 @@ export class Consumer {
   touched: Runs | undefined
   /** During a requeue: the client has presumably crashed. */
   isDead = false
-  /** Open deliveries that stay open while the session is detached, until their deadlines. */
+  /** Unacked deliveries that stay open while the session is detached, until their deadlines. */
   readonly kept = new Set<number>()
   /** Its client reports which deliveries a handler has started, and resumes it after a suspension. */
   reportsStarts = false
@@ -217,7 +217,7 @@ export class Consumer {
   /** Links in the ring of consumers with credit. Undefined while the consumer is not in a ring. */
   next: Consumer | undefined
   previous: Consumer | undefined
-  /** Runs at the earliest deadline of its open deliveries, or before. */
+  /** Runs at the earliest deadline of its unacked deliveries, or before. */
   readonly visibility: Timer<Due>
   /**
    * For a receive: the timer that ends it if no message arrives. Undefined for other consumers. Only `retireConsumer`
@@ -532,7 +532,7 @@ export class State {
   readonly forgetting = timerFor({ type: 'dedup' }, 0)
   /** Outcomes that all sessions keep. */
   outcomes = 0
-  /** Number of queues for which a program has declared `maxBytes`. */
+  /** Number of queues for which an application has declared `maxBytes`. */
   byteLimits = 0
   /**
    * Counts the queues, keys, consumers and bindings that commands and deletions visit. It is not part of the state:

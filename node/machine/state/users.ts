@@ -1,6 +1,6 @@
 /**
  * The users of the cluster. A user logs in with a password or a token, of which the state has only hashes. Each session
- * belongs to its user, or to nobody if its client logged in with a token of the configuration.
+ * belongs to its user, or to no user if its client logged in with a token of the configuration.
  */
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import {

@@ -9,12 +9,12 @@ import { type Client, codeOf, deliveriesOf, messagesOf, receivedOf, staleOf, Wor
 const topics = (count: number) => new Array<string>(count).fill('a')
 const NEVER_MS = limits.delayMsMax
 
-/** Publishes without a look at what becomes of it. */
+/** Publishes without checking the effects. */
 function publish(client: Client, count: number): void {
   for (let left = count; left > 0; left -= 8000) client.publish(...topics(Math.min(left, 8000)))
 }
 
-/** A session whose consumers hold 40,000 deliveries of one queue: more than one entry may return. */
+/** A session whose consumers hold 40,000 deliveries of one queue: more than one entry may requeue. */
 function withManyOpen() {
   const world = new World()
   const client = world.open({ leaseMs: NEVER_MS })
@@ -48,8 +48,8 @@ function countOf(effects: readonly Effect[], type: Effect['type']): number {
   return effects.filter((effect) => effect.type === type).length
 }
 
-describe('a return of more than one entry may touch', () => {
-  it('goes on with the next entries, and the queue assigns nothing meanwhile', () => {
+describe('a requeue that exceeds the work budget of one entry', () => {
+  it('continues in the next entries, and the queue dispatches nothing meanwhile', () => {
     const { world, client, stats } = withManyOpen()
     const other = world.open({ node: 'n2' })
     other.consume('q', 1000)
@@ -71,7 +71,7 @@ describe('a return of more than one entry may touch', () => {
     expect(stats()).toMatchObject({ unsettled: 1000, ready: 39_010 })
   })
 
-  it('counts from its own entry: what is pending is no longer open', () => {
+  it('takes effect in its own entry: pending deliveries can no longer be settled', () => {
     const { client, consumers } = withManyOpen()
     const held = [{ consumer: consumers[7]!, runs: [[4999, 1] as const] }]
     client.attach(held)
@@ -127,8 +127,8 @@ describe('a return of more than one entry may touch', () => {
   })
 })
 
-describe('a boot with more sessions than one entry may touch', () => {
-  it('is void at once and detached by and by', () => {
+describe('a boot with more sessions than one entry may process', () => {
+  it('ends at once, and its sessions are detached incrementally', () => {
     const world = new World()
     const sessions = openMany(world, 20_000, NEVER_MS)
     const first = world.node({ type: 'nodeLost', node: 'n1', bootId: 1 })
@@ -147,7 +147,7 @@ describe('a boot with more sessions than one entry may touch', () => {
     const world = new World()
     const sessions = openMany(world, 40_000, NEVER_MS)
     world.node({ type: 'nodeLost', node: 'n1', bootId: 1 })
-    // Two entries do not reach the last session: it comes back before it was told that it is detached.
+    // Two entries do not reach the last session: it reattaches before it is detached.
     const command = { type: 'attach', nonce: 1, connection: 2, held: [], node: 'n1', bootId: 1 } as const
     const back = world.node({ ...command, session: sessions.at(-1)! })
     expect(back.filter((effect) => effect.type === 'attached')).toHaveLength(1)
@@ -171,7 +171,7 @@ describe('a boot with more sessions than one entry may touch', () => {
   })
 })
 
-describe('a deleted queue with more consumers than one entry may touch', () => {
+describe('a deleted queue with more consumers than one entry may process', () => {
   it('is gone at once, and cancels each consumer once', () => {
     const world = new World()
     const clients = Array.from({ length: 20 }, () => world.open({ leaseMs: NEVER_MS }))
@@ -191,7 +191,7 @@ describe('a deleted queue with more consumers than one entry may touch', () => {
   })
 })
 
-describe('sessions that end with more exclusive queues than one entry may touch', () => {
+describe('sessions that end with more exclusive queues than one entry may process', () => {
   it('lose them all', () => {
     const world = new World()
     const clients = Array.from({ length: 20 }, () => world.open())
@@ -208,8 +208,8 @@ describe('sessions that end with more exclusive queues than one entry may touch'
   })
 })
 
-describe('more due messages than one entry may touch', () => {
-  it('come back by and by; the queue assigns nothing before all are there', () => {
+describe('more due messages than one entry may process', () => {
+  it('become ready incrementally, and the queue dispatches nothing until all are ready', () => {
     const { world, client, consumers, stats } = withManyOpen()
     const other = world.open()
     for (const consumer of consumers) client.settle(consumer, 1, 5000, 'released', 700)
@@ -233,7 +233,7 @@ describe('more due messages than one entry may touch', () => {
     client.settle(small, 1, 1, 'released', 701)
     const effects = world.advance(701)
     expect(deliveriesOf(effects).map(({ consumer }) => consumer)).toEqual([small])
-    // The rest of the entry goes to those that still have something to do.
+    // The remaining budget goes to the timers that still have work.
     expect(stats().delayed).toBeLessThanOrEqual(40_000 - WORK_PER_ENTRY_MAX + 10)
     expect(world.machine.nextTimerMs()).toBe(world.machine.timeMs + 1)
     const rest: Effect[] = []
@@ -246,7 +246,7 @@ describe('more due messages than one entry may touch', () => {
     expect(messagesOf(rest)).toHaveLength(40_000)
   })
 
-  it('take turns when many queues have them, and are gone with their queue, since machine version 4', () => {
+  it('share the budget when many queues have them, and are deleted with their queue, since machine version 4', () => {
     const world = new MirroredWorld()
     world.raise(4)
     const client = world.open({ leaseMs: NEVER_MS })
@@ -284,7 +284,7 @@ describe('more due messages than one entry may touch', () => {
     expect(receivedOf(rest)).toEqual([[held, 1]])
   })
 
-  it('expire by and by too', () => {
+  it('expire incrementally too', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', 'a')
@@ -299,7 +299,7 @@ describe('more due messages than one entry may touch', () => {
 })
 
 describe('more deliveries than one entry may cause', () => {
-  it('go on with the next entries, in order', () => {
+  it('continue in the next entries, in order', () => {
     const world = new World()
     const publisher = world.open()
     const client = world.open()

@@ -19,8 +19,8 @@ function scene() {
 
 const diskFull = (sequence: number) => ({ type: 'outcome', outcome: { sequence, code: 'DiskFull' } })
 
-describe('publishes refused for want of disk', () => {
-  it('consume their sequences, are told one by one and reach no queue', () => {
+describe('publishes rejected because the disks are full', () => {
+  it('consume their sequences, get one outcome each and reach no queue', () => {
     const { world, client, refused } = scene()
     expect(world.apply(refused('a', 'b'))).toMatchObject([diskFull(4), diskFull(5), { type: 'confirm', upTo: 5 }])
     expect(world.machine.queueStats('q')).toMatchObject({ published: 0, unsettled: 0 })
@@ -28,7 +28,7 @@ describe('publishes refused for want of disk', () => {
     expect(messagesOf(client.publish('c'))).toHaveLength(1)
   })
 
-  it('stay refused when the publish frame itself comes later, and stay published when they were', () => {
+  it('stay rejected when the original frame arrives later, and stay published if it arrived first', () => {
     const { world, client, refused } = scene()
     world.apply(refused('a', 'b'))
     expect(world.apply(client.publishAt(4, 'a', 'b', 'c'))).toMatchObject([
@@ -42,7 +42,7 @@ describe('publishes refused for want of disk', () => {
     expect(world.machine.queueStats('q')).toMatchObject({ published: 1, unsettled: 1 })
   })
 
-  it('are a gap behind a gap, and stale under another epoch', () => {
+  it('cause a gap effect after a gap, and are stale under another epoch', () => {
     const { world, client } = scene()
     const ahead = { ...(client.publishAt(6, 'a') as PublishFrame), kind: 'refused' } as const
     expect(world.apply(ahead)).toMatchObject([{ type: 'gap', expected: 4 }])
@@ -50,7 +50,7 @@ describe('publishes refused for want of disk', () => {
     expect(world.machine.session(client.session)).toMatchObject({ lastSequence: 3 })
   })
 
-  it('wait for room for their outcomes like any other refusal, and are forgotten once seen', () => {
+  it('wait for capacity for their outcomes like any other rejection, and are dropped once seen', () => {
     const { world, client, refused } = scene()
     client.seen = 3
     const max = limits.outcomesPerSessionMax

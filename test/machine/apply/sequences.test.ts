@@ -35,7 +35,7 @@ describe('sequences', () => {
     expect(world.machine.queueStats('q')).toMatchObject({ ready: 4 })
   })
 
-  it('refuse a frame behind a gap without effect, and say where to go on', () => {
+  it('reject a frame after a gap without effect, and name the expected sequence', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', '#')
@@ -47,7 +47,7 @@ describe('sequences', () => {
     expect(world.machine.session(client.session)).toMatchObject({ lastSequence: 2 })
   })
 
-  it('judge each message of a frame by itself', () => {
+  it('validate each message of a frame separately', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', '#')
@@ -60,7 +60,7 @@ describe('sequences', () => {
     expect(world.machine.queueStats('q')).toMatchObject({ ready: 2 })
   })
 
-  it('tell the old outcome of a repeat: rejection, result or success', () => {
+  it('resend the original outcome for a duplicate: rejection, result or success', () => {
     const world = new World()
     const client = world.open()
     const frames = [
@@ -117,7 +117,7 @@ describe('sequences', () => {
     })
   })
 
-  it('stop with a gap when the outcomes of a session are full, and go on when it has seen them', () => {
+  it('stop with a gap when the outcomes of a session are full, and continue when it has seen them', () => {
     const world = new World()
     const client = world.open()
     const max = limits.outcomesPerSessionMax
@@ -153,7 +153,7 @@ describe('sequences', () => {
     expect(world.machine.queueNames()).toEqual(['q'])
   })
 
-  it('refuse an unknown command under its sequence', () => {
+  it('reject an unknown command under its sequence', () => {
     const world = new World()
     const client = world.open()
     for (const type of ['explode', 'toString', '__proto__', 7]) {

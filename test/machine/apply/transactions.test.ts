@@ -77,7 +77,7 @@ describe('a transaction', () => {
   })
 })
 
-describe('a refused transaction', () => {
+describe('a rejected transaction', () => {
   const cases: [why: string, code: string, acks: number[], messages: Attributed[]][] = [
     ['a delivery that is not open', 'LeaseLost', [1, 4], [['done.a']]],
     ['a delivery twice', 'Validation', [1, 1], [['done.a']]],
@@ -97,7 +97,7 @@ describe('a refused transaction', () => {
     expect(typesOf(transact([ack(1)], ['done.a']))).toEqual(['confirm'])
   })
 
-  it('is one that takes the last free place of a queue twice', () => {
+  it('is one that needs the last free slot of a queue twice', () => {
     const { client, transact, ack, state } = scene()
     const settings = { maxLength: 2, overflow: 'reject' } as const
     client.control({ type: 'configureQueue', queue: 'done', settings })
@@ -108,7 +108,7 @@ describe('a refused transaction', () => {
     expect(codeOf(transact([ack(2)], ['done.a', { delayMs: 5 }]))).toBe('none')
   })
 
-  it('is one of another session, or of a session that has given the message back', () => {
+  it('is one of another session, or of a session that has released the message', () => {
     const { world, client, apply, transact, consumer, ack, state } = scene()
     const other = world.open()
     expect(codeOf(apply(transactionOf(other, [ack(1)], [['done.a']])))).toBe('LeaseLost')
@@ -147,18 +147,18 @@ describe('ids of messages in a transaction', () => {
     expect(state()).toEqual({ unsettled: 1, settled: 2, done: 2 })
   })
 
-  it('are not remembered if the transaction is refused', () => {
+  it('are not remembered if the transaction is rejected', () => {
     const { transact, ack } = scene()
     expect(codeOf(transact([ack(9)], ['done.a', once]))).toBe('LeaseLost')
     expect(codeOf(transact([ack(1)], ['done.a', once]))).toBe('none')
   })
 })
 
-it('A transaction is never judged in parts: it waits for an entry with room, and is refused if no entry has enough', () => {
+it('A transaction is never applied in parts: it waits for an entry with enough budget, or is rejected', () => {
   const world = newestWorld()
   const [client, other] = [world.open(), world.open()]
   for (let i = 0; i < 130; i++) client.queue(`q${i}`, 'wide.*')
-  // Each message is a run of its own, and takes 130 ways to queues.
+  // Each message is a run of its own, and is routed to 130 queues.
   const wide = Array.from({ length: 8192 }, (_, i) => [`wide.${i % 2}`] as const)
   const { published } = world.machine.totals
   expect(codeOf(world.applyBytes(entryOf(0, [transactionOf(client, [], wide)])))).toBe('LimitExceeded')
@@ -170,7 +170,7 @@ it('A transaction is never judged in parts: it waits for an entry with room, and
   expect(upTo).toBe(client.sequence - 1)
 })
 
-it('Machine version 3 refuses transactions as frames that do not decode', () => {
+it('Machine version 3 rejects transactions as frames that do not decode', () => {
   const { client, apply, ack, state } = scene(FIRST_MACHINE_VERSION)
   const frame = transactionOf(client, [ack(1)], [['done.a']])
   for (const each of [frame, refusePublishFrame(frame, 'DiskFull')]) {

@@ -1,4 +1,4 @@
-/** Whatever the state and the commands, one entry does a bounded amount of work, and a cluster without clients comes to rest. */
+/** Whatever the state and the commands, one entry does a bounded amount of work. */
 import { expect, it } from 'vitest'
 import * as constants from '../../../node/machine/base/constants.ts'
 import type { Machine } from '../../../node/machine/index.ts'
@@ -25,7 +25,7 @@ function expectBounded({ lastWork }: Machine, settleFrames = 0) {
   expect(Object.entries(lastWork!).filter(([kind, work]) => work > bounds[kind as keyof typeof bounds])).toEqual([])
 }
 
-it('No entry exceeds its allowances, whichever calls it holds, and a restored machine counts the same', () => {
+it('No entry exceeds its budgets, whichever calls it holds, and a restored machine counts the same', () => {
   const entry = fc.array(fc.record({ call: fc.nat(), times: fc.constantFrom(1, FRAMES_MAX) }), {
     minLength: 1,
     maxLength: 4,
@@ -66,7 +66,7 @@ it('Commands that an entry leaves over take effect when they are sent again', ()
   expect(world.machine.queueStats('many.7')).toMatchObject({ maxAttempts: 20 })
 })
 
-it('Messages of many sizes for many queues are cut off at the allowance, and not after it', () => {
+it('Messages of many sizes for many queues are cut off at the budget, and not after it', () => {
   const { world, client, configure } = scene(new World())
   configure('limited', { maxBytes: 1, overflow: 'reject' })
   for (let i = 0; i < 300; i++) client.queue(`many.${i}`, 'wide')

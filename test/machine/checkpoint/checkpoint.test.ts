@@ -25,7 +25,7 @@ describe('a machine restored from a checkpoint', () => {
     client.queue('q', 'a')
     client.queue('other', 'a')
     const { consumer } = client.consume('q', limits.prefetchMax)
-    // Many runs, so that there are many chunks: every second message goes to nobody.
+    // Many runs, so that there are many chunks: every second message is unroutable.
     for (let i = 0; i < 60; i++) client.publish(...new Array<string[]>(4000).fill(['a', 'b']).flat())
     client.settle(consumer, 1, 5000, 'released')
     client.control({ type: 'cancel', consumer })
@@ -79,7 +79,7 @@ function settleAll(client: Client, consumer: number, first: number): number {
 }
 
 describe('a machine restored in the middle of work', () => {
-  it('goes on with returns, with what is held meanwhile, and with the deletion of their queue', () => {
+  it('continues requeues, with the deliveries held meanwhile, and the deletion of their queue', () => {
     const world = new MirroredWorld()
     const client = world.open({ leaseMs: NEVER_MS })
     client.queue('q', 'a')
@@ -98,7 +98,7 @@ describe('a machine restored in the middle of work', () => {
     world.advance(NEVER_MS)
   })
 
-  it('goes on with a boot that is over, and with sessions that come back to it', () => {
+  it('continues to detach an ended boot, and accepts sessions that reattach to it', () => {
     const world = new MirroredWorld()
     const sessions = Array.from({ length: 5 }, () => openMany(world, 4000)).flat()
     world.node({ type: 'nodeLost', node: 'n1', bootId: 1 })
@@ -109,7 +109,7 @@ describe('a machine restored in the middle of work', () => {
     world.finish()
   })
 
-  it('goes on with the boots of a node of which two are over', () => {
+  it('continues to detach two ended boots of one node', () => {
     const world = new MirroredWorld()
     for (let i = 0; i < 5; i++) openMany(world, 4000)
     const open = { type: 'openSession', nonce: 1, connection: 1, leaseMs: 9, detachGraceMs: 0, name: '' } as const
@@ -121,7 +121,7 @@ describe('a machine restored in the middle of work', () => {
     world.finish()
   })
 
-  it('goes on with the consumers of a deleted queue', () => {
+  it('continues to cancel the consumers of a deleted queue', () => {
     const world = new MirroredWorld()
     const clients = Array.from({ length: 18 }, () => world.open({ leaseMs: NEVER_MS }))
     clients[0]!.queue('q', 'a')
@@ -136,7 +136,7 @@ describe('a machine restored in the middle of work', () => {
     world.finish()
   })
 
-  it('goes on with the exclusive queues of ended sessions', () => {
+  it('continues to delete the exclusive queues of ended sessions', () => {
     const world = new MirroredWorld()
     const clients = Array.from({ length: 17 }, () => world.open())
     for (const [n, client] of clients.entries()) {
@@ -150,7 +150,7 @@ describe('a machine restored in the middle of work', () => {
     world.finish()
   })
 
-  it('goes on with messages that are due, and with deliveries of several queues', () => {
+  it('continues to release due messages, and to dispatch from several queues', () => {
     const world = new MirroredWorld()
     const client = world.open({ leaseMs: NEVER_MS })
     for (const queue of ['p', 'q', 'r']) client.queue(queue, 'a')
@@ -165,14 +165,14 @@ describe('a machine restored in the middle of work', () => {
     world.finish()
   })
 
-  it('serves marked queues in their order, a deleted one among them', () => {
+  it('dispatches from dirty queues in their order, a deleted one among them', () => {
     const world = new MirroredWorld()
     const client = world.open()
     for (const queue of ['p', 'q', 'r', 's']) {
       client.queue(queue, 'a')
       for (let i = 0; i < 4; i++) client.consume(queue, 10_000, NEVER_MS)
     }
-    // One entry marks all four queues, with more than it may deliver.
+    // One entry makes all four queues dirty, with more messages than it may deliver.
     const frames: TestFrame[] = Array.from({ length: 5 }, () => client.publishFrame(...topics(8000)))
     expect(messagesOf(world.apply(...frames)).length).toBe(32_768)
     client.control({ type: 'deleteQueue', queue: 'r' })
@@ -192,7 +192,7 @@ function openMany(world: World, count: number): number[] {
 }
 
 describe('the bytes of a checkpoint', () => {
-  it('are equal for equal states, whatever the history of heaps and sets', () => {
+  it('are equal for equal states, whatever the order of past operations on heaps and sets', () => {
     const reach = (act: (client: Client, consumer: number) => void) => {
       const world = new World()
       const client = world.open()
@@ -222,7 +222,7 @@ describe('the bytes of a checkpoint', () => {
     for (let i = 0; i < 2000; i++) client.publish(...topics(100))
     const chunks = bytesOf(world.machine.checkpoint())
     expect(chunks.reduce((sum, chunk) => sum + chunk.length, 0)).toBeLessThan(8000)
-    // One run each: every second message goes to nobody.
+    // One run each: every second message is unroutable.
     for (let i = 0; i < 50; i++) client.publish(...new Array<string[]>(4000).fill(['a', 'b']).flat())
     const many = bytesOf(world.machine.checkpoint())
     expect(many.length).toBeGreaterThan(3)
@@ -246,7 +246,7 @@ describe('the references of a checkpoint', () => {
     fc.assert(property, { numRuns: runs(60) })
   })
 
-  it('are known to the restored state too, those of pending returns included', () => {
+  it('are known to the restored state too, those of pending requeues included', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', 'a')
@@ -284,14 +284,14 @@ describe('the references of a checkpoint', () => {
     expect([...reader.finish().references()]).toEqual([5, 6, 7, 8, 9])
   })
 
-  it('are not told before the last chunk is written', () => {
+  it('are not available before the last chunk is written', () => {
     const captured = new World().machine.checkpoint()
     expect(() => captured.references()).toThrow('before the last chunk')
   })
 })
 
 describe('a set of entries', () => {
-  it('holds what a set of numbers would, in rising order', () => {
+  it('holds what a set of numbers would, in ascending order', () => {
     const index = fc.oneof(
       fc.nat({ max: 200 }),
       fc.nat({ max: 2 ** 17 }),
@@ -310,7 +310,7 @@ describe('a set of entries', () => {
   })
 })
 
-/** The sessions are told in the order in which they were attached, and their deliveries in the order of numbers. */
+/** Sessions are resumed in the order in which they were attached, and their deliveries in the order of numbers. */
 function expectResumed(machine: Machine, model: Model): void {
   for (const { node, bootId } of model.boots) {
     const effects = [...machine.resume(node, bootId)]
@@ -347,14 +347,14 @@ function expectResumed(machine: Machine, model: Model): void {
 }
 
 describe('resume', () => {
-  it('tells each session where it stands, and what it has open', () => {
+  it('reports the state of each session, and its unacked deliveries', () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyToBoth(log, expectResumed, upgrades)
     })
     fc.assert(property, { numRuns: runs(60) })
   })
 
-  it('leaves out what is about to return, and consumers of a deleted queue', () => {
+  it('leaves out deliveries that are being requeued, and consumers of a deleted queue', () => {
     const world = new World()
     const client = world.open({ leaseMs: NEVER_MS })
     client.queue('q', 'a')

@@ -30,8 +30,8 @@ function read(chunks: Iterable<Uint8Array>): RestoredState {
   return reader.finish()
 }
 
-describe('numbers and texts of a checkpoint', () => {
-  it('come back as they were', () => {
+describe('numbers and strings of a checkpoint', () => {
+  it('are read as they were written', () => {
     const number = fc.oneof(
       fc.nat(),
       fc.constantFrom(0, 239, 240, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1, 2 ** 53, 0.5, -1, -0.5),
@@ -107,7 +107,7 @@ describe('a checkpoint that is not what was written', () => {
     expect(read(chunks).index).toBeGreaterThan(0)
   })
 
-  it('is refused when any byte of it has changed', () => {
+  it('is rejected when any byte of it has changed', () => {
     fc.assert(
       fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1, max: 255 }), (which, at, change) => {
         const changed = chunks.map((chunk) => chunk.slice())
@@ -119,7 +119,7 @@ describe('a checkpoint that is not what was written', () => {
     )
   })
 
-  it('is refused when a chunk is cut, missing, repeated or out of its place', () => {
+  it('is rejected when a chunk is truncated, missing, repeated or out of order', () => {
     const [first, second, ...rest] = chunks as [Uint8Array, Uint8Array, ...Uint8Array[]]
     for (const length of [0, 3, 7, 8, 100, first.length - 1]) {
       expect(() => read([first.slice(0, length), second, ...rest])).toThrow(CheckpointFormatError)
@@ -141,7 +141,7 @@ describe('a checkpoint that is not what was written', () => {
     }
   })
 
-  it('cannot be finished after a chunk that was refused', () => {
+  it('cannot be finished after a chunk that was rejected', () => {
     const reader = new CheckpointReader()
     for (const chunk of chunks.slice(0, -1)) reader.push(chunk)
     expect(() => reader.push(Uint8Array.of(1))).toThrow(CheckpointFormatError)
@@ -149,7 +149,7 @@ describe('a checkpoint that is not what was written', () => {
     expect(() => reader.finish()).toThrow(CheckpointFormatError)
   })
 
-  it('is refused when it is of another version of the format or of the machine, or of another group', () => {
+  it('is rejected when it is of another version of the format or of the machine, or of another group', () => {
     const withVersions = (format: number, machine: number) => {
       const out = new ChunkWriter()
       out.begin(Section.machine)
@@ -169,7 +169,7 @@ describe('a checkpoint that is not what was written', () => {
     expect(other.stateHash()).toBe(new Machine(1).stateHash())
   })
 
-  it('never ends in anything but a coded refusal, whatever the numbers and references in it', () => {
+  it('never ends in anything but a coded rejection, whatever the numbers and references in it', () => {
     const row = fc.array(
       fc.oneof(fc.nat({ max: 5 }), fc.nat(), fc.double({ noNaN: true }), fc.string({ maxLength: 3 })),
       {
@@ -201,7 +201,7 @@ describe('a checkpoint that is not what was written', () => {
     )
   })
 
-  it('is refused when it holds other messages than its totals account for', () => {
+  it('is rejected when it holds other messages than its totals account for', () => {
     const out = new ChunkWriter()
     out.begin(Section.machine)
     // The versions, the group, three clocks, the index, and the totals, of which the second is what was put into queues.

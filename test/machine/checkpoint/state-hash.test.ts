@@ -25,7 +25,7 @@ function hashAfter(...acts: ((scene: Scene) => unknown)[]): string {
 }
 
 describe('the hash of the state', () => {
-  it('is equal for equal states, whatever the history of sets and heaps', () => {
+  it('is equal for equal states, whatever the order of past operations on sets and heaps', () => {
     const release = (delivery: number) => (set: Scene) => set.client.settle(set.consumer, delivery, 1, 'released', 500)
     expect(hashAfter(release(1), release(2), release(3), release(4))).toBe(
       hashAfter(release(4), release(2), release(1), release(3)),
@@ -35,7 +35,7 @@ describe('the hash of the state', () => {
     expect(hashAfter()).toMatch(/^[0-9a-f]{16}$/)
   })
 
-  it('does not change when the machine is asked something', () => {
+  it('does not change when the machine is queried', () => {
     const ask = ({ world }: Scene) => {
       world.machine.listeners('a')
       world.machine.queueStats('q')
@@ -45,7 +45,7 @@ describe('the hash of the state', () => {
     expect(hashAfter(ask)).toBe(hashAfter())
   })
 
-  it('tells states apart that differ in one thing', () => {
+  it('distinguishes states that differ in one detail', () => {
     const open = (options: object) => (set: Scene) => set.world.open(options)
     const openWith = (nonce: number) => (set: Scene) =>
       set.world.node({

@@ -19,7 +19,7 @@ function operated() {
   return { world, client, set, declare, timeoutOf }
 }
 
-it("An operator's setting wins over the declared one until it is taken back, and also holds for later queues", () => {
+it('An override wins over the declared setting until it is unset, and also applies to later queues', () => {
   const { world, set, declare, timeoutOf } = operated()
   declare('jobs', { visibilityTimeoutMs: 100 })
   expect(set('jobs', 200)).toBe('ok')
@@ -38,7 +38,7 @@ it("An operator's setting wins over the declared one until it is taken back, and
   expect(world.machine.overrides()).toEqual([])
 })
 
-it('The most specific pattern of an operator counts, and the last one of equals', () => {
+it('The most specific override applies, and on a tie the latest', () => {
   const { client, set, declare, timeoutOf } = operated()
   declare('eu.orders')
   const expected = [
@@ -67,7 +67,7 @@ it('A checkpoint keeps the settings of operators and their order', () => {
   expect(restored.stateHash()).toBe(world.machine.stateHash())
 })
 
-it('Bad settings of operators are refused, and so are settings for too many patterns', () => {
+it('Bad settings of operators are rejected, and so are settings for too many patterns', () => {
   const { world, client, set } = operated()
   const refusal = (command: object) => {
     const [outcome] = client.control({ type: 'overrideSettings', queues: 'a', ...command } as never)

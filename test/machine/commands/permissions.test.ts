@@ -60,7 +60,7 @@ describe('a message that exchanges pass on to topics', () => {
     expect([ready('a.q'), ready('b.q')]).toEqual([0, 0])
   })
 
-  it('takes no further key along as a dead letter, and is not lost', () => {
+  it('carries no unauthorized key as a dead letter, and is not lost', () => {
     const { world, a, ready } = bridged()
     a.control({ type: 'configureQueue', queue: 'a.wait', settings: { ttlMs: 1, deadLetter: { exchange: 'a.out' } } })
     a.control({ type: 'declareExchange', exchange: 'a.in', kind: 'fanout' })
@@ -193,7 +193,7 @@ describe('a quota', () => {
     expect(code({ type: 'declareQueue', queue: 'a.most' })).toBe('ok')
   })
 
-  it('of dedup ids refuses new ids of this user alone, until old ones are forgotten or their queue is deleted', () => {
+  it('of dedup ids rejects new ids of this user alone, until old ones expire or their queue is deleted', () => {
     const { world, root, a, change } = scene()
     change({ quotas: { dedupIds: 2 } })
     const send = (to: string, dedupId: string, by = a) =>
@@ -236,7 +236,7 @@ describe('a quota', () => {
   })
 })
 
-it('The audit log has removals and refusals, and nothing that changes nothing', () => {
+it('The audit log has removals and rejections, and nothing that changes nothing', () => {
   const { root, a } = scene()
   a.control({ type: 'declareExchange', exchange: 'a.x', kind: 'direct' })
   const binding = { exchange: 'a.x', queue: 'a.q', key: 'k' }
@@ -271,7 +271,7 @@ it('The audit log has removals and refusals, and nothing that changes nothing', 
 })
 
 describe('dead letters', () => {
-  it('reach no topic on which the maker of their queue may not publish, though an admin has bound the exchange', () => {
+  it('reach no topic on which the creator of their queue may not publish, though an admin has bound the exchange', () => {
     const { world, root, a, ready } = scene()
     root.control({ type: 'declareExchange', exchange: 'a.out', kind: 'fanout' })
     root.control({ type: 'bindExchange', exchange: 'a.out', toExchange: 'amq.topic', key: '' })

@@ -1,4 +1,4 @@
-/** The machine judges log frames by the rights of their users. */
+/** The machine authorizes log frames by the rights of their users. */
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -119,7 +119,7 @@ describe('a command', () => {
 })
 
 describe('a publish', () => {
-  it('is judged topic by topic, in a frame and in a transaction', () => {
+  it('is authorized topic by topic, in a frame and in a transaction', () => {
     operator.queue('all', '#')
     setRights('ann', { publish: ['a.*'], queues: ['own'] })
     const ann = world.open({ user: 'ann' })
@@ -268,7 +268,7 @@ describe('the command setUser', () => {
     [{ rights: { publish: ['a..b'] } }, 'Validation'],
     [{ user: 'a:b' }, 'Validation'],
     [{ user: 1 }, 'Validation'],
-  ])('refuses %j, and changes nothing', (fields, code) => {
+  ])('rejects %j, and changes nothing', (fields, code) => {
     operator.control({ type: 'setUser', user: 'bob', tokens: { a: digestOf('0') } })
     const before = world.machine.users().length
     expect(codeOf(operator.control({ type: 'setUser', user, ...(fields as object) }))).toBe(code)
@@ -291,7 +291,7 @@ describe('the command setUser', () => {
     expect(ann.password).toBe('')
   })
 
-  it('lets no user take the last admin away', () => {
+  it('lets no user remove the last admin', () => {
     operator.control({ type: 'setUser', user, password: PASSWORD, rights: { admin: true } })
     const ann = world.open({ user })
     expect(codeOf(setRights(user, { admin: false }, ann))).toBe('Precondition')

@@ -1,4 +1,4 @@
-/** Dead letters neither multiply without bound nor go round for ever, whatever the settings of the queues are. */
+/** Dead letters neither multiply without bound nor cycle for ever, whatever the settings of the queues are. */
 import { expect, it } from 'vitest'
 import { DEAD_LETTER_COPIES_MAX } from '../../../node/machine/base/constants.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
@@ -7,7 +7,7 @@ import { DEAD_LETTERS, scene } from '../support/scene.ts'
 import { deliveriesOf, World } from '../support/world.ts'
 
 const names = (count: number) => Array.from({ length: count }, (_, i) => `q${i}`)
-/** Before the common queue lets its messages expire. */
+/** Shorter than the TTL of the default dead-letter queue. */
 const DAY_MS = 24 * 60 * 60 * 1000
 
 it.each([
@@ -15,7 +15,7 @@ it.each([
   ['may not wait', { ttlMs: 0 }],
   ['are too many', { maxLength: 0, overflow: 'drop-oldest' }],
 ] as const)(
-  'Messages that %s in twelve queues that hear each other become few copies, which are kept',
+  'Messages that %s in twelve queues that dead-letter to each other become few copies, which are kept',
   (_, settings) => {
     const { world, client, configure, ready, runTimers } = scene(new World())
     for (const queue of names(12)) {
@@ -34,7 +34,7 @@ it.each([
   ['only listen', {}, [2, 0]],
   ['delete theirs', { deadLetter: { drop: true } }, [2, 0]],
 ] as const)(
-  'Dead letters on a topic that 300 queues hear, which %s, are no more than the queues',
+  'Dead letters on a topic that 300 queues are bound to, which %s, are no more than the queues',
   (_, settings, expected) => {
     const { client, configure, ready, runTimers } = scene(new World())
     for (const queue of names(300)) {
@@ -48,7 +48,7 @@ it.each([
   },
 )
 
-it('A circle that an unset closes ends in the common queue', () => {
+it('A cycle that results from unsetting an override ends in the default dead-letter queue', () => {
   const { configure, set, send, ready, runTimers } = scene()
   configure('b', { ttlMs: 10 })
   configure('a', { ttlMs: 10, deadLetter: 'b' })
@@ -60,7 +60,7 @@ it('A circle that an unset closes ends in the common queue', () => {
   expect(ready('a', 'b', DEAD_LETTERS)).toEqual([0, 0, 1])
 })
 
-it('A circle with more queues than a message remembers ends there too', () => {
+it('A cycle with more queues than a message records ends there too', () => {
   const { configure, send, ready, runTimers } = scene(new World())
   for (const [i, queue] of names(70).entries())
     configure(queue, { ttlMs: 1, deadLetter: { exchange: '', key: `q${(i + 1) % 70}` } })
@@ -69,7 +69,7 @@ it('A circle with more queues than a message remembers ends there too', () => {
   expect(ready(DEAD_LETTERS)).toEqual([1])
 })
 
-it('A message that was sent back passes the same queues again, and is not taken for one in a circle', () => {
+it('A redriven message passes the same queues again, which does not count as a cycle', () => {
   const { client, configure, send, ready, runTimers } = scene()
   configure('b', { ttlMs: 10 })
   configure('a', { ttlMs: 10, deadLetter: { exchange: '', key: 'b' } })
@@ -84,7 +84,7 @@ it('A message that was sent back passes the same queues again, and is not taken 
   expect(ready('a', 'b')).toEqual([0, 0])
 })
 
-it('A retry loop with a second queue beside it goes on as long as a consumer rejects', () => {
+it('A retry loop with a second queue beside it continues as long as a consumer rejects', () => {
   const { world, client, configure, send, ready } = scene()
   configure('work', { deadLetter: { topic: 'failed' } })
   configure('retry', { ttlMs: 10, deadLetter: { exchange: '', key: 'work' } })

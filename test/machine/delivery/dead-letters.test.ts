@@ -1,4 +1,4 @@
-/** Dead letters: where they go, what they remember, and how they come back. */
+/** Dead letters: where they go, what they record, and how they are redriven. */
 import { describe, expect, it } from 'vitest'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -30,8 +30,8 @@ function kill(client: Client, queue: string, messages = 1, outcome: 'rejected' |
   client.control({ type: 'cancel', consumer })
 }
 
-describe('The queue for dead letters', () => {
-  it('is made when the rules are raised, is durable, and gets what is published to nobody else', () => {
+describe('The default dead-letter queue', () => {
+  it('is created by the upgrade, is durable, and gets no published messages', () => {
     const world = new World()
     const client = world.open()
     expect(world.machine.queueNames()).toEqual([])
@@ -51,7 +51,7 @@ describe('The queue for dead letters', () => {
     expect(world.machine.queueStats(DEAD_LETTERS)).toMatchObject({ ready: 1, bindings: ['a'] })
   })
 
-  it('deletes what dies there', () => {
+  it('deletes the messages that are rejected there', () => {
     const { world, client, dead } = raised()
     kill(client, DEAD_LETTERS)
     expect(dead()).toEqual([])
@@ -60,7 +60,7 @@ describe('The queue for dead letters', () => {
 })
 
 describe('A dead letter', () => {
-  it('says where it died, why, when, after how many attempts, and with which error', () => {
+  it('records its source queue, the reason, the time, the attempts and the error', () => {
     const { world, client, configure } = raised()
     configure('jobs')
     client.publish('#jobs', '#jobs')
@@ -76,7 +76,7 @@ describe('A dead letter', () => {
     expect(effect!.deaths).toEqual([[{ ...death, attempts: 1 }], [{ ...death, attempts: 2, error }]])
   })
 
-  it('is told apart from other messages of its queue', () => {
+  it('is distinguished from other messages of its queue', () => {
     const { client, configure } = raised()
     configure('jobs')
     client.publish(`#${DEAD_LETTERS}`)
@@ -89,7 +89,7 @@ describe('A dead letter', () => {
     client.control({ type: 'cancel', consumer })
   })
 
-  it('joins the end of its queue and starts anew there', () => {
+  it('is appended to its new queue with its attempts reset', () => {
     const { world, client, configure } = raised()
     configure('parking')
     configure('jobs', { maxAttempts: 2, retry: { initialMs: 0 }, deadLetter: 'parking' })
@@ -103,7 +103,7 @@ describe('A dead letter', () => {
     expect(deliveriesOf(effects)).toMatchObject([{ attempts: [1, 1] }])
   })
 
-  it('counts its deaths by queue and reason, the newest one first', () => {
+  it('has one record for each queue and reason, newest first', () => {
     const { world, client, configure } = raised()
     configure('jobs')
     client.publish('#jobs')
@@ -122,7 +122,7 @@ describe('A dead letter', () => {
     ])
   })
 
-  it('forgets the oldest of very many queues in which it died, but never the first', () => {
+  it('drops the oldest of very many records, but never the first', () => {
     const { world, client, configure } = raised()
     const queues = Array.from({ length: 70 }, (_, i) => `q${i}`)
     for (const [i, queue] of queues.entries()) {
@@ -138,7 +138,7 @@ describe('A dead letter', () => {
 })
 
 describe('Dead letters go', () => {
-  it('to the queue that the program names, and to the one of the operator before it', () => {
+  it('to the queue that the application names, and to the one of the operator before it', () => {
     const { client, configure, operate, ready } = raised()
     for (const queue of ['parking', 'hospital']) configure(queue)
     configure('jobs', { deadLetter: 'parking' })
@@ -152,7 +152,7 @@ describe('Dead letters go', () => {
     expect(['parking', 'hospital', DEAD_LETTERS].map(ready)).toEqual([5, 2, 8])
   })
 
-  it('to the queue for all of them if the queue itself is named', () => {
+  it('to the default dead-letter queue if the queue itself is named', () => {
     const { client, configure, operate, ready } = raised()
     configure('parking')
     configure('jobs')
@@ -177,7 +177,7 @@ describe('Dead letters go', () => {
 })
 
 describe('The queue that gets the dead letters of another one', () => {
-  it('must exist, be durable and belong to everybody', () => {
+  it('must exist, be durable and not be exclusive', () => {
     const { client, configure, operate } = raised()
     client.queue('fleeting', 'a', { durable: false })
     client.queue('mine', 'a', { exclusive: true })
@@ -188,13 +188,13 @@ describe('The queue that gets the dead letters of another one', () => {
     expect(configure('jobs', { deadLetter: 'no good' })).toBe('Validation')
   })
 
-  it('is not made by a command that is refused', () => {
+  it('is not made by a command that is rejected', () => {
     const { world, configure } = raised()
     configure('jobs', { deadLetter: 'nobody' })
     expect(world.machine.queueNames()).toEqual([DEAD_LETTERS])
   })
 
-  it('cannot be deleted while a program or an operator names it', () => {
+  it('cannot be deleted while an application or an operator names it', () => {
     const { configure, operate, remove } = raised()
     configure('parking')
     configure('jobs', { deadLetter: 'parking' })
@@ -206,7 +206,7 @@ describe('The queue that gets the dead letters of another one', () => {
     expect(remove('parking')).toBe('ok')
   })
 
-  it('cannot send its own ones in a circle', () => {
+  it('cannot send its own dead letters into a cycle', () => {
     const { configure, operate } = raised()
     for (const queue of ['a', 'b', 'c']) configure(queue)
     expect(configure('a', { deadLetter: 'b' })).toBe('ok')
@@ -243,7 +243,7 @@ describe('A redrive', () => {
     return { ...scene, redrive, counts }
   }
 
-  it('brings dead letters back to where they came from, at the end, and they keep their history', () => {
+  it('appends dead letters to their source queues, and they keep their records', () => {
     const { world, client, redrive, counts } = withDeadLetters()
     client.publish('#jobs')
     const published = [world.entries.length, 0]
@@ -273,7 +273,7 @@ describe('A redrive', () => {
     expect(counts()).toEqual([0, 3, 0])
   })
 
-  it('leaves those whose queue is gone, those that somebody holds, and messages that never died', () => {
+  it('leaves those whose queue is gone, those in flight, and ordinary messages', () => {
     const { client, remove, redrive, ready } = withDeadLetters()
     remove('mail')
     client.publish(`#${DEAD_LETTERS}`)
@@ -283,7 +283,7 @@ describe('A redrive', () => {
     expect(ready(DEAD_LETTERS)).toBe(2)
   })
 
-  it('keeps to its rate, tells how far it is, and can be ended', () => {
+  it('keeps to its rate, reports its progress, and can be ended', () => {
     const { world, client, redrive, counts } = withDeadLetters()
     const id = redrive({ origin: 'jobs', perSecond: 1 })
     const under = () => world.machine.queueStats(DEAD_LETTERS)!.redrives

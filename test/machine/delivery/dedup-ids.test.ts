@@ -1,4 +1,4 @@
-/** The ids that the cluster remembers, beside a plain Map. */
+/** The table of dedup ids, compared with a plain Map. */
 import { expect, it } from 'vitest'
 import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup-ids.ts'
 import { DedupName, nameText } from '../../../node/machine/state/dedup-key.ts'
@@ -30,11 +30,11 @@ function namesIn(captured: CapturedIds): string[] {
   return names
 }
 
-it('Ids are found until their time is over, and forgotten in the second after it', () => {
+it('Ids are found until they expire, and removed in the following second', () => {
   const check = (steps: readonly { names: string[]; forMs: number; passMs: number }[]) => {
     const ids = new DedupIds()
     const known = new Map<string, Known>()
-    /** The names that are not forgotten, with the second in which they are. */
+    /** The keys that are not removed yet, with the second in which they will be. */
     let kept: [name: string, second: number][] = []
     let nowMs = 0
     let sequence = 0

@@ -29,7 +29,7 @@ function restored(ids: DedupIds, nowMs: number): DedupIds {
   return twin
 }
 
-it('A sweep keeps every id that counts, leaves captures alone, and goes on alike after a restore', () => {
+it('A sweep keeps every id that counts, leaves captures alone, and continues identically after a restore', () => {
   const step = fc.record({
     added: fc.array(fc.tuple(fc.nat(2), fc.constantFrom('ann', 'bob'), fc.constantFrom(900, 4_000, 1e6)), {
       maxLength: 150,
@@ -125,7 +125,7 @@ it('A sweep that takes several entries survives a checkpoint after each of them'
 it.each([
   [4, 'LimitExceeded'],
   [5, 'none'],
-])('In machine version %i, a new id after the deletion of the queue that had all room gets %s', (version, code) => {
+])('In machine version %i, a new id after the deletion of the queue that filled the table gets %s', (version, code) => {
   const world = new World()
   world.machine.raise(version)
   const client = world.open()

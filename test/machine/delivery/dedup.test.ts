@@ -18,14 +18,14 @@ function scene() {
   return { world, client, published: () => world.machine.queueStats('q')!.published }
 }
 
-/** What the publisher of a second message is told. */
+/** The outcome for the publisher of a duplicate. */
 const duplicate = (sequence: number, session: number, first: number) => ({
   type: 'outcome',
   outcome: { sequence, result: { session, sequence: first } },
 })
 
 describe('a message with an id that is known', () => {
-  it('is not stored, and its publisher is told which one was the first', () => {
+  it('is not stored, and its outcome names the first message', () => {
     const { world, client, published } = scene()
     const other = world.open()
     const effects = publishAttributed(world, client, ['a.b', once('x')], ['a.b', once('x')], ['a.b'])
@@ -61,7 +61,7 @@ describe('a message with an id that is known', () => {
     expect(world.machine.nextTimerMs()).toBeUndefined()
   })
 
-  it('is confirmed as the first one when its frame comes again, also after the id is forgotten', () => {
+  it('is confirmed as the first one when its frame is resent, also after the id has expired', () => {
     const { world, client, published } = scene()
     publishAttributed(world, client, ['a.b', once('x')])
     const again = attributedFrame(client, [['a.b', once('x')]])
@@ -84,7 +84,7 @@ describe('a message with an id that is known', () => {
 })
 
 describe('an id', () => {
-  it('is not remembered if the message reached no queue, or was refused', () => {
+  it('is not remembered if the message reached no queue, or was rejected', () => {
     const { world, client, published } = scene()
     publishAttributed(world, client, ['b', once('x')], ['b', { ...once('x'), requireQueue: 1 }], ['#none', once('x')])
     client.queue('q', 'b')
@@ -100,7 +100,7 @@ describe('an id', () => {
     expect(published()).toBe(3)
   })
 
-  it('waits for room for its outcome, as a refusal does', () => {
+  it('waits for capacity for its outcome, as a rejection does', () => {
     const { world, client } = scene()
     publishAttributed(world, client, ['a.b', once('x')])
     const repeats = Array.from({ length: limits.outcomesPerSessionMax + 1 }, () => ['a.b', once('x')] as const)
@@ -109,7 +109,7 @@ describe('an id', () => {
   })
 })
 
-it('New ids are refused while there is no room for more, and the known ones stay', () => {
+it('New ids are rejected while the table is full, and the known ones stay', () => {
   const world = newestWorld()
   const client = world.open()
   client.queue('q', 'a')
@@ -118,7 +118,7 @@ it('New ids are refused while there is no room for more, and the known ones stay
   for (const chunk of world.machine.checkpoint().chunks()) reader.push(chunk)
   const restored = reader.finish()
   const state = restored.take()
-  // One key takes all the room, in place of a hundred thousand.
+  // One long key fills the table, in place of a hundred thousand.
   const name = new DedupName(' '.repeat(limits.dedupCharactersMax - 'a x'.length - 'a y'.length))
   state.dedup.add(name, { session: 1, sequence: 1 }, world.timeMs + WINDOW_MS, world.timeMs)
   world.machine.restore({ ...restored, group: 0, take: () => state } as typeof restored)

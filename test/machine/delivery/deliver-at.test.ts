@@ -1,4 +1,4 @@
-/** Messages that come at a time of the wall clock, whatever the clock does. */
+/** Messages that are scheduled for a wall-clock time, whatever the clock does. */
 import { describe, expect, it } from 'vitest'
 import { TIMER_RUN_MAX } from '../../../node/machine/base/constants.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -38,7 +38,7 @@ describe('Messages that were published together for a later time', () => {
   const kinds = [{}, { key: 'k' }, { priority: 9, ttlMs: HOUR_MS }]
 
   it.each([...kinds, ...kinds.map((kind) => ({ ...kind, ...delayed }))])(
-    'join alike on a node that comes from a checkpoint: %j',
+    'are enqueued identically on a node that was restored from a checkpoint: %j',
     (attributes) => {
       const { world, send, stats } = scene()
       send(HOUR_MS, attributes, TIMER_RUN_MAX + 5)
@@ -50,7 +50,7 @@ describe('Messages that were published together for a later time', () => {
 })
 
 describe('A scheduled message', () => {
-  it('joins the end of its queue when the clock shows its time', () => {
+  it('is appended to its queue when the clock reaches its time', () => {
     const { world, client, send, stats, nowMs } = scene()
     const [later, sooner] = [2 * HOUR_MS, HOUR_MS]
     send(later)
@@ -72,14 +72,14 @@ describe('A scheduled message', () => {
     expect(world.machine.nextScheduleMs()).toBeUndefined()
   })
 
-  it('joins at once if its time is past', () => {
+  it('is enqueued at once if its time is past', () => {
     const { send, stats } = scene()
     send(0)
     send(-YEAR_MS)
     expect(stats()).toEqual([2, 0])
   })
 
-  it('waits while the clock is behind, and joins when the clock is right again', () => {
+  it('waits while the clock is behind, and is enqueued when the clock is right again', () => {
     const { world, send, stats, nowMs } = scene()
     send(HOUR_MS)
     world.clockMs = nowMs() - YEAR_MS
@@ -102,7 +102,7 @@ describe('A scheduled message', () => {
     expect(stats()).toEqual([1, 0])
   })
 
-  it('joins at once after an outage that lasted beyond its time, though the time of the machine stood still', () => {
+  it('is enqueued at once after an outage that lasted beyond its time, though machine time stood still', () => {
     const { world, send, stats, nowMs } = scene()
     send(HOUR_MS)
     world.clockMs = nowMs() + 5 * HOUR_MS
@@ -120,7 +120,7 @@ describe('A scheduled message', () => {
     expect(world.machine.deadLetters('meshmq.dead-letters')).toMatchObject([{ reason: 'expired', messages: 1 }])
   })
 
-  it('is refused if it is more than a year ahead, or has a delay too', () => {
+  it('is rejected if it is more than a year ahead, or has a delay too', () => {
     const { send, stats } = scene()
     expect(codeOf(send(limits.ageMsMax))).toBe('none')
     expect(codeOf(send(limits.ageMsMax + 1))).toBe('Validation')

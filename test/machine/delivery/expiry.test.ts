@@ -20,8 +20,8 @@ function publish(world: MirroredWorld, client: Client, ttlMs: number): void {
   world.apply({ ...frame, attributes: { ttlMs } } as typeof frame)
 }
 
-describe('a message that may stay for a time only', () => {
-  it('leaves in time after it has waited for another try', () => {
+describe('a message with a TTL', () => {
+  it('expires on time after it has waited for a retry', () => {
     const { world, client } = begin()
     const { consumer } = client.consume('jobs', 1)
     publish(world, client, 1000)
@@ -37,7 +37,7 @@ describe('a message that may stay for a time only', () => {
   })
 })
 
-it('A message that nobody takes any more after its holders have died leaves in time, and lets its key go on', () => {
+it('A suspect that no consumer takes expires on time, and frees its key', () => {
   const { world, client } = begin()
   for (const ttlMs of [10_000, 60_000]) {
     const frame = client.publishFrame('a')
@@ -55,7 +55,7 @@ it('A message that nobody takes any more after its holders have died leaves in t
   expect(messagesOf(client.consume('jobs').effects)).toHaveLength(1)
 })
 
-it('Dead letters stay as long as the setting said when they came, whatever holds for older ones', () => {
+it('Dead letters keep the TTL that applied when they arrived, whatever applies to older ones', () => {
   const { world, client } = begin()
   const { consumer } = client.consume('jobs')
   const dead = 'meshmq.dead-letters'

@@ -1,4 +1,4 @@
-/** How deliveries end, and what counts as an attempt and as a failure: one story for each way. */
+/** How deliveries end, and what counts as an attempt and as a failure: one scenario for each case. */
 import { describe, expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { SettingChanges } from '../../../wire/model/queue-settings.ts'
@@ -52,7 +52,7 @@ describe('A message that fails again and again', () => {
 })
 
 describe('A message that its handler', () => {
-  it('released comes back after the given time, and has failed', () => {
+  it('released is redelivered after the given time, and has failed', () => {
     const { world, client, dead } = withJobs({ maxAttempts: 2 })
     const consumer = take(client)
     expect(deliveriesOf(client.settle(consumer, 1, 1, 'released', 70))).toEqual([])
@@ -62,7 +62,7 @@ describe('A message that its handler', () => {
     expect(dead()).toEqual([{ queue: 'jobs', reason: 'failed', messages: 1 }])
   })
 
-  it('failed comes back after the time that the client gives if its queue has no rule', () => {
+  it('failed is redelivered after the time that the client gives if its queue has no rule', () => {
     const { world, client } = withJobs()
     const consumer = take(client)
     client.settle(consumer, 1, 1, 'failed', 70)
@@ -70,7 +70,7 @@ describe('A message that its handler', () => {
     expect([ms, attemptsOf(effects)]).toEqual([70, [2]])
   })
 
-  it('failed waits longer after each failure, up to the longest pause of its queue', () => {
+  it('failed waits longer after each failure, up to the maximum backoff of its queue', () => {
     const { world, client } = withJobs({ retry: { initialMs: 100, factor: 3, maxMs: 1500 } })
     const consumer = take(client)
     for (const [i, longest] of [100, 300, 900, 1500, 1500].entries()) {
@@ -93,7 +93,7 @@ describe('A message that its handler', () => {
     }
   })
 
-  it('failed does not come back with all its neighbours at once', () => {
+  it('failed is not redelivered with all its neighbours at once', () => {
     const { world, client, stats } = withJobs({ retry: { initialMs: 1000 } })
     const consumer = take(client, 50)
     client.settle(consumer, 1, 50, 'failed')
@@ -104,7 +104,7 @@ describe('A message that its handler', () => {
     expect(stats()).toMatchObject({ delayed: 0, unsettled: 50 })
   })
 
-  it('postponed comes back after the given time, and has not failed', () => {
+  it('postponed is redelivered after the given time, and has not failed', () => {
     const { world, client, stats, dead } = withJobs({ maxAttempts: 1, retry: { initialMs: 1 } })
     const consumer = take(client)
     for (const attempt of [2, 3, 4]) {
@@ -125,7 +125,7 @@ describe('A message that its handler', () => {
     expect(dead()).toEqual([{ queue: 'jobs', reason: 'rejected', messages: 1 }])
   })
 
-  it('is silent about comes back when the visibility timeout is over: this is a failure', () => {
+  it('does not settle is redelivered after the visibility timeout, and has failed', () => {
     const { world, client, dead } = withJobs({ maxAttempts: 2, retry: { initialMs: 100 } })
     const consumer = take(client, 1, 500)
     expect(deliveriesOf(world.advance(500))).toEqual([])
@@ -137,7 +137,7 @@ describe('A message that its handler', () => {
     expect(dead()).toEqual([{ queue: 'jobs', reason: 'failed', messages: 1 }])
   })
 
-  it('is silent about comes back at once if its queue has no rule', () => {
+  it('does not settle is redelivered without a backoff if its queue has no rule', () => {
     const { world, client } = withJobs()
     take(client, 1, 500)
     expect(attemptsOf(world.advance(500))).toEqual([2])
@@ -145,7 +145,7 @@ describe('A message that its handler', () => {
 })
 
 describe('Messages of a consumer that ends', () => {
-  it('have had an attempt if somebody had them in hand, and never a failure', () => {
+  it('have had an attempt if they were handed to a handler, and never a failure', () => {
     const { client, dead } = withJobs({ maxAttempts: 1 })
     const consumer = take(client, 4)
     client.control({ type: 'cancel', consumer, touched: [[2, 2]] })
@@ -176,7 +176,7 @@ describe('A client whose connection was lost', () => {
     expect(deliveriesOf(effects)).toMatchObject([{ consumer, firstDelivery: 4, attempts: [2, 2] }])
   })
 
-  it('keeps the messages that it asked to keep, beyond its grace and its lease', () => {
+  it('keeps the messages that it asked to keep, beyond its grace period and its lease', () => {
     const { world, client, stats } = withJobs()
     const consumer = take(client, 2)
     client.settle(consumer, 1, 1, 'kept', 100_000)
@@ -201,7 +201,7 @@ describe('A client whose connection was lost', () => {
     expect(world.machine.session(client.session)).toBeUndefined()
   })
 
-  it('loses messages whose time was only extended when its grace is over', () => {
+  it('loses messages whose time was only extended when its grace period is over', () => {
     const { world, client, stats } = withJobs()
     const consumer = take(client)
     client.settle(consumer, 1, 1, 'extended', 100_000)
@@ -211,8 +211,8 @@ describe('A client whose connection was lost', () => {
   })
 })
 
-describe('A message whose holder dies', () => {
-  /** A worker comes, takes what it can get, and dies. */
+describe('A message whose consumer crashes', () => {
+  /** A worker connects, takes what it can get, and crashes. */
   function loseWorker(world: World, prefetch = 10) {
     const worker = world.open()
     const { effects } = worker.consume('jobs', prefetch)
@@ -221,7 +221,7 @@ describe('A message whose holder dies', () => {
     return messagesOf(effects)
   }
 
-  it('comes back at once and has not failed', () => {
+  it('is redelivered at once and has not failed', () => {
     const { world, client, dead } = withJobs({ maxAttempts: 1 })
     client.publish('#jobs', '#jobs')
     expect(loseWorker(world)).toHaveLength(2)
@@ -229,7 +229,7 @@ describe('A message whose holder dies', () => {
     expect(dead()).toEqual([])
   })
 
-  it('has not failed even if its timeout has passed too when the machine looks again', () => {
+  it('has not failed even if its timeout has passed too by the next entry', () => {
     const { world, client, dead } = withJobs({ maxAttempts: 1 })
     const worker = world.open()
     take(worker, 1, 1500)
@@ -239,7 +239,7 @@ describe('A message whose holder dies', () => {
     expect(attemptsOf(client.consume('jobs').effects)).toEqual([2])
   })
 
-  it('is handed out alone after the second time', () => {
+  it('is delivered in isolation after the second time', () => {
     const { world, client } = withJobs()
     client.publish('#jobs', '#jobs', '#jobs')
     for (const expected of [3, 3, 1, 1]) expect(loseWorker(world)).toHaveLength(expected)
@@ -260,7 +260,7 @@ describe('A message whose holder dies', () => {
         inHand = messagesOf(worker.settle(consumer, done + 1, 1))
       }
       worker.detach()
-      // First the grace passes, then the pause.
+      // First the grace period passes, then the backoff.
       world.advance(1000)
       world.advance(10)
     }
@@ -269,7 +269,7 @@ describe('A message whose holder dies', () => {
     expect(stats()).toMatchObject({ ready: 0, unsettled: 0, delayed: 0, deadLettered: 1 })
   })
 
-  it('does not stop the others: only one consumer makes room for it', () => {
+  it('does not stop the others: only one consumer is reserved for it', () => {
     const { world, client } = withJobs()
     client.publish('#jobs')
     const suspect = [world.entries.length, 0]
@@ -280,7 +280,7 @@ describe('A message whose holder dies', () => {
     expect(deliveriesOf(client.publish('#jobs', '#jobs')).map(({ consumer }) => consumer)).toEqual(others)
     client.settle(alone, 1, 1, 'released', 50)
     client.control({ type: 'cancel', consumer: alone })
-    // Each consumer holds one message when it comes back, and could hold another one.
+    // Each consumer holds one message when the suspect becomes ready, and could hold another one.
     expect(deliveriesOf(world.advance(50))).toEqual([])
     const [further, ...none] = deliveriesOf(client.publish('#jobs', '#jobs'))
     expect([further!.indexes.length, none]).toEqual([1, []])
@@ -289,7 +289,7 @@ describe('A message whose holder dies', () => {
     expect(messagesOf(client.settle(waiting, 2, 1))).toHaveLength(1)
   })
 
-  it('waits for a pause after the third time, even if its queue has no rule', () => {
+  it('waits for a backoff after the third time, even if its queue has no rule', () => {
     const { world, client, stats } = withJobs()
     client.publish('#jobs')
     for (let i = 0; i < 2; i++) loseWorker(world)

@@ -1,16 +1,16 @@
-/** Who holds the messages of a queue, on a machine that is restored from a checkpoint after every entry. */
+/** The in-flight messages of a queue, on a machine that is restored from a checkpoint after every entry. */
 import { expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 
-it('The messages that are held for longest come first, with their holders and times', () => {
+it('The messages that are in flight for longest come first, with their consumers and times', () => {
   const world = new MirroredWorld()
   const [first, second] = [world.open(), world.open({ node: 'n2' })]
   first.queue('jobs', 'a')
   const held = (most: number) => world.machine.inFlight('jobs', most)!
   const early = first.consume('jobs', 1)
   first.publish('a')
-  // Machine version 3 does not know since when.
+  // Machine version 3 does not store the time of delivery.
   expect(held(5)).toMatchObject([{ consumer: early.consumer, client: 'c', node: 'n1', attempt: 1 }])
   expect(held(5)[0]).not.toHaveProperty('sinceMs')
 

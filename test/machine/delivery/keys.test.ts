@@ -1,4 +1,4 @@
-/** Keys, priorities and rates: who gets which message next, and when. */
+/** Keys, priorities and rates: which message is delivered next, to which consumer, and when. */
 import { describe, expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
@@ -52,7 +52,7 @@ describe('Messages with the same key', () => {
     expect(namesOf(client.settle(consumer, 3, 1))).toEqual(['a2'])
   })
 
-  it('go on when one of them is a dead letter, or too old when it comes back', () => {
+  it('continue when one of them is dead-lettered, or has expired when it is requeued', () => {
     const { world, client, send, namesOf } = worldWith({ maxAttempts: 1 })
     send(['a1', a], ['a2', { ...a, ttlMs: 50 }], ['a3', a])
     const { consumer } = client.consume('q')
@@ -76,7 +76,7 @@ describe('Messages with the same key', () => {
     expect(world.machine.peek('q', 10, { reason: 'failed' })?.positions).toEqual([])
   })
 
-  it('expire at any place', () => {
+  it('expire at any position', () => {
     const { world, client, send, namesOf } = worldWith()
     send(['a1', a], ['a2', a], ['a3', { ...a, ttlMs: 50 }], ['a4', a], ['a5', { ...a, ttlMs: 20 }])
     world.advance(30)
@@ -87,7 +87,7 @@ describe('Messages with the same key', () => {
     expect(namesOf([...all, ...client.settle(consumer, 3, 1)])).toEqual(['a1', 'a2', 'a4'])
   })
 
-  it('are in work together up to perKey.concurrency, and a change of it holds at once', () => {
+  it('are in flight together up to perKey.concurrency, and a change of it applies at once', () => {
     const { client, configure, send, namesOf } = worldWith({ perKey: { concurrency: 2 } })
     const { consumer } = client.consume('q')
     expect(send(...[1, 2, 3, 4, 5, 6].map((n) => [`a${n}`, a] as const))).toEqual(['a1', 'a2'])
@@ -111,7 +111,7 @@ describe('Messages with the same key', () => {
     expect(namesOf(client.settle(next.consumer, 3, 1))).toEqual(['a2'])
   })
 
-  it('are deleted by a purge, and the key goes on when the one in work is settled', () => {
+  it('are deleted by a purge, and the key continues when the one in flight is settled', () => {
     const { world, client, send, namesOf } = worldWith()
     send(['a1', a], ['a2', a], ['b1', b], ['b2', b])
     const { consumer } = client.consume('q')
@@ -122,7 +122,7 @@ describe('Messages with the same key', () => {
     expect(namesOf(client.settle(consumer, 1, 1))).toEqual(['a3'])
   })
 
-  it('keep their key and priority when they were delayed, and when they come back from the dead letters', () => {
+  it('keep their key and priority when they were delayed, and when they are redriven', () => {
     const { world, client, send, namesOf } = worldWith()
     send(['a1', { ...a, delayMs: 10 }], ['a2', { ...a, delayMs: 10 }], ['low', { priority: 0, delayMs: 10 }], ['plain'])
     world.advance(10)
@@ -137,7 +137,7 @@ describe('Messages with the same key', () => {
 })
 
 describe('Keys', () => {
-  it('take turns, so that one with a backlog does not delay the others', () => {
+  it('are served round robin, so that one with a backlog does not delay the others', () => {
     const { client, send, namesOf } = worldWith()
     send(...Array.from({ length: 50 }, (_, i) => [`a${i}`, a] as const))
     send(['b1', b], ['b2', b], ['plain1'], ['plain2'])
@@ -147,7 +147,7 @@ describe('Keys', () => {
     expect(order).toEqual(['a0', 'b1', 'plain1', 'a1', 'b2', 'plain2', 'a2', 'a3', 'a4'])
   })
 
-  it('are forgotten when nothing is left of them', () => {
+  it('are deleted when they are unused', () => {
     const { world, client, send } = worldWith({ perKey: { rate: { count: 5, perMs: 100 } } })
     const empty = [...world.machine.checkpoint().chunks()].reduce((sum, { length }) => sum + length, 0)
     const { consumer } = client.consume('q', 1000)
@@ -191,7 +191,7 @@ describe('Priorities', () => {
 })
 
 describe('A rate', () => {
-  it('lets no more messages out of the queue in any span of its length', () => {
+  it('limits the deliveries of the queue in any window of its length', () => {
     const { world, client, send, namesOf } = worldWith({ rate: { count: 3, perMs: 1000 } })
     client.consume('q')
     expect(send(['1'])).toEqual(['1'])
@@ -203,7 +203,7 @@ describe('A rate', () => {
     expect(namesOf(world.advance(1))).toEqual(['5', '6'])
   })
 
-  it('holds each key by itself', () => {
+  it('limits each key separately', () => {
     const { world, client, send, namesOf } = worldWith({ perKey: { concurrency: 10, rate: { count: 2, perMs: 1000 } } })
     const { consumer } = client.consume('q')
     expect(send(['a1', a], ['a2', a], ['a3', a], ['b1', b], ['plain'])).toEqual(['a1', 'b1', 'plain', 'a2'])
@@ -212,7 +212,7 @@ describe('A rate', () => {
     expect(namesOf(world.advance(1))).toEqual(['a3'])
   })
 
-  it('that is taken back or raised lets messages out at once', () => {
+  it('that is unset or raised allows deliveries at once', () => {
     const { client, send, namesOf } = worldWith({ rate: { count: 1, perMs: 60_000 } })
     client.consume('q')
     expect(send(['1'], ['2'], ['3'], ['4'])).toEqual(['1'])
@@ -229,7 +229,7 @@ describe('A rate', () => {
 describe('With singleActive', () => {
   const settings = { singleActive: true }
 
-  it('one consumer gets all messages, and the next one begins when everything is back', () => {
+  it('one consumer gets all messages, and the next one begins when everything is requeued', () => {
     const { world, client, send, namesOf } = worldWith(settings)
     const other = world.open()
     const first = client.consume('q', 2)
@@ -268,7 +268,7 @@ describe('With singleActive', () => {
     expect(deliveriesOf(world.advance(1000))[0]!.to.session).toBe(other.session)
   })
 
-  it('a message that killed its holders twice is handed out alone to the active consumer', () => {
+  it('a message that crashed its consumers twice is delivered in isolation to the active consumer', () => {
     const { world, send, namesOf } = worldWith(settings)
     send(['killer'], ['1'], ['2'])
     for (let i = 0; i < 2; i++) {

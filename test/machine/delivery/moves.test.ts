@@ -19,7 +19,7 @@ function moving(settings: SettingChanges = {}) {
   return { world, client, move, counts, moves }
 }
 
-it('A move takes all messages that wait, in their order, and they begin anew', () => {
+it('A move takes all ready messages, in their order, and resets their counters', () => {
   const { world, client, move, counts, moves } = moving({ ttlMs: 60_000 })
   client.publish('#jobs', '#jobs', '#jobs', '#jobs')
   const published = world.entries.length
@@ -57,7 +57,7 @@ it('A move takes suspects too, and the consumer that was kept free for them gets
   client.publish('#jobs')
   client.consume('jobs', 2)
   die()
-  // The message was with two holders that died, so it waits until the third one has nothing else.
+  // The message has crashed two consumers, so it waits until the third one holds nothing else.
   expect(messagesOf(client.publish('#jobs'))).toEqual([])
   client.control({ type: 'pauseQueue', queue: 'jobs' })
   move({ max: 1 })
@@ -81,7 +81,7 @@ it('A move keeps keys and priorities, and frees the key of a message that leaves
   expect(messagesOf(client.settle(consumer, 2, 1))).toEqual([second])
 })
 
-it('A move takes no more than it was told, keeps to its rate, and can be ended', () => {
+it('A move takes no more than its max, keeps to its rate, and can be ended', () => {
   const { world, client, move, counts, moves } = moving()
   client.publish(...new Array<string>(10).fill('#jobs'))
   move({ max: 3 })
@@ -123,7 +123,7 @@ it('A long move takes several entries', () => {
   expect(counts()).toEqual([0, 40_000])
 })
 
-it('A move to nowhere, to the same queue or with wrong numbers is refused', () => {
+it('A move to nowhere, to the same queue or with wrong numbers is rejected', () => {
   const { client, move } = moving()
   expect(codeOf(move({ to: 'gone' }))).toBe('NotFound')
   expect(codeOf(move({ to: 'jobs' }))).toBe('Precondition')

@@ -1,6 +1,6 @@
 /**
- * Messages that join a queue otherwise than by being published: they stand behind all that joined before, though their bodies are older. No command
- * moves messages yet, so the tests move them in the state itself, between two entries, as apply would.
+ * Messages that are enqueued other than by a publish sort after all earlier messages, though their bodies are older.
+ * The tests move messages in the state itself, between two entries, as apply would.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it } from 'vitest'
@@ -84,7 +84,7 @@ function placesOf(effects: readonly Effect[]): string[] {
 }
 
 describe('a message that moved behind newer ones', () => {
-  it('keeps its place when it is given back, and when the state is restored', () => {
+  it('keeps its position when it is requeued, and when the state is restored', () => {
     const { world, client } = scene()
     const first = world.entries.length + 1
     client.publish('dead', 'dead')
@@ -102,7 +102,7 @@ describe('a message that moved behind newer ones', () => {
     expect(placesOf(world.advance(100))).toEqual(places)
   })
 
-  it('stands beside a second copy of its body that came from another queue', () => {
+  it('coexists with a second copy of its body that came from another queue', () => {
     const { world, client } = scene()
     client.publish('dead', 'dead')
     world.move('one', 'target', 2)
@@ -115,7 +115,7 @@ describe('a message that moved behind newer ones', () => {
     expect(placesOf(client.settle(consumer, 1, 4, 'released'))).toEqual([places[0], ...places.slice(2)])
   })
 
-  it('keeps its place whatever else happens, on replicas that were restored and on others', () => {
+  it('keeps its position whatever else happens, on replicas that were restored and on others', () => {
     const small = fc.nat({ max: 5 })
     const step = fc.record({
       type: fc.constantFrom('publish', 'publish', 'move', 'move', 'settle', 'settle', 'settle', 'advance', 'restore'),
@@ -155,7 +155,7 @@ describe('a message that moved behind newer ones', () => {
   })
 })
 
-it('an order key is not lost without a word in a checkpoint of machine version 3, which has none', () => {
+it('a checkpoint of machine version 3, which has no order keys, throws instead of dropping one', () => {
   const machine = new Machine()
   const state = adopt(machine, new State())
   const queue = new Queue(1, 'q', true, undefined)
@@ -171,7 +171,7 @@ it('an order key is not lost without a word in a checkpoint of machine version 3
   expect(() => bytesOf(machine.checkpoint())).toThrow('an order key')
 })
 
-it('numbers of an entry rise in the order in which its messages join, whether they are published or come otherwise', () => {
+it('order numbers of an entry increase as its messages are enqueued, by a publish or otherwise', () => {
   const step = new Step(new State(), 7)
   const numbers = [step.join(3).orderNumber + 2]
   for (step.frame = 0; step.frame < 4096; step.frame += 455) {
@@ -182,7 +182,7 @@ it('numbers of an entry rise in the order in which its messages join, whether th
   expect(numbers.every(Number.isSafeInteger)).toBe(true)
 })
 
-/** Settles up to `b` of the open deliveries: most come back, some of them later. */
+/** Settles up to `b` of the unacked deliveries: most are requeued, some of them with a delay. */
 function settleSome(client: Client, consumer: number, model: OrderedQueue, a: number, b: number): Effect[] {
   const [first = 1] = [...model.open.keys()].slice(a)
   const settled = Array.from({ length: b }, (_, i) => first + i)

@@ -1,4 +1,4 @@
-/** Limits for the length of queues: what counts, what a full queue refuses, and what it drops. */
+/** Limits for the length of queues: what counts, what a full queue rejects, and what it drops. */
 import { describe, expect, it } from 'vitest'
 import type { Effect } from '../../../node/machine/index.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -27,7 +27,7 @@ function scene() {
   }
 }
 
-/** The numbers of the refused messages of a frame that began with `first`. */
+/** The numbers of the rejected messages of a frame that began with `first`. */
 function refusedOf(effects: readonly Effect[], first: number): number[] {
   return effects.flatMap((each) =>
     each.type === 'outcome' && each.outcome.code === 'QueueFull' ? [each.outcome.sequence - first] : [],
@@ -52,7 +52,7 @@ describe('The settings', () => {
 })
 
 describe('An operator', () => {
-  it('may change the limit of a queue alone if its program says what happens above it', () => {
+  it('may change the limit of a queue alone if its application says what happens above it', () => {
     const { configure, operate, send, ready } = scene()
     configure('q', { maxLength: 9, overflow: 'drop-oldest' })
     expect(codeOf(operate('q', { maxLength: 2 }))).toBe('ok')
@@ -64,8 +64,8 @@ describe('An operator', () => {
   })
 })
 
-describe('A full queue that keeps what it refuses as dead letters', () => {
-  it('refuses the new messages, and sends them where its dead letters go', () => {
+describe('A full queue that keeps what it rejects as dead letters', () => {
+  it('rejects the new messages, and sends them where its dead letters go', () => {
     const { world, client, configure, send, ready } = scene()
     configure('late', {})
     configure('q', { maxLength: 1, overflow: 'reject-dead-letter', deadLetter: { exchange: '', key: 'late' } })
@@ -102,7 +102,7 @@ describe('A full queue that rejects', () => {
     expect(ready('q')).toBe(3)
   })
 
-  it('refuses a message for all queues that would get it', () => {
+  it('rejects a message for all queues that would get it', () => {
     const { client, configure, bind, ready, world } = scene()
     configure('full', { maxLength: 1, overflow: 'reject' })
     configure('open', {})
@@ -128,7 +128,7 @@ describe('A full queue that rejects', () => {
     expect(['full', 'aside', 'open', DEAD_LETTERS].map(ready)).toEqual([1, 0, 3, 3])
   })
 
-  it('counts bytes, and takes a small message after it has refused a large one', () => {
+  it('counts bytes, and takes a small message after it has rejected a large one', () => {
     const { client, configure, send, ready } = scene()
     configure('q', { maxBytes: 1001, overflow: 'reject' })
     const first = client.sequence
@@ -151,7 +151,7 @@ describe('A full queue that rejects', () => {
     expect(refusedOf(effects, first)).toEqual([6, 7])
   })
 
-  it('takes dead letters, delayed messages and those that come back', () => {
+  it('accepts dead letters, delayed messages and requeued ones', () => {
     const { world, client, configure, send, ready } = scene()
     configure('dead', { maxLength: 1, overflow: 'reject' })
     configure('q', { deadLetter: 'dead', maxLength: 1, overflow: 'reject' })
@@ -209,7 +209,7 @@ describe('A full queue that drops the oldest', () => {
     expect(ready('q')).toBe(0)
   })
 
-  it('follows a limit that is lowered, by a program or by an operator', () => {
+  it('follows a limit that is lowered, by an application or by an operator', () => {
     const { configure, operate, send, ready } = scene()
     configure('q', {})
     send('q', ...new Array<number>(9).fill(1))

@@ -19,12 +19,12 @@ function paused(forMs?: number) {
   return { world, client, consumer, stats, resume }
 }
 
-it('A paused queue hands out nothing, and its consumers keep what they hold', () => {
+it('A paused queue delivers nothing, and its consumers keep what they hold', () => {
   const { world, client, consumer, stats, resume } = paused()
   expect(messagesOf(client.publish('a'))).toEqual([])
   expect(stats()).toMatchObject({ paused: true, ready: 1, unsettled: 1 })
   expect(receivedOf(client.receive('jobs').effects)).toMatchObject([[expect.any(Number), 0]])
-  // What comes back waits too.
+  // Requeued messages wait too.
   expect(messagesOf(client.settle(consumer, 1, 1, 'released'))).toEqual([])
   world.advance(20_000)
   expect(stats()).toMatchObject({ paused: true, ready: 2, unsettled: 0 })
@@ -55,7 +55,7 @@ it('A pause ends by itself after its time, and a later one replaces it', () => {
   world.advance(1_000)
 })
 
-it('A pause without a queue or with a wrong time is refused', () => {
+it('A pause without a queue or with a wrong time is rejected', () => {
   const { client } = paused()
   expect(codeOf(client.control({ type: 'pauseQueue', queue: 'gone' }))).toBe('NotFound')
   for (const forMs of [0, 1.5, limits.ageMsMax + 1, 'long' as unknown as number]) {

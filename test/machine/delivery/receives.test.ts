@@ -32,7 +32,7 @@ describe('a receive', () => {
     expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 0, settled: 2 })
   })
 
-  it('tells in the same entry that there is nothing, and leaves nothing behind', () => {
+  it('reports in the same entry that the queue is empty, and leaves nothing behind', () => {
     const { world, client } = scene()
     const { consumer, effects } = client.receive('q')
     expect(typesOf(effects)).toEqual(['outcome', 'received'])
@@ -67,7 +67,7 @@ describe('a receive', () => {
     expect(staleOf(client.settle(consumer, 1, 1))).toEqual([[consumer, 1, 1]])
   })
 
-  it('gives what it does not keep back to its place, with its attempts', () => {
+  it('requeues released messages at their positions, with their attempts', () => {
     const { client } = scene()
     client.publish('a', 'a')
     const first = client.receive('q').consumer
@@ -76,7 +76,7 @@ describe('a receive', () => {
     expect(again).toMatchObject({ indexes: [4, 4], positions: [0, 1], attempts: [2, 1] })
   })
 
-  it('whose holder goes silent loses its messages to others, and is over', () => {
+  it('whose client does not settle loses its messages to others, and ends', () => {
     const { world, client } = scene()
     client.publish('a')
     const { consumer } = client.receive('q', 1, 0, 1000)
@@ -87,14 +87,14 @@ describe('a receive', () => {
     expect(staleOf(client.settle(consumer, 1, 1))).toEqual([[consumer, 1, 1]])
   })
 
-  it('takes turns with consumers, and with other receives', () => {
+  it('shares the round robin with consumers, and with other receives', () => {
     const { world, client } = scene()
     const other = world.open()
     const waiting = [client.receive('q', 2, 100).consumer, other.receive('q', 2, 100).consumer]
     expect(receivedOf(client.publish('a', 'a'))).toEqual(waiting.map((consumer) => [consumer, 1]))
   })
 
-  it('is refused on a queue of another session, on none, and beyond its bounds', () => {
+  it('is rejected on a queue of another session, on none, and beyond its bounds', () => {
     const { world, client } = scene({ exclusive: true })
     const other = world.open()
     expect(codeOf(other.control(receive))).toBe('Precondition')
@@ -127,7 +127,7 @@ describe('a receive', () => {
     },
   )
 
-  it('neither keeps a queue that is not durable nor takes it away', () => {
+  it('neither keeps a non-durable queue alive nor deletes it', () => {
     const { world, client } = scene({ durable: false })
     client.receive('q')
     const { consumer } = client.consume('q')
@@ -137,7 +137,7 @@ describe('a receive', () => {
     expect(world.machine.queueNames()).toEqual([])
   })
 
-  it('is cancelled with its queue, also when time takes the queue away before its own delivery is due', () => {
+  it('is cancelled with its queue, also when a timer deletes the queue before its own delivery times out', () => {
     const { world, client } = scene({ durable: false })
     const owner = world.open({ leaseMs: 500, detachGraceMs: 0 })
     owner.consume('q', 1)
@@ -151,8 +151,8 @@ describe('a receive', () => {
   })
 })
 
-describe('a receive whose client comes back', () => {
-  it('and names what it got goes on', () => {
+describe('a receive whose client reconnects', () => {
+  it('and names its deliveries continues', () => {
     const { client } = scene()
     client.publish('a', 'a')
     const { consumer } = client.receive('q', 3)
@@ -175,7 +175,7 @@ describe('a receive whose client comes back', () => {
     expect(deliveriesOf(effects)).toMatchObject([{ consumer: waiting, attempts: [2] }])
   })
 
-  it('goes on waiting, and gets nothing while it is away', () => {
+  it('keeps waiting, and gets nothing while the client is detached', () => {
     const { client } = scene()
     const { consumer } = client.receive('q', 1, 10_000)
     client.detach()
@@ -202,7 +202,7 @@ describe('a receive whose client comes back', () => {
     expect(world.machine.queueStats('q')).toMatchObject({ ready: 1, unsettled: 1 })
   })
 
-  it('is told again what it got when the node of its client has jumped', () => {
+  it('has its deliveries resent when the node of its client has installed a checkpoint', () => {
     const { world, client } = scene()
     client.publish('a')
     const { consumer } = client.receive('q', 3)
@@ -217,14 +217,14 @@ describe('a receive whose client comes back', () => {
   })
 })
 
-describe('whether there is nothing', () => {
-  it('is told only when all messages that come back are back', () => {
+describe('that a receive found nothing', () => {
+  it('is reported only after all pending requeues are done', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', 'a')
     client.queue('p', 'b')
     const owner = world.open()
-    // So many rows come back before the one that the receive looks for that an entry's work ends there.
+    // The rows that are requeued before the receive's message use up the budget of an entry.
     const others = Math.ceil(WORK_PER_ENTRY_MAX / limits.prefetchMax)
     for (let i = 0; i < others; i++) owner.consume('p', limits.prefetchMax)
     owner.consume('q', 1)
@@ -239,7 +239,7 @@ describe('whether there is nothing', () => {
     expect(receivedOf(world.advance(0)).map(([, count]) => count)).toEqual([1])
   })
 
-  it('is told only when all messages are assigned that can be', () => {
+  it('is reported only after all pending dispatches are done', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', 'a')

@@ -60,7 +60,7 @@ describe('a consumer that returns its buffer', () => {
     expect(deliveriesOf(client.attach())).toMatchObject([{ attempts: [1, 1, 1] }])
   })
 
-  it('hears of its suspension from a node that has installed a checkpoint', () => {
+  it('is notified of its suspension by a node that has installed a checkpoint', () => {
     const { world, client, consumer } = scene()
     client.settle(consumer, 1, 3, 'returned')
     expect(typesOf([...world.machine.resume('n1', 1)])).toEqual(['resumed', 'suspended'])

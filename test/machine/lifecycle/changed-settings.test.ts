@@ -19,7 +19,7 @@ describe('a changed ttlMs', () => {
     expect(ready('q')).toEqual([3])
   })
 
-  it('counts from when each message joined when it is lowered, and the old ones are not delivered', () => {
+  it('counts from when each message was enqueued when it is lowered, and the old ones are not delivered', () => {
     const { world, client, configure, set, send, ready } = scene()
     configure('q', { ttlMs: 60_000 })
     send('q', ...kinds)
@@ -99,7 +99,7 @@ it.each([
 })
 
 describe('expiresMs', () => {
-  it('applies to a new queue that an operator has set it for, and goes on when other queues change', () => {
+  it('applies to a new queue that an operator has set it for, and continues when other queues change', () => {
     const { world, client, set } = scene()
     set('temp.*', { expiresMs: 1000 })
     client.control({ type: 'declareQueue', queue: 'temp.a' })

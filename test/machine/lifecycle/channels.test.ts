@@ -1,4 +1,4 @@
-/** Channels: consumers of one session that share a limit for their open deliveries. */
+/** Channels: consumers of one session that share a limit for their unacked deliveries. */
 import { describe, expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
@@ -51,7 +51,7 @@ describe('The limit of a channel', () => {
     expect(open()).toEqual([4, 0])
   })
 
-  it('lets them take turns', () => {
+  it('is shared round robin', () => {
     const { client, limit, consume } = scene()
     limit(1)
     const left = consume('left')
@@ -66,7 +66,7 @@ describe('The limit of a channel', () => {
     expect(order).toEqual([right, left, right, left, right, left])
   })
 
-  it('has room again when a consumer is gone, with its queue or without', () => {
+  it('has capacity again when a consumer is gone, with its queue or without', () => {
     const { client, limit, consume, open } = scene()
     limit(2)
     const left = consume('left')
@@ -95,7 +95,7 @@ describe('The limit of a channel', () => {
     expect(open()).toEqual([1, 0])
   })
 
-  it('must be a number that it can be', () => {
+  it('must be a valid number', () => {
     const { limit } = scene()
     for (const [prefetch, channel] of [
       [-1, 1],

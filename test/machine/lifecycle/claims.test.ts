@@ -1,4 +1,4 @@
-/** Consumers that want a queue for themselves, or their messages before others. */
+/** Exclusive consumers, and consumers with a priority. */
 import { describe, expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'

@@ -24,7 +24,7 @@ describe('a consumer', () => {
     expect(deliveriesOf(effects)).toMatchObject([{ firstDelivery: 3, indexes: [6, 6], positions: [0, 2 ** 20 + 1] }])
   })
 
-  it('never has more open deliveries than its prefetch', () => {
+  it('never has more unacked deliveries than its prefetch', () => {
     const { client, consumer, stats } = withConsumer(3)
     expect(messagesOf(client.publish(...topics(5)))).toHaveLength(3)
     expect(stats()).toMatchObject({ ready: 2, unsettled: 3 })
@@ -34,7 +34,7 @@ describe('a consumer', () => {
     expect(stats()).toMatchObject({ ready: 0, unsettled: 1, settled: 4, delivered: 5 })
   })
 
-  it('takes turns with the others that have credit', () => {
+  it('is served round robin with the others that have credit', () => {
     const { world, client, consumer } = withConsumer(3)
     const second = client.consume('q', 10).consumer
     const third = client.consume('q', 1).consumer
@@ -43,7 +43,7 @@ describe('a consumer', () => {
       { consumer: second, positions: [1, 4, 6, 7] },
       { consumer: third, positions: [2] },
     ])
-    // A credit that comes back waits for the end of the round.
+    // A consumer that regains credit goes to the end of the ring.
     client.settle(third, 1, 1)
     client.settle(consumer, 1, 3)
     expect(deliveriesOf(client.publish(...topics(3)))).toMatchObject([
@@ -64,7 +64,7 @@ describe('a consumer', () => {
     expect(deliveriesOf(client.settle(consumer, 1, 1))).toMatchObject([{ consumer, firstDelivery: 2 }])
   })
 
-  it('gives its open deliveries back at once when it is cancelled', () => {
+  it('has its unacked deliveries requeued at once when it is cancelled', () => {
     const { world, client, consumer, stats } = withConsumer(3)
     client.publish(...topics(4))
     const second = client.consume('q', 10).consumer
@@ -76,7 +76,7 @@ describe('a consumer', () => {
     expect(world.machine.totals.returned).toBe(3)
   })
 
-  it('that is cancelled untouched leaves no trace in the attempts of its messages', () => {
+  it('that is cancelled before a handler got its messages does not count their attempts', () => {
     const world = new World()
     world.machine.raise(MACHINE_VERSION)
     const client = world.open()
@@ -95,7 +95,7 @@ describe('a consumer', () => {
     expect(world.machine.totals).toMatchObject({ redelivered: 2 })
   })
 
-  it('that is cancelled may keep its open deliveries, gets no more, and ends when they are settled', () => {
+  it('that is cancelled may keep its unacked deliveries, gets no more, and ends when they are settled', () => {
     const world = new World()
     world.machine.raise(MACHINE_VERSION)
     const client = world.open()
@@ -206,7 +206,7 @@ describe('a settle', () => {
     expect(world.machine.totals).toMatchObject({ released: 3, redelivered: 3 })
   })
 
-  it('releases with a delay: the message comes back to its place when that is over', () => {
+  it('releases with a delay: the message returns to its position when that is over', () => {
     const { world, client, consumer, stats } = withConsumer(1)
     client.publish(...topics(2))
     expect(messagesOf(client.settle(consumer, 1, 1, 'released', 200))).toEqual([[5, 1]])

@@ -1,10 +1,10 @@
-/** A state that goes on in another cluster: no client and no node of the former one is left in it. */
+/** A state that continues in another cluster: no client and no node of the former one is left in it. */
 import { expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { bytesOf, restoredFrom } from '../support/checkpoints.ts'
 import { World } from '../support/world.ts'
 
-it('All sessions end in good order, and their messages are back in their places', () => {
+it('All sessions end gracefully, and their messages are requeued in order', () => {
   const world = new World()
   world.machine.raise(MACHINE_VERSION)
   const [first, second] = [world.open(), world.open({ node: 'n2' })]

@@ -1,4 +1,4 @@
-/** Queues that are deleted when nobody uses them. */
+/** Queues that are deleted when they are unused. */
 import { describe, expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { SettingChanges } from '../../../wire/model/queue-settings.ts'
@@ -15,7 +15,7 @@ function scene(settings: SettingChanges = { expiresMs: 100 }) {
 }
 
 describe('A queue that expires', () => {
-  it('is deleted with its messages, though somebody publishes to it', () => {
+  it('is deleted with its messages, although messages are published to it', () => {
     const { world, client, isThere } = scene()
     client.publish('#q')
     world.advance(99)
@@ -35,7 +35,7 @@ describe('A queue that expires', () => {
     ],
     ['asked for a message', ({ client }) => client.receive('q')],
     ['counted', ({ client }) => client.control({ type: 'countQueue', queue: 'q' })],
-  ])('begins anew when it is %s', (_, use) => {
+  ])('restarts its time when it is %s', (_, use) => {
     const all = scene()
     const { world, isThere } = all
     world.advance(60)

@@ -77,7 +77,7 @@ describe('a queue', () => {
     expect(world.machine.totals).toMatchObject({ published: 2, unroutable: 2, routedCopies: 0 })
   })
 
-  it('refuses patterns that are none, and commands on a queue that is not there', () => {
+  it('rejects invalid patterns, and commands on a queue that does not exist', () => {
     const client = new World().open()
     client.queue('q', 'a')
     expect(codeOf(client.control({ type: 'bind', queue: 'q', pattern: 'a.' }))).toBe('Validation')
@@ -117,7 +117,7 @@ describe('a queue', () => {
     expect(world.machine.queueStats('q')).toMatchObject({ ready: 0, consumers: 0, bindings: ['b'] })
   })
 
-  it('that is exclusive obeys its session alone, and goes with it', () => {
+  it('that is exclusive accepts commands of its session alone, and is deleted with it', () => {
     const world = new World()
     const owner = world.open()
     const other = world.open()
@@ -286,7 +286,7 @@ describe('a message for one queue alone', () => {
     expect(world.machine.queueStats('private')).toMatchObject({ ready: 1 })
   })
 
-  it('is refused if there is no such queue, and its neighbours are not', () => {
+  it('is rejected if there is no such queue, and its neighbours are not', () => {
     const { world, client } = queues()
     world.machine.raise(MACHINE_VERSION)
     const outcomes = client
@@ -300,7 +300,7 @@ describe('a message for one queue alone', () => {
     expect(world.machine.queueStats('jobs')).toMatchObject({ ready: 2 })
   })
 
-  it('is refused by the rules of version 3, which know only topics', () => {
+  it('is rejected by the rules of version 3, which know only topics', () => {
     const { client } = queues()
     expect(codeOf(client.publish('#jobs'))).toBe('Validation')
     // The longest name of a queue, with the mark, is longer than a topic may be. Version 3 reads no such frame.
@@ -323,7 +323,7 @@ describe('an exclusive queue whose owner was killed', () => {
     return { world, owner, heir, declare }
   }
 
-  it('goes to the next client of the same name as soon as the grace is over, with messages and bindings', () => {
+  it('goes to the next client of the same name as soon as the grace period is over, with messages and bindings', () => {
     const { world, owner, heir, declare } = killed()
     expect(declare()).toBe('Precondition')
     world.advance(1_000)
@@ -331,7 +331,7 @@ describe('an exclusive queue whose owner was killed', () => {
     expect(declare()).toBe('ok')
     expect(messagesOf(heir.consume('q').effects)).toHaveLength(3)
     expect(deliveriesOf(heir.publish('x'))).toHaveLength(1)
-    // The former owner comes back after all: its consumer is over, and the queue is not deleted with its session.
+    // The former owner reconnects after all: its consumer has ended, and the queue is not deleted with its session.
     expect(owner.attach()).toMatchObject([{ type: 'attached', consumers: [] }])
     owner.control({ type: 'closeSession' })
     expect(world.machine.queueNames()).toEqual(['meshmq.dead-letters', 'q'])
@@ -364,7 +364,7 @@ describe('a queue that is counted and deleted', () => {
     return { world, client, consumer, codeOfDeletion }
   }
 
-  it('tells the messages that wait, and its consumers', () => {
+  it('reports its ready messages and its consumers', () => {
     const { world, client } = used()
     expect(resultOf(client.control({ type: 'countQueue', queue: 'q' }))).toEqual({ ready: 2, consumers: 1 })
     expect(codeOf(client.control({ type: 'countQueue', queue: 'gone' }))).toBe('NotFound')
@@ -382,7 +382,7 @@ describe('a queue that is counted and deleted', () => {
 })
 
 describe('a queue that is purged', () => {
-  it('loses the messages that nobody holds, and keeps the others', () => {
+  it('loses its ready and delayed messages, and keeps those in flight', () => {
     const world = new World()
     world.machine.raise(MACHINE_VERSION)
     const client = world.open()

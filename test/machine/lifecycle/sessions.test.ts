@@ -4,7 +4,7 @@ import { limits } from '../../../wire/limits.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
 import { codeOf, deliveriesOf, messagesOf, staleOf, typesOf, World } from '../support/world.ts'
 
-/** A session with a consumer that has `count` open deliveries, and another one that waits with credit. */
+/** A session with a consumer that has `count` unacked deliveries, and another one that waits with credit. */
 function withOpenDeliveries(count: number) {
   const world = new World()
   const client = world.open()
@@ -17,7 +17,7 @@ function withOpenDeliveries(count: number) {
 }
 
 describe('sessions', () => {
-  it('are minted by the log, each with its first epoch', () => {
+  it('get their ids from the log, each with its first epoch', () => {
     const world = new World()
     const command = { type: 'openSession', connection: 3, leaseMs: 1, detachGraceMs: 1, name: 'x' } as const
     const frame = (nonce: number): TestFrame => ({
@@ -40,7 +40,7 @@ describe('sessions', () => {
     expect([...world.machine.sessionsOf('n1', 6)]).toHaveLength(0)
   })
 
-  it('are refused when there are too many', () => {
+  it('are rejected when there are too many', () => {
     const world = new World()
     const command = { type: 'openSession', connection: 1, leaseMs: 1, detachGraceMs: 1, name: 'x' } as const
     const frame = (nonce: number) =>
@@ -59,7 +59,7 @@ describe('sessions', () => {
     ])
   })
 
-  it('are minted once for each nonce of a boot: a copy of the command gets the same attachment, or none', () => {
+  it('are created once for each nonce of a boot: a duplicate command gets the same attachment, or none', () => {
     const world = new World()
     const command = { type: 'openSession', connection: 1, leaseMs: 500, detachGraceMs: 1, name: 'x' } as const
     const open = (nonce: number, bootId = 7) => world.node({ ...command, nonce, node: 'n1', bootId })
@@ -102,7 +102,7 @@ describe('sessions', () => {
     expect(client.attach()).toMatchObject([{ type: 'attachRefused', code: 'SessionLost', node: 'n1', nonce: 2 }])
   })
 
-  it('get a new epoch with each new connection; the old attachment is told that they moved', () => {
+  it('get a new epoch with each new connection, and the old attachment is notified of the move', () => {
     const world = new World()
     const client = world.open()
     const first = client.epoch
@@ -115,7 +115,7 @@ describe('sessions', () => {
     expect([...world.machine.sessionsOf('n2')]).toMatchObject([{ session: client.session }])
   })
 
-  it('get their first epoch again for the same connection, and are refused a lower one', () => {
+  it('get their first epoch again for the same connection, and are rejected a lower one', () => {
     const world = new World()
     const client = world.open()
     client.attach()
@@ -135,7 +135,7 @@ describe('sessions', () => {
     expect(world.machine.session(client.session)!.attachment).toBeUndefined()
   })
 
-  it('ignore a detach of an epoch that is not in force', () => {
+  it('ignore a detach of an epoch that is not current', () => {
     const world = new World()
     const client = world.open()
     const { epoch } = client
@@ -161,7 +161,7 @@ describe('sessions', () => {
     expect(world.machine.nextTimerMs()).toBeUndefined()
   })
 
-  it('give all back when they are closed: consumers, listeners, exclusive queues', () => {
+  it('release everything when they are closed: consumers, listeners, exclusive queues', () => {
     const { world, client, waiting } = withOpenDeliveries(3)
     client.queue('mine', 'a', { exclusive: true })
     client.control({ type: 'listen', pattern: 'a' })
@@ -174,7 +174,7 @@ describe('sessions', () => {
     expect(world.machine.listeners('a')).toEqual([])
   })
 
-  it('refuse settings that make no sense', () => {
+  it('reject settings that make no sense', () => {
     const world = new World()
     const good = { nonce: 1, connection: 1, leaseMs: 1, detachGraceMs: 1, name: 'x', node: 'n1', bootId: 1 }
     const bad = [
@@ -195,8 +195,8 @@ describe('sessions', () => {
   })
 })
 
-describe('open deliveries of a session', () => {
-  it('stay open after a detach until the grace is over, then go to others', () => {
+describe('unacked deliveries of a session', () => {
+  it('stay open after a detach until the grace period is over, then go to others', () => {
     const { world, client, waiting } = withOpenDeliveries(3)
     client.detach()
     expect(deliveriesOf(world.advance(999))).toEqual([])
@@ -204,7 +204,7 @@ describe('open deliveries of a session', () => {
     expect(deliveriesOf(world.advance(1))).toMatchObject([{ consumer: waiting, attempts: [2, 2, 2] }])
   })
 
-  it('stay open when the client comes back within the grace and still holds them', () => {
+  it('stay in flight when the client reconnects within the grace period and still holds them', () => {
     const { world, client, consumer } = withOpenDeliveries(4)
     client.detach()
     const effects = client.attach([{ consumer, runs: [[2, 2]] }])
@@ -263,7 +263,7 @@ describe('open deliveries of a session', () => {
     expect(staleOf(client.settle(consumer, 3, 1))).toEqual([])
   })
 
-  it('come before all that is new, in their old order, when the session comes back to its queue', () => {
+  it('come before all new messages, in their original order, when the session reattaches', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', 'a')
@@ -281,7 +281,7 @@ describe('open deliveries of a session', () => {
 })
 
 describe('credit of a session', () => {
-  it('stops with its detach and comes back with its attach', () => {
+  it('stops with its detach and resumes with its attach', () => {
     const world = new World()
     const client = world.open()
     const publisher = world.open()
@@ -292,7 +292,7 @@ describe('credit of a session', () => {
     expect(deliveriesOf(client.attach())).toMatchObject([{ consumer, firstDelivery: 1, to: { epoch: client.epoch } }])
   })
 
-  it('waits for the end of the round when it comes back', () => {
+  it('waits for the end of the round when it resumes', () => {
     const world = new World()
     const client = world.open()
     const other = world.open()
@@ -305,7 +305,7 @@ describe('credit of a session', () => {
     expect(deliveriesOf(other.publish('a'))).toMatchObject([{ consumer }])
   })
 
-  it('tells a client that comes back which of its consumers are alive', () => {
+  it('tells a reconnecting client which of its consumers are alive', () => {
     const world = new World()
     const client = world.open()
     client.queue('a', 'a')
@@ -335,7 +335,7 @@ describe('boots', () => {
     expect([...world.machine.bootsOf()]).toContainEqual({ node: 'n2', bootId: 1, lost: false })
   })
 
-  it('are refused below the latest, and so is what wants to attach to them', () => {
+  it('are rejected below the latest, and so are attachments to them', () => {
     const world = new World()
     const client = world.open({ bootId: 5 })
     expect(world.node(started(4))).toEqual([{ type: 'bootRefused', node: 'n1', bootId: 4 }])
@@ -376,7 +376,7 @@ describe('boots', () => {
     expect(typesOf(client.publish('a'))).toEqual(['staleFrame'])
   })
 
-  it('void an attachment for the rest of the very entry that ends them', () => {
+  it('invalidate an attachment for the rest of the entry that ends them', () => {
     const world = new World()
     const client = world.open()
     client.queue('q', 'a')

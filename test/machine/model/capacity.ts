@@ -1,4 +1,4 @@
-/** Limits for the length of queues in the naive model: when a queue is full. Only messages that wait count. */
+/** Length limits in the reference model: when a queue is full. Only ready messages count. */
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { isSuspect } from './round-robin.ts'
 import { type ModelMessage, type ModelQueue, type ModelState, matches } from './state.ts'
@@ -18,7 +18,7 @@ export function sizeOnLeaving({ bytes, queue: { unsized = [] } }: Pick<ModelMess
 export function overflowOf(model: ModelState, queue: ModelQueue): Overflow | undefined {
   const overflow = model.settingOf(queue, 'overflow')
   if (overflow !== undefined) return overflow
-  // An operator set a limit while the program said what happens above it. The program has taken that back since.
+  // An operator's limit relied on the application's `overflow`, which has been unset since.
   const isLimited = model.overrides.some(({ pattern, settings: { maxLength, maxBytes } }) => {
     return (maxLength ?? maxBytes) !== undefined && matches(pattern.split('.'), queue.name.split('.'))
   })
@@ -29,7 +29,9 @@ export function refuses(overflow: Overflow | undefined): boolean {
   return overflow === 'reject' || overflow === 'reject-dead-letter'
 }
 
-/** Whether the queue refuses another message of this size. `ahead`: the sizes of those that join before. */
+/**
+ * Whether the queue rejects another message of this size. `ahead`: the sizes of messages that are enqueued before it.
+ */
 export function isFull(model: ModelState, queue: ModelQueue, bytes: number, ahead: readonly number[] = []): boolean {
   if (!refuses(overflowOf(model, queue))) return false
   const sizes = [...countedIn(model, queue).map((each) => each.bytes), ...ahead.map(roundedBytes)]

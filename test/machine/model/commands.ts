@@ -1,4 +1,4 @@
-/** The commands of clients in the naive model. */
+/** The commands of clients in the reference model. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { isExchangeCommand, judgeExchange } from './exchanges.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
@@ -211,7 +211,7 @@ function redrive(
   }
   if (to?.owner !== undefined && to.owner !== session) return foreign(to.name)
   if (to === queue) return { code: 'Precondition', message: ANY_TEXT }
-  // Those that somebody holds now may be free when their turn comes.
+  // Messages that are in flight now may be ready when the redrive reaches them.
   const letters = model.messages.filter(({ queue: of, isDead, deaths: [latest] }) => {
     if (of !== queue) return false
     if (isMove) return true

@@ -1,4 +1,4 @@
-/** Dead letters in the naive model: how deaths are counted, and which queues get a message that is published again. */
+/** Dead letters in the reference model: their records, and which queues get a republished message. */
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
@@ -16,15 +16,16 @@ import {
 
 type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent' | 'trail'>
 
-/** Where a dead letter goes. `to`: the destination to which it was published again. */
+/** Where a dead letter goes. `to`: the destination to which it was republished. */
 export interface Grave {
   readonly queues: readonly ModelQueue[]
   readonly to?: string | undefined
 }
 
 /**
- * What a message remembers that is published to a queue with this route: its destination, and its headers if there is any
- * headers exchange. The messages of these tests have no headers but those in their destinations. One of 0 bytes is no message.
+ * What a message stores when it is published to a queue with this route: its destination, and its headers if any
+ * headers exchange exists. The messages of these tests have no headers but those in their destinations. A message of 0
+ * bytes has no readable headers.
  */
 export function rememberedBy(
   model: ModelState,
@@ -63,14 +64,17 @@ export function graveOf(model: ModelState, message: Dying, reason: DeathReason):
   return { queues: isNamed ? keepers.filter(({ name }) => name === setting) : common }
 }
 
-/** The trail of a message that dies now, before its copies are counted. */
+/** The trail of a message that is dead-lettered now, before its copies are counted. */
 export function trailAfter(model: ModelState, { queue, trail }: Dying, reason: DeathReason): ModelTrail | undefined {
   if (model.machineVersion < 5) return undefined
   if (reason === 'rejected') return { queues: [], copies: 1 }
   return { queues: [...(trail?.queues ?? []), queue.name], copies: trail?.copies ?? 1 }
 }
 
-/** It takes its last key along, unless the route has one. Without any it becomes a usual dead letter. */
+/**
+ * A republished message keeps its last keys, unless the route has one. Without any key it goes to the default
+ * dead-letter queue.
+ */
 function published(
   model: ModelState,
   message: Dying,
@@ -100,7 +104,7 @@ function published(
     const isTooMany = trail.copies > 1 && queues.length > 1 && trail.copies * queues.length > 256
     return { queues: isTooMany ? common : queues, to }
   }
-  // Nobody had a say in the round that ends with this death.
+  // A path is a cycle if it returns to a queue without a rejection by a consumer.
   const path = [
     { queue: queue.name, reason },
     ...deaths.filter((each) => each.queue !== queue.name || each.reason !== reason),
@@ -112,7 +116,7 @@ function published(
   return { queues: reached.filter((each) => !isCircle(each)), to }
 }
 
-/** The newest one first. All deaths in one queue for one reason count as one. */
+/** Prepends the record, merging it with an earlier one for the same queue and reason. */
 export function withDeath(deaths: readonly ModelDeath[], death: ModelDeath): ModelDeath[] {
   const former = deaths.find(({ queue, reason }) => queue === death.queue && reason === death.reason)
   const from = former === undefined ? deaths.find(({ to }) => to !== undefined)?.to : former.from
@@ -127,7 +131,7 @@ export function withDeath(deaths: readonly ModelDeath[], death: ModelDeath): Mod
   return [counted, ...deaths.filter((each) => each !== former)]
 }
 
-/** The priority that a message takes along. Before version 5, queues do not tell the usual priority from none. */
+/** The priority that a message keeps in another queue. Before version 5, the default priority counts as none. */
 export function lastingPriority(
   model: ModelState,
   { queue, priority }: Pick<ModelMessage, 'queue' | 'priority'>,

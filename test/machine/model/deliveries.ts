@@ -1,6 +1,6 @@
 /**
- * Which of several consumers with credit gets a message is the machine's choice. The naive model judges the deliveries of
- * an entry by the rules that must hold for them, and then follows.
+ * The machine chooses which of several consumers with credit gets a message. The reference model validates the
+ * deliveries of an entry against the rules that must hold, and then adopts them.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../../node/machine/index.ts'
@@ -10,7 +10,7 @@ import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } f
 type Deliver = Extract<Effect, { type: 'deliver' }>
 type Received = Extract<Effect, { type: 'received' }>
 
-/** A consumer that is there, with what it held before the entry's deliveries and what it got. */
+/** A live consumer, with the number of messages that it held before the entry's deliveries, and those that it got. */
 interface Taker {
   readonly consumer: ModelConsumer
   readonly credit: number
@@ -18,7 +18,7 @@ interface Taker {
   got: readonly ModelMessage[]
 }
 
-/** Judges the entry's deliveries and makes them the model's own. Returns what is wrong with them. */
+/** Validates the entry's deliveries and adopts them. Returns the violations. */
 export function acceptDeliveries(model: ModelState, deliveries: readonly Deliver[]): string[] {
   const problems: string[] = []
   let known = 0
@@ -38,7 +38,7 @@ export function acceptDeliveries(model: ModelState, deliveries: readonly Deliver
   return problems
 }
 
-/** How many more deliveries the consumer's channel has room for after these ones. */
+/** The remaining capacity of the consumer's channel after these deliveries. */
 function roomAfter(model: ModelState, { session, channel }: ModelConsumer, deliveries: readonly Deliver[]): number {
   const limit = channel === undefined ? undefined : session.channelLimits.get(channel)
   if (limit === undefined) return Number.POSITIVE_INFINITY
@@ -50,7 +50,7 @@ function countOf(deliveries: readonly Deliver[], { id }: ModelConsumer): number 
   return deliveries.reduce((sum, { consumer, indexes }) => sum + (consumer === id ? indexes.length : 0), 0)
 }
 
-/** `isFull`: the channel of the consumer has no more room after this. */
+/** `isFull`: the consumer's channel has no capacity left after these deliveries. */
 function acceptOfQueue(
   model: ModelState,
   queue: ModelQueue,
@@ -81,7 +81,7 @@ function acceptOfQueue(
       problems.push(`got ${taker.got.length} of ${taker.credit}`)
     }
   }
-  // The deliveries of several consumers do not show their order, so they count only for deaths of this moment.
+  // The deliveries to several consumers do not show their order, so they count only for dead letters of this instant.
   const showsOrder = deliveries.length === 1 || ready.some(({ deaths }) => deaths[0]?.wallMs === model.wallMs)
   // They show it only among messages with the same key or priority.
   for (const group of new Set(showsOrder ? [...got.keys()].map(groupOf) : [])) {
@@ -129,7 +129,7 @@ function take(
   for (const [i, index] of effect.indexes.entries()) {
     const position = effect.positions[i]
     const deaths = effect.deaths?.[i] ?? []
-    // Two copies of a message that died in two queues can be in one queue. Their deaths tell them apart.
+    // Two copies of a message that two queues dead-lettered can be in one queue. Their records distinguish them.
     const message = ready.find((each) => {
       return (
         each.index === index && each.position === position && isDeepStrictEqual(each.deaths, deaths) && !got.has(each)
@@ -151,9 +151,9 @@ function take(
 }
 
 /**
- * Of messages that died at the same time, perhaps in several queues, the machine chooses which one is the older. So those
- * that stand side by side in the queue are put into the order of `seen`. Of the others, only those for which `isFollowed` is
- * true change their places, and come last.
+ * The machine chooses the order of messages that are dead-lettered at the same time, perhaps from several queues. So
+ * adjacent ones are sorted into the order of `seen`. Of those not in `seen`, only the ones for which `isFollowed` is
+ * true move, and come last.
  */
 export function followTies(
   model: ModelState,
@@ -169,7 +169,7 @@ export function followTies(
   }
   if (ties.every((tie) => tie.length === 1)) return
   const placeOf = (each: ModelMessage) => (seen.includes(each) ? seen.indexOf(each) : seen.length)
-  // Those that do not wait were seen when they did, and stay where they are.
+  // Messages that are not ready were ordered while they were, and keep their positions.
   const followed = ties.flatMap((tie) => {
     const mayMove = (each: ModelMessage) => each.state.is === 'ready' && isFollowed(each)
     const waiting = tie.filter(mayMove).sort((a, b) => placeOf(a) - placeOf(b))
@@ -178,7 +178,7 @@ export function followTies(
   model.messages = model.messages.map((each) => (each.queue === queue ? followed.shift()! : each))
 }
 
-/** Hands the messages out in the order that keys and priorities demand, and returns this order. Suspects come first. */
+/** Delivers the messages in the order that keys and priorities demand, and returns this order. Suspects come first. */
 function handOut(
   model: ModelState,
   queue: ModelQueue,
@@ -202,7 +202,7 @@ function handOut(
 }
 
 /**
- * With `singleActive` one consumer alone gets messages, until it is gone and nothing that it held is open any more. One
+ * With `singleActive` only one consumer gets messages, until it is gone and all its deliveries have ended. A consumer
  * that is detached or suspended and holds nothing counts as gone.
  */
 function takersOf(
@@ -232,8 +232,8 @@ function takersOf(
 }
 
 /**
- * A suspect is alone with its consumer. While one waits, a consumer with credit may get nothing, until it holds nothing
- * and gets the suspect.
+ * A suspect is the only message of its consumer. While a suspect is ready, a consumer with credit may get nothing,
+ * until it holds nothing and gets the suspect.
  */
 function judgeSuspects(
   ready: readonly ModelMessage[],
@@ -257,14 +257,14 @@ function judgeSuspects(
   for (const taker of takers) taker.consumer.makesRoom = hasOthers && idle.includes(taker)
 }
 
-/** Whether it could hold more. */
+/** Whether the consumer has unused credit. */
 function isIdle({ credit, got }: Taker): boolean {
   return got.length < credit && !got.some(isSuspect)
 }
 
-/** Consumers with a higher priority get messages first. Equals get equally many, as far as they have credit. */
+/** Consumers with a higher priority get messages first. Those of one priority get equal shares, within their credit. */
 function judgeFairness(ready: readonly ModelMessage[], takers: readonly Taker[], problems: string[]): void {
-  // One that makes room for a suspect gets less.
+  // A consumer that is reserved for a suspect gets less.
   const isCalm = !ready.some(isSuspect)
   for (const a of takers) {
     for (const b of takers) {
@@ -280,13 +280,13 @@ function isDue({ state }: ModelMessage, nowMs: number): boolean {
   return (state.is === 'delayed' || state.is === 'coming') && state.untilMs <= nowMs
 }
 
-/** What became of the receives in this entry, whose deliveries are accepted, in order of consumers. */
+/** The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. */
 export function judgeReceives(model: ModelState): Received[] {
   const received: Received[] = []
   for (const consumer of model.consumers) {
     const { id, session, queue, lastDelivery, waitUntilMs, served } = consumer
     if (waitUntilMs === undefined || served) continue
-    // It may still get a message that is due at this moment, which joins with the next entry.
+    // It may still get a message that is due at this instant, which the next entry enqueues.
     const mayGetMore =
       model.hasExpired(queue) || model.messages.some((each) => each.queue === queue && isDue(each, model.timeMs))
     if (lastDelivery === 0 && waitUntilMs > model.timeMs) continue

@@ -1,4 +1,4 @@
-/** Exchanges of the naive model: lists that are searched anew for each message. */
+/** Exchanges of the reference model: lists that are searched anew for each message. */
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeDestination } from '../../../wire/model/destination.ts'
@@ -90,7 +90,7 @@ function judgeWay(
   return undefined
 }
 
-/** Exchanges that delete themselves go with the last way from them. */
+/** Removes bindings. An auto-delete exchange is deleted with its last outgoing binding. */
 export function removeWays(model: ModelState, isGone: (way: ModelWay) => boolean): void {
   const gone = model.ways.filter(isGone)
   model.ways = model.ways.filter((way) => !isGone(way))
@@ -105,7 +105,7 @@ function deleteExchange(model: ModelState, name: string): void {
   removeWays(model, (way) => way.from === name || way.to === `*${name}`)
 }
 
-/** Why nobody can publish there. */
+/** Why a publish to this exchange is rejected. */
 export function refusalOfExchange(
   model: ModelState,
   { exchange: name, keys, headers }: ExchangeDestination,

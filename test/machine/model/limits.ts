@@ -1,19 +1,22 @@
-/** What leaves a queue of the naive model at the end of an entry: the oldest of too many messages, and those that may not wait. */
+/**
+ * The messages that leave a queue of the reference model at the end of an entry: those above a length limit, and those
+ * with a TTL of 0.
+ */
 import { countedIn, limitsOf, overflowOf, sumOf } from './capacity.ts'
 import { expiryOrder } from './round-robin.ts'
 import { die } from './settlement.ts'
 import type { ModelState } from './state.ts'
 
 /**
- * Takes the oldest messages out of queues that have too many. Messages that come back push out nothing, until another one
- * joins or the settings change. Returns whether there was a queue to look at: the dead letters may fill another one, or go
- * to its consumers.
+ * Drops the oldest messages of queues that exceed their limits. Requeued messages cause no drop until another message
+ * is enqueued or the settings change. Returns whether any queue was checked: its dead letters may fill another queue,
+ * or go to that queue's consumers.
  */
 export function dropOldest(model: ModelState): boolean {
   const queues = model.queues.toSorted((a, b) => a.id - b.id)
   const changed = queues.filter(({ mayBeFull }) => mayBeFull)
   const passed = queues.filter(({ isPassed }) => isPassed)
-  // What arrives from here on is for the next round, after consumers have had their turn.
+  // Messages that arrive from here on belong to the next round, after dispatch.
   for (const queue of queues) Object.assign(queue, { mayBeFull: false, isPassed: false })
   for (const queue of changed) {
     if (overflowOf(model, queue) !== 'drop-oldest') continue
@@ -31,7 +34,7 @@ export function dropOldest(model: ModelState): boolean {
   return changed.length > 0 || passed.length > 0
 }
 
-/** Whether messages have joined that may have to leave at once. */
+/** Whether messages were enqueued that may have to be dropped at once. */
 export function hasArrivals(model: ModelState): boolean {
   return model.queues.some((each) => each.isPassed || (each.mayBeFull && overflowOf(model, each) !== undefined))
 }

@@ -1,8 +1,8 @@
 /**
- * The queue machine once more, as arrays and plain loops. The property tests run it beside the machine.
+ * The reference model: the state machine as arrays and plain loops. The property tests run it beside the machine.
  *
- * The model predicts every effect. Where the machine has a choice, the model judges it by the rules that must hold, and
- * follows: who gets a message (deliveries.ts), and the texts of some refusals.
+ * The model predicts every effect. Where the machine has a choice, the model validates the choice and adopts it: which
+ * consumer gets a message (deliveries.ts), and the texts of some rejections.
  *
  * Not modelled: the numbered limits and the bound on work per entry, which the random logs never reach.
  */
@@ -30,7 +30,7 @@ import { ANY_TEXT, DEAD_LETTERS, type ErrorPlace, type ModelQueue, type ModelSes
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
 
-/** Something that happens at a time; of those at the same time, in order of ranks and then of ids. */
+/** A timed event. Events with the same time happen in the order of `kind`, then of `id`. */
 interface Due {
   readonly atMs: number
   readonly rank: number
@@ -96,7 +96,7 @@ export class Model extends ModelState {
     this.finish()
   }
 
-  /** Judges the entry's deliveries and makes them its own. Returns what is wrong with them. */
+  /** Validates the entry's deliveries and adopts them. Returns the violations. */
   acceptDeliveries(deliveries: readonly Extract<Effect, { type: 'deliver' }>[]): string[] {
     const problems: string[] = []
     let left = deliveries
@@ -121,21 +121,21 @@ export class Model extends ModelState {
     )
   }
 
-  /** What became of the receives in this entry, whose deliveries are accepted, in order of consumers. */
+  /** The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. */
   judgeReceives(): Effect[] {
     const received = judgeReceives(this)
     this.finish()
     return received
   }
 
-  /** When something is due next; undefined: nothing ever. */
+  /** The time of the next timed event. Undefined: there is none. */
   dueMs(): number | undefined {
     const waits = this.consumers.filter((each) => !each.served && each.waitUntilMs !== undefined)
     const times = [this.nextDue()?.atMs, ...waits.map((each) => each.waitUntilMs)].filter((each) => each !== undefined)
     return times.length === 0 ? undefined : Math.min(...times)
   }
 
-  /** When the wall clock lets the next message join; undefined: none waits for it. */
+  /** The wall-clock time of the next scheduled message. Undefined: there is none. */
   scheduledMs(): number | undefined {
     return this.nextScheduled()?.atMs
   }
@@ -148,8 +148,8 @@ export class Model extends ModelState {
   }
 
   /**
-   * Whether a queue may refuse messages of the frame because it is full. A consumer may have made room for them earlier in
-   * the entry, and the model learns that only after the entry.
+   * Whether a full queue may reject messages of the frame. Dispatch may have freed capacity earlier in the entry, and
+   * the model learns that only after the entry.
    */
   needsOwnEntry(frame: TestFrame): boolean {
     // A command comes after the effects of all that was published before.
@@ -158,7 +158,7 @@ export class Model extends ModelState {
     return frame.topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => refuses(overflowOf(this, queue)))
   }
 
-  /** What time alone brings about next. */
+  /** The next timed event. */
   private nextDue(): Due | undefined {
     const all: Due[] = []
     for (const session of this.sessions) {
@@ -166,7 +166,7 @@ export class Model extends ModelState {
       if (session.to !== undefined) continue
       all.push({ atMs: session.leaseEndMs, rank: 0, id, happen: () => endLease(this, session) })
       const graceEndMs = session.detachedAtMs + session.detachGraceMs
-      // What the session held comes back after the timers of queues and redrives have run.
+      // The session's deliveries are requeued after the timers of queues and redrives have run.
       if (!session.graceOver) all.push({ atMs: graceEndMs, rank: 5.5, id, happen: () => endGrace(this, session) })
     }
     for (const message of this.messages) {
@@ -224,8 +224,8 @@ export class Model extends ModelState {
   }
 
   /**
-   * What a frame, or time, brings about in the end: receives of which nothing is open are over, and consumers without a
-   * queue are told.
+   * Completes a frame or a timer: ends the receives without unacked deliveries, and notifies the consumers of deleted
+   * queues.
    */
   private finish(): void {
     this.endServed()
@@ -306,14 +306,14 @@ export class Model extends ModelState {
       const { dedupId, dedupMs = 0 } = attributes
       if (dedupId === undefined || this.queuesOf(topic).length === 0) return
       const id = this.nameOf(topic, dedupId)
-      // An id without a time counts for nobody.
+      // An id without a deduplication window counts against no quota.
       const user = this.machineVersion < 5 || dedupMs === 0 ? '' : session.user
       const queue = destinedQueue(topic) === undefined ? undefined : this.queuesOf(topic)[0]
       this.published.push({ id, session: session.id, sequence, untilMs: this.timeMs + dedupMs, user, queue })
     }
   }
 
-  /** All of it happens, or nothing. Then there is one outcome, for its first message. */
+  /** Applies a transaction atomically. A rejected one has one outcome, for its first message. */
   private transact(session: ModelSession, to: Attachment, frame: PublishFrame, acks: readonly DeliveryAck[]): void {
     const refusal = this.refusalOfAcks(session, acks) ?? this.firstRefusal(session, frame)
     if (refusal !== undefined) {
@@ -340,7 +340,7 @@ export class Model extends ModelState {
     return undefined
   }
 
-  /** Each message is judged behind those before it. */
+  /** Validates each message as if those before it were stored. */
   private firstRefusal(session: ModelSession, frame: PublishFrame): Verdict | undefined {
     const ahead = new Map<ModelQueue, number[]>()
     const ids = new Set<string>()
@@ -405,7 +405,7 @@ export class Model extends ModelState {
     return mustWait ? { code: 'QueueFull', message: ANY_TEXT } : undefined
   }
 
-  /** Whether the message joins its queues later. */
+  /** Whether the message is delayed or scheduled. */
   private isLater({ delayMs, deliverAtMs = 0 }: MessageAttributes): boolean {
     return delayMs !== undefined || deliverAtMs > this.clockMs
   }
@@ -417,7 +417,7 @@ export class Model extends ModelState {
     return queuesReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
   }
 
-  /** Some of the queues are full. Those behind an exchange are judged one by one. */
+  /** Handles a publish that some full queues reject. Behind an exchange, the other queues still get the message. */
   private divide(topic: string, position: number, attributes: MessageAttributes, bytes: number, length: number): void {
     if (this.machineVersion >= 5 && attributes.dedupId !== undefined) return
     const queues = this.queuesOf(topic)

@@ -1,4 +1,4 @@
-/** Names and destinations in the naive model, read character by character. */
+/** Names and destinations in the reference model, read character by character. */
 import type { ExchangeDestination } from '../../../wire/model/destination.ts'
 
 const BYTES_MAX = 255
@@ -58,7 +58,7 @@ export function destinedQueue(destination: string): string | undefined {
   return destination[0] === '#' ? destination.slice(1) : undefined
 }
 
-/** The parts of a destination `*EXCHANGE␀KEY`, which may go on with `␀HEADERS` and further keys. */
+/** The parts of a destination `*EXCHANGE␀KEY`, which may continue with `␀HEADERS` and further keys. */
 export function destinedExchange(destination: string): ExchangeDestination | undefined {
   if (destination[0] !== '*') return undefined
   const parts = destination.slice(1).split('\0')

@@ -1,4 +1,4 @@
-/** Queues and consumers of the naive model: how they begin and end, and the settings that queues can have. */
+/** Queues and consumers of the reference model: how they begin and end, and the settings that queues can have. */
 
 import { isDeepStrictEqual } from 'node:util'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
@@ -39,12 +39,12 @@ export function use(model: ModelState, queue: ModelQueue): void {
   queue.isSpared = false
 }
 
-/** The time of queues begins anew that had stayed only because others needed them. */
+/** Restarts the expiry time of queues that were kept only as the dead-letter queue of others. */
 function endSparing(model: ModelState): void {
   for (const queue of model.queues) if (queue.isSpared && !isTarget(model, queue)) use(model, queue)
 }
 
-/** Its messages come back, each for the reason that `why` gives for its delivery. */
+/** Ends the consumer. Each of its messages is requeued for the reason that `why` gives for its delivery. */
 export function endConsumer(
   model: ModelState,
   consumer: ModelConsumer,
@@ -54,7 +54,7 @@ export function endConsumer(
   const open = model.openOf(consumer)
   model.consumers = model.consumers.filter((each) => each !== consumer)
   use(model, queue)
-  // Messages that would come back now and die are gone with their queue.
+  // If the queue is deleted with its consumer, its messages are dropped, and not requeued or dead-lettered.
   if (consumer.waitUntilMs !== undefined || !deleteIfLeft(model, queue))
     for (const message of open) comeBack(model, message, why(message.state.delivery))
 }
@@ -155,7 +155,7 @@ export function configure(
   const known = model.queueNamed(name)
   const isKept = mustMatch && known !== undefined
   const settings = changed(isKept ? {} : known?.settings, changes)
-  // A refused command does nothing, so the heir of an exclusive queue gets it after this.
+  // A rejected command has no effect, so an exclusive queue changes its owner only after this check.
   const refusal = refusalOf(model, settings) ?? (known && circleRefusal(model, known, settings))
   if (refusal !== undefined && !isKept) return refusal
   if (exclusive) takeOver(model, name, session, durable)
@@ -215,7 +215,7 @@ export function override(
       : model.machineVersion >= 5 && !has(model, session, 'admin')
   const mine: ModelOverride[] = Object.keys(settings).length === 0 ? [] : [{ pattern, settings, isByOperator }]
   model.overrides = [...former.filter((each) => each !== known), ...mine]
-  // Taking a setting back is never refused.
+  // Unsetting a setting is never rejected.
   if (typeof settings.deadLetter === 'string' && hasCircle(model, settings.deadLetter)) {
     model.overrides = former
     return { code: 'Precondition', message: ANY_TEXT }
@@ -231,13 +231,13 @@ export function override(
   return undefined
 }
 
-/** A null takes a setting back. */
+/** Null unsets a setting. */
 function changed(former: KeptSettings | undefined, changes: FixedSettings & SettingChanges): KeptSettings {
   const all = Object.entries({ ...former, ...changes })
   return Object.fromEntries(all.filter(([, value]) => value !== null))
 }
 
-/** Why no queue can have these settings. `declared`: what applies if they do not say what happens above a limit. */
+/** Why no queue can have these settings. `declared` is the `overflow` that applies if they have none. */
 function refusalOf(model: ModelState, settings: KeptSettings, declared?: Overflow): Verdict | undefined {
   const { maxAttempts, deadLetter, maxLength, maxBytes, overflow = declared } = settings
   if ((maxLength ?? maxBytes) !== undefined && overflow === undefined) return { code: 'Validation', message: ANY_TEXT }
@@ -248,7 +248,7 @@ function refusalOf(model: ModelState, settings: KeptSettings, declared?: Overflo
   return isGood ? undefined : { code: 'Precondition', message: ANY_TEXT }
 }
 
-/** Whether a message that dies in the queue `first`, and again and again, comes to a queue twice. */
+/** Whether a message that is dead-lettered repeatedly, starting in the queue `first`, reaches a queue twice. */
 function hasCircle(model: ModelState, first: string): boolean {
   const seen = new Set<string>()
   let at = model.queueNamed(first)

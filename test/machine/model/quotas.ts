@@ -1,4 +1,4 @@
-/** Quotas in the naive model: what a user has is counted anew for each question. */
+/** Quotas in the reference model: a user's usage is recounted for each check. */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
@@ -17,7 +17,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
   }
 }
 
-/** The refusal if the user cannot have `count` more. */
+/** The rejection if the user cannot have `count` more. */
 export function excessOf(
   model: ModelState,
   user: string,

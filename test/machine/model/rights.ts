@@ -1,8 +1,8 @@
-/** Which rights a user of the naive model has, by its patterns and by those that are denied. */
+/** Which rights a user of the reference model has, by its patterns and by those that are denied. */
 import type { Right, UserRights } from '../../../wire/model/rights.ts'
 import { type ModelSession, type ModelState, matches } from './state.ts'
 
-/** By definition: all that the subject can match, one of the patterns must match. */
+/** By definition: one of the patterns must match every topic that the subject matches. */
 function isCovered(patterns: readonly string[], subject: string): boolean {
   const examples = examplesOf(subject.split('.'))
   return patterns.some((pattern) => examples.every((example) => matches(pattern.split('.'), example)))

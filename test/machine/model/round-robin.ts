@@ -1,6 +1,6 @@
 /**
- * Which message of a queue is handed out next, by keys, priorities and rates. The model predicts the order. Which consumer
- * gets which message is judged in deliveries.ts.
+ * Which message of a queue is delivered next, by keys, priorities and rates. The model predicts the order.
+ * deliveries.ts validates which consumer gets which message.
  */
 import type { Rate } from '../../../wire/model/queue-settings.ts'
 import type { ModelMessage, ModelQueue, ModelState } from './state.ts'
@@ -8,8 +8,8 @@ import type { ModelMessage, ModelQueue, ModelState } from './state.ts'
 const USUAL_PRIORITY = 4
 
 /**
- * The messages that take turns as one. Messages without a key count as one key for each priority. So do dead letters,
- * with the usual priority: they are handed out by age, whatever key and priority they had at work.
+ * The round-robin group of a message. Messages without a key form one group for each priority. Dead letters are in the
+ * group of the default priority: they are delivered by age, whatever their key and priority.
  */
 export function groupOf(message: ModelMessage): string {
   return hasKey(message) ? `key ${message.key}` : `priority ${priorityOf(message)}`
@@ -44,7 +44,7 @@ function waiting(model: ModelState, queue: ModelQueue): ModelMessage[] {
   return model.waitingIn(queue, 'ready').filter((each) => !isSuspect(each))
 }
 
-/** The message joins. If nothing of its group waits or is busy, the group takes its turn behind all others. */
+/** Call it when the message is enqueued. A group with no ready or busy message takes its turn after all others. */
 export function joinTurns(model: ModelState, message: ModelMessage): void {
   const { queue } = message
   const group = groupOf(message)
@@ -52,12 +52,12 @@ export function joinTurns(model: ModelState, message: ModelMessage): void {
   if (!isInUse) queue.turns.set(group, ++queue.lastTurn)
 }
 
-/** The message came back, and nothing was wrong with it. So its key is the next one again. */
+/** The message was requeued without a failure, so its key is served next. */
 export function undoTurn(message: ModelMessage): void {
   if (hasKey(message)) message.queue.turns.set(groupOf(message), 0)
 }
 
-/** How many messages of this key are delivered, wait for another try, or must be handed out alone. */
+/** How many messages of this key are in flight, wait for a retry, or are suspects. */
 export function busy(model: ModelState, message: ModelMessage): number {
   if (!hasKey(message)) return 0
   const ofKey = model.messages.filter((each) => {
@@ -69,7 +69,7 @@ export function busy(model: ModelState, message: ModelMessage): number {
   }).length
 }
 
-/** The message that must be handed out next. Undefined: none may be handed out now. */
+/** The message that must be delivered next. Undefined: none may be delivered now. */
 export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | undefined {
   const { concurrency = 1 } = model.settingOf(queue, 'perKey') ?? {}
   if (restEndMs(model, queue) > model.timeMs) return undefined
@@ -88,7 +88,7 @@ export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | und
   return free[0]?.[1]
 }
 
-/** The message is handed out, so its group is behind all others from now on. */
+/** Counts the delivery of the message, and moves its group to the end of the round robin. */
 export function countTurn(model: ModelState, message: ModelMessage): void {
   const { queue } = message
   const group = groupOf(message)
@@ -97,7 +97,7 @@ export function countTurn(model: ModelState, message: ModelMessage): void {
   forgetUnlimited(model, queue)
 }
 
-/** The messages that are handed out while there is no rate do not count when there is one. */
+/** Deliveries made without a rate limit do not count against a later limit. */
 export function forgetUnlimited(model: ModelState, queue: ModelQueue): void {
   queue.handedOut = queue.handedOut.filter(({ key }) => rateOf(model, queue, key) !== undefined)
 }
@@ -107,8 +107,8 @@ function rateOf(model: ModelState, queue: ModelQueue, key?: string): Rate | unde
 }
 
 /**
- * When the rate lets the queue, or one of its keys, hand out another message. The machine may wait longer by a 64th of
- * `perMs`, which is nothing for the short times of the random logs.
+ * When the rate limit allows the queue, or one of its keys, another delivery. The machine may wait longer by a 64th of
+ * `perMs`, which rounds to 0 for the short times of the random logs.
  */
 function restEndMs(model: ModelState, queue: ModelQueue, ofKey?: string): number {
   const rate = rateOf(model, queue, ofKey)
@@ -116,7 +116,7 @@ function restEndMs(model: ModelState, queue: ModelQueue, ofKey?: string): number
   return rate === undefined || times.length < rate.count ? 0 : times.at(-rate.count)! + rate.perMs
 }
 
-/** When the next rest ends, of the queue or of a key. Undefined if nothing rests. */
+/** When throttling ends next, for the queue or for a key. Undefined if nothing is throttled. */
 export function nextRestEndMs(model: ModelState, queue: ModelQueue): number | undefined {
   const ends = [undefined, ...queue.handedOut.map(({ key }) => key)].map((key) => restEndMs(model, queue, key))
   const next = ends.filter((each) => each > model.timeMs)

@@ -1,4 +1,4 @@
-/** Sessions and nodes of the naive model: who is attached where, and what becomes of those who stay away. */
+/** Sessions and nodes of the reference model: attachments, grace periods and leases. */
 import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import type { TestFrame } from '../support/frames.ts'
@@ -91,7 +91,7 @@ function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession
   if (command.type === 'openSession') model.openings.set(opening, session.id)
 }
 
-/** The client has come back. What it does not hold returns, and nothing was wrong with it. */
+/** Requeues, without a failure, the deliveries that a reconnected client does not hold. */
 function returnAllBut(model: ModelState, session: ModelSession, held: readonly HeldDeliveries[]): void {
   const isHeld = (consumer: number, delivery: number) =>
     held
@@ -174,7 +174,7 @@ function detach(
   session.graceOver = false
 }
 
-/** The session stayed away for too long. Of what it holds only kept deliveries stay open. */
+/** Ends the grace period of a detached session. Only kept deliveries stay in flight. */
 export function endGrace(model: ModelState, session: ModelSession): void {
   session.graceOver = true
   for (const message of model.openOfSession(session)) {

@@ -1,4 +1,4 @@
-/** The values that settings can have in the naive model, and the backoff that follows from `retry`. */
+/** The values that settings can have in the reference model, and the backoff that follows from `retry`. */
 import type { QueueSettings, RetryRule } from '../../../wire/model/queue-settings.ts'
 import { exchangeNameProblem, isRoutingKey, queueNameProblem, topicProblem } from './names.ts'
 
@@ -87,8 +87,8 @@ export function areSettings(changes: object, machineVersion: number): boolean {
 }
 
 /**
- * The pause after a failure: half of the exponential backoff, and a jitter of up to the other half. The jitter is a hash of
- * the message's place and its failures, which replicas must agree on.
+ * The backoff after a failure: half of the exponential backoff, and a jitter of up to the other half. The jitter is a
+ * hash of the message's position and its failures, which replicas must agree on.
  */
 export function backoffMs(rule: RetryRule | undefined, failures: number, index: number, position: number): number {
   const { initialMs = 1000, factor = 2, maxMs = HOUR_MS } = rule ?? {}

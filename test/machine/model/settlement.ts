@@ -1,4 +1,4 @@
-/** How deliveries end in the naive model: messages come back, become dead letters, or are gone. */
+/** How deliveries end in the reference model: messages are requeued, dead-lettered or removed. */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
@@ -32,9 +32,9 @@ export type Return =
   | 'expiredUnstarted'
   /** The consumer has ended. */
   | 'returned'
-  /** No handler had it in hand. */
+  /** The message was not handed to a handler. */
   | 'untouched'
-  /** Its holder died. */
+  /** Its client crashed. */
   | 'holderDied'
 
 /** What counts as a failure and what as an attempt, since version 4. Before, each delivery is an attempt and nothing fails. */
@@ -107,7 +107,7 @@ export function comeBack(model: ModelState, message: ModelMessage, why: Return, 
   const maxAttempts = model.settingOf(message.queue, 'maxAttempts')
   const retry = model.settingOf(message.queue, 'retry')
   const isLast = maxAttempts !== undefined && message.failures >= maxAttempts
-  // Nobody but a handler that rejects it deletes a dead letter.
+  // In the default dead-letter queue only a rejection deletes a message, and failures do not.
   if (maxAttempts === undefined && message.queue.name !== DEAD_LETTERS && message.failures === 20) {
     model.totals.failedOften++
     model.failing.add(message.queue.name)
@@ -119,13 +119,13 @@ export function comeBack(model: ModelState, message: ModelMessage, why: Return, 
 }
 
 function wait(model: ModelState, message: ModelMessage, ms: number): void {
-  // The delay of one that would expire meanwhile ends then.
+  // The delay ends no later than the message's TTL.
   const expiresMs = model.expiryOf(message)
   if (expiresMs <= model.timeMs) die(model, message, 'expired')
   else message.state = ms === 0 ? { is: 'ready' } : { is: 'delayed', untilMs: Math.min(model.timeMs + ms, expiresMs) }
 }
 
-/** The message has been in its queue for too long. One that somebody holds is judged when it comes back. */
+/** Dead-letters an expired message. A message in flight is checked when it is requeued. */
 export function expire(model: ModelState, message: ModelMessage): void {
   die(model, message, 'expired')
 }
@@ -145,7 +145,7 @@ export function die(model: ModelState, message: ModelMessage, reason: DeathReaso
   bury(model, message, reason, error)
 }
 
-/** The message, which is in no queue any more or never was, goes to where the dead letters of its queue go. */
+/** Sends a message that is in no queue to the dead-letter destination of its queue. */
 export function bury(model: ModelState, message: DeadMessage, reason: DeathReason, error?: ErrorPlace): void {
   const { queue, attempts = 0 } = message
   const { queues, to } = graveOf(model, message, reason)
@@ -170,7 +170,7 @@ export function bury(model: ModelState, message: DeadMessage, reason: DeathReaso
   }
 }
 
-/** The dead letter, or one that goes back to work, joins the end of another queue, and starts anew there. */
+/** Appends a dead letter, or a redriven or moved message, to another queue, with its counters reset. */
 function move(
   model: ModelState,
   message: DeadMessage,
@@ -187,13 +187,13 @@ function move(
 
 type DeadMessage = Joining & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMessage, 'attempts'>>
 
-/** What the message is, wherever it goes. */
+/** The fields that a message keeps in every queue. */
 type Joining = Pick<
   ModelMessage,
   'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail'
 >
 
-/** The message joins the end of the queue. It stays for its own time to live, or for that of the queue if it is shorter. */
+/** Appends the message to the queue. It expires by its own TTL, or by that of the queue if that is shorter. */
 export function join(
   model: ModelState,
   { index, position, key, priority, sent, bytes, deaths, isDead, trail }: Joining,
@@ -212,7 +212,7 @@ export function join(
   model.messages.push(message)
 }
 
-/** The message was published for later. It has not joined yet, so nothing but the queue's end or a purge takes it. */
+/** Adds a delayed or scheduled message. It is not enqueued yet, so only a deletion or purge of the queue removes it. */
 export function joinLater(
   model: ModelState,
   message: Joining,
@@ -223,20 +223,20 @@ export function joinLater(
   model.messages.push({ ...message, queue, ...fresh })
 }
 
-/** The time has come for which the message was published. */
+/** Enqueues a delayed or scheduled message that is due. */
 export function arrive(model: ModelState, message: ModelMessage, ttlMs: number | undefined): void {
   remove(model, message)
   join(model, message, message.queue, ttlMs)
 }
 
-/** The dead letters of a queue that nobody holds and that wait for nothing. */
+/** The ready dead letters of a queue. */
 export function deadLettersIn(model: ModelState, queue: ModelQueue): ModelMessage[] {
   return model.waitingIn(queue, 'ready').filter(({ isDead }) => isDead)
 }
 
 /**
- * Moves the next dead letters of a redrive. The oldest ones come first, for one origin after the other. With a limit it
- * moves some ten times a second, or one at a time if that is too often.
+ * Moves the next dead letters of a redrive, oldest first, one origin after the other. With a rate limit it moves a
+ * batch ten times a second, or one message at a time if the rate is lower.
  */
 export function continueRedrive(model: ModelState, redrive: ModelRedrive): void {
   const { perSecond, isMove, max = Number.POSITIVE_INFINITY } = redrive
@@ -282,7 +282,7 @@ function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | un
   const left = deadLettersIn(model, queue).filter((each) => {
     return letters.includes(each) && originOf(each) >= reached && targetOf(model, redrive, each) !== undefined
   })
-  // A letter that the user may not have ends the redrive from its origin.
+  // A dead letter that the user may not access ends the redrive from its origin.
   const isBarred = (origin: string) => {
     const first = left.find((each) => originOf(each) === origin)!
     return redrive.user !== undefined && !mayHaveLettersOf(model, redrive.user, origin, first.deaths[0]!.owner)

@@ -1,6 +1,7 @@
 /**
- * What the naive model knows, as plain objects in arrays, and questions about it. Slow, unbounded, and short enough to be
- * seen to be right. The rules are in the other files model-*.ts, and model.ts applies entries with them.
+ * The state of the reference model, as plain objects in arrays, and queries about it. It is slow, unbounded, and short
+ * enough to be verified by reading. The rules are in the other files of this folder, and model.ts applies entries with
+ * them.
  */
 import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
@@ -16,7 +17,7 @@ export interface ModelMessage {
   readonly position: number
   readonly key?: string | undefined
   priority?: number | undefined
-  /** Where it was published to, if its queue had to know that when it came. */
+  /** The destination that it was published to, if its queue needed that for dead letters. */
   readonly sent?: string | undefined
   /** 0: the message was published to a queue that had no `maxBytes`, so its size is not known. */
   readonly bytes: number
@@ -24,16 +25,16 @@ export interface ModelMessage {
   /** How often a handler may have had it. */
   attempts: number
   failures: number
-  /** How many of its holders died with it, up to 2. A message with 2 marks is a suspect. */
+  /** How many of its consumers crashed while they held it, up to 2. A message with 2 is a suspect. */
   marks: number
   /** The newest one first. */
   readonly deaths: readonly ModelDeath[]
-  /** It is a dead letter in this queue. One that was sent back to work is none. */
+  /** It is a dead letter in this queue. False after a redrive. */
   readonly isDead: boolean
   /** When its own TTL ends, and before version 5 that of its queue. Infinity: it may stay. */
   readonly expiresMs: number
   readonly joinedMs: number
-  /** The queues in which it died since it was last published, rejected or moved, and the copies that this made. */
+  /** The queues that dead-lettered it since it was last published, rejected or moved, and the copies that this made. */
   readonly trail?: ModelTrail | undefined
   state:
     | { readonly is: 'ready' }
@@ -48,7 +49,7 @@ export interface ModelTrail {
   readonly copies: number
 }
 
-/** It was published with a delay. It joins the queue at its end when the delay is over. */
+/** A message that was published with a delay. It is enqueued when the delay is over. */
 export interface ComingState {
   readonly is: 'coming'
   readonly untilMs: number
@@ -56,7 +57,7 @@ export interface ComingState {
   readonly ttlMs: number | undefined
 }
 
-/** It was published for a time of the wall clock. It joins the queue at its end when the clock shows this time. */
+/** A message that was published for a wall-clock time. It is enqueued at that time. */
 export interface ScheduledState {
   readonly is: 'scheduled'
   readonly atMs: number
@@ -106,28 +107,28 @@ export interface ModelQueue {
   /** The user who made it, from version 5 on. */
   creator?: string
   readonly patterns: Set<string>
-  /** What programs have declared. */
+  /** What applications have declared. */
   settings: KeptSettings
   deadLettered: number
   /** The sizes that the machine has not stored, of the messages since it was last empty. */
   unsized?: readonly number[]
-  /** When somebody has used it last. A queue with a consumer is in use. */
+  /** The time of its last use. A queue with a consumer is in use. */
   usedMs: number
-  /** Its `expiresMs` has passed while other queues needed it. The time begins anew when none does. */
+  /** Its `expiresMs` passed while it was the dead-letter queue of others. The time restarts when it no longer is. */
   isSpared?: boolean
   /** Since when it has had a TTL without a break, and when its settings last changed. From version 5 on. */
   ttlSinceMs?: number | undefined
   changedMs?: number
-  /** Messages have joined, or settings have changed, since somebody looked whether it holds too many. */
+  /** Messages were enqueued, or settings have changed, since its length was last checked. */
   mayBeFull: boolean
-  /** Messages have joined that may not wait. */
+  /** Messages with a TTL of 0 were enqueued. */
   isPassed?: boolean
   /** Keys, and priorities of messages without a key. The one with the lowest number is next (round-robin.ts). */
   readonly turns: Map<string, number>
   lastTurn: number
   /** What counts for the rate of the queue, and, with a key, for the rate of this key. */
   handedOut: { readonly atMs: number; readonly key?: string }[]
-  /** With `singleActive`: who gets the messages, and the entry in which that began. */
+  /** With `singleActive`: the active consumer, and the index of the entry that made it active. */
   active?: { readonly consumer: ModelConsumer; readonly fence: number } | undefined
   /** Undefined: it is not paused. Infinity: until it is resumed. */
   pausedUntilMs?: number | undefined
@@ -150,7 +151,7 @@ export interface ModelConsumer {
   /** A receive that has got something, or a consumer that was cancelled and keeps what it has. */
   served: boolean
   lastDelivery: number
-  /** It was seen to get nothing although there was something: a suspect waits until it holds nothing. */
+  /** It got nothing although messages were ready, so it is reserved for a suspect. */
   makesRoom: boolean
   /** Its client says which deliveries a handler has, and when it is ready again after a timeout. */
   readonly reportsStarts: boolean
@@ -159,7 +160,7 @@ export interface ModelConsumer {
 
 export interface ModelSession {
   readonly id: number
-  /** Empty: its client has logged in as nobody, and may do everything. */
+  /** Empty: its client is no user of the cluster, and may do everything. */
   readonly user: string
   readonly leaseMs: number
   readonly detachGraceMs: number
@@ -220,7 +221,7 @@ export interface ModelOverride {
   readonly isByOperator: boolean
 }
 
-/** Stands for the text of a refusal that the machine may word as it likes. */
+/** Stands for the text of a rejection that the model does not predict. */
 export const ANY_TEXT = 'any text'
 
 export interface ModelExchange extends ExchangeSettings {
@@ -239,7 +240,7 @@ export interface ModelWay {
 export const DEAD_LETTERS = 'meshmq.dead-letters'
 
 export class ModelState {
-  /** The rules that hold. */
+  /** The machine version in effect. */
   machineVersion = 3
   timeMs = 0
   wallMs = 0
@@ -272,7 +273,7 @@ export class ModelState {
     readonly session: number
     readonly sequence: number
     readonly untilMs: number
-    /** For whose quota it counts. */
+    /** The user whose quota it counts against. */
     readonly user: string
     /** The queue that it was sent to by name. */
     readonly queue: ModelQueue | undefined
@@ -310,13 +311,13 @@ export class ModelState {
     return this.consumers.filter((each) => each.session === session).flatMap((each) => this.openOf(each))
   }
 
-  /** The consumers of the queue whose clients are connected or within their grace. Receives do not count. */
+  /** The consumers of the queue whose clients are connected or within their grace period. Receives do not count. */
   presentIn(queue: ModelQueue): ModelConsumer[] {
     const all = this.consumers.filter((each) => each.queue === queue && each.waitUntilMs === undefined)
     return all.filter(({ session }) => session.to !== undefined || !session.graceOver)
   }
 
-  /** The messages that are in the queue and that nobody holds. */
+  /** The ready or delayed messages of the queue. */
   waitingIn(queue: ModelQueue, is: 'ready' | 'delayed'): ModelMessage[] {
     const states = is === 'ready' ? ['ready'] : ['delayed', 'coming', 'scheduled']
     return this.messages.filter(({ queue: of, state }) => of === queue && states.includes(state.is))
@@ -344,12 +345,12 @@ export class ModelState {
     queue.ttlSinceMs = this.settingOf(queue, 'ttlMs') === undefined ? undefined : (queue.ttlSinceMs ?? this.timeMs)
   }
 
-  /** The id of whatever the current frame makes. */
+  /** The id of an object that the current frame creates. */
   minted(): number {
     return this.index * 4096 + this.frame
   }
 
-  /** The setting that applies: the most specific one of operators, of equals the last, or else the declared one. */
+  /** The effective setting: the most specific override, on a tie the latest, or else the declared setting. */
   settingOf<K extends keyof ChangeableSettings>(queue: ModelQueue, name: K): ChangeableSettings[K] {
     let found = queue.settings[name]
     let best = 0

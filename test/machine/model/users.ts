@@ -1,4 +1,4 @@
-/** Users of the naive model: who is there, what each session may do, and what ends when that changes. */
+/** Users of the reference model: the table of users, what each session may do, and what a change of rights revokes. */
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
@@ -20,7 +20,7 @@ type Verdict = Omit<OutcomeNotice, 'sequence'>
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
 
 const TOPICS = 'amq.topic'
-/** Random commands have these for a hash, and others for what is none. */
+/** The valid password hashes of random commands. */
 export const HASHES = ['p', 'q'].map((letter) => `$scrypt$ln=14,r=8,p=5$${'s'.repeat(22)}$${letter.repeat(43)}`)
 
 function refused(code: NonNullable<Verdict['code']>): Verdict {
@@ -59,7 +59,7 @@ function isOwnPassword(model: ModelState, session: ModelSession, command: Comman
   return model.machineVersion >= 5 && isOwn && isAlone && typeof password === 'string'
 }
 
-/** What is no valid name needs no right, since the command refuses it. */
+/** An invalid name needs no right, since the command rejects it. */
 function mayName(model: ModelState, session: ModelSession, name: string | undefined): boolean {
   return name === undefined || queueNameProblem(name) !== undefined || mayUse(model, session, name)
 }
@@ -90,7 +90,7 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   )
 }
 
-/** Whether the session has the rights for the command. What is no valid name needs none, since the command refuses it. */
+/** Whether the session has the rights for the command. An invalid name needs none, since the command rejects it. */
 export function mayCommand(model: ModelState, session: ModelSession, command: ControlCommand): boolean {
   if (session.user === '') return true
   const uses = (name: string | undefined) => mayName(model, session, name)
@@ -163,7 +163,7 @@ function mayUseExchange(model: ModelState, session: ModelSession, name: string):
   return exchangeNameProblem(name) !== undefined || has(model, session, 'queues', name)
 }
 
-/** Whether the session may lead messages with the key away from the exchange. */
+/** Whether the session may bind from the exchange with this key. */
 function mayTake(
   model: ModelState,
   session: ModelSession,
@@ -173,7 +173,7 @@ function mayTake(
   return has(model, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
 }
 
-/** Whether the session may lead messages with these keys to the exchange. */
+/** Whether the session may route messages with these keys to the exchange. */
 function mayLead(model: ModelState, session: ModelSession, exchange: string | undefined, keys: string): boolean {
   if (exchange === undefined) return true
   return exchange === TOPICS ? has(model, session, 'publish', keys) : mayUseExchange(model, session, exchange)

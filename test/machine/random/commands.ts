@@ -108,7 +108,7 @@ function drawTimeout({ dice }: Draw) {
   return { visibilityTimeoutMs: dice.oneOf(100, 170, 1000), isDefaultTimeout: dice.maybe(0.4, true, true, false) }
 }
 
-/** Commands that build something up are more likely than those that tear it down. */
+/** Commands that create something are more likely than those that delete something. */
 const weights = {
   configureQueue: 6,
   consume: 5,
@@ -128,7 +128,7 @@ const weights = {
   closeSession: 0.7,
 }
 
-/** Version 3 refuses most commands, so a log of this version draws them less often. */
+/** Version 3 rejects most commands, so a log of this version draws them less often. */
 const OF_VERSION_3 = [
   'declareQueue',
   'deleteQueue',

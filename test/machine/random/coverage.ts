@@ -58,7 +58,7 @@ const EFFECTS = [
 const sectionNames = new Map<number, string>(Object.entries(Section).map(([name, section]) => [section, name]))
 
 export class Coverage {
-  /** What no log has reached yet, in words. */
+  /** Descriptions of the cases that no log has reached yet. */
   readonly missing = new Set([
     ...acceptedRows(),
     ...ALL_VERSIONS.flatMap((from) => ALL_VERSIONS.filter((to) => to >= from).map((to) => versionsText(from, to))),

@@ -26,11 +26,11 @@ export class Dice extends Random {
   }
 }
 
-/** What a row draws with. It looks at the model, so that most of what it draws makes sense and some just misses. */
+/** The input of a row. Rows read the model, so that most of their draws are valid and some are nearly valid. */
 export interface Draw {
   readonly dice: Dice
   readonly model: Model
-  /** Who sends the frame. */
+  /** The session that sends the frame. */
   readonly session: ModelSession
 }
 
@@ -57,7 +57,7 @@ export function queueOf({ dice, model, session }: Draw): string {
   return dice.pick(own.length > 0 && dice.chance(0.5) ? own : QUEUES)
 }
 
-/** Mostly one of the session's own that holds something. */
+/** Mostly one of the session's own consumers that has unacked deliveries. */
 export function consumerOf({ dice, model, session }: Draw): ModelConsumer | undefined {
   const own = model.consumers.filter((each) => each.session === session)
   const busy = own.filter((each) => model.openOf(each).length > 0)

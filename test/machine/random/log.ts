@@ -79,7 +79,7 @@ export const randomLog: fc.Arbitrary<LogEntry[]> = fc.noBias(
   fc.array(entry, { minLength: 1, maxLength: 60, size: 'max' }),
 )
 
-/** Dice for what is decided once for the whole log, such as its first settings. */
+/** A generator for the choices that are made once for the whole log, such as its first settings. */
 export function diceOf(log: readonly LogEntry[]): Dice {
   return new Dice(1 + (log[0]?.operations[0]?.seed ?? 0))
 }
@@ -104,7 +104,7 @@ function hasSuspended(model: Model, session: ModelSession): boolean {
   return model.consumers.some((each) => each.session === session && each.isSuspended)
 }
 
-/** Mostly one that fits. */
+/** Mostly a session for which `fits` is true. */
 function sessionOf(model: Model, dice: Dice, fits: (session: ModelSession) => boolean): ModelSession | undefined {
   return dice.pick(dice.chance(0.07) ? model.sessions : model.sessions.filter(fits))
 }
@@ -113,7 +113,7 @@ function some<T>(dice: Dice, make: () => T): T[] {
   return Array.from({ length: 1 + dice.below(5) }, make)
 }
 
-/** Rarely something that must not work: an old epoch, a gap, a repeat. */
+/** The header fields of a frame. Rarely invalid ones: an old epoch, a gap, a duplicate. */
 function stamp({ dice, session }: Draw) {
   return {
     session: session.id,
@@ -123,7 +123,7 @@ function stamp({ dice, session }: Draw) {
   }
 }
 
-/** What only later versions know is tried under version 3 as well, now and then. */
+/** Features of later versions are occasionally tried under version 3 as well. */
 function mayBeNew({ dice, model }: Draw): boolean {
   return model.machineVersion >= 4 || dice.chance(0.03)
 }
@@ -240,7 +240,7 @@ function bootOf(model: Model, dice: Dice, other = 0.05) {
   return { node, bootId: latestBoot(model, node) + (dice.maybe(other, -1, 1, 1) ?? 0) }
 }
 
-/** What a client that comes back says that it holds: nothing, all, or runs that overlap and miss. */
+/** The deliveries that a reconnecting client reports: none, all, or runs that overlap and name unknown deliveries. */
 function heldOf({ dice, model, session }: Draw): HeldDeliveries[] {
   const way = dice.oneOf('nothing', 'all', 'all', 'runs', 'runs')
   const own = way === 'nothing' ? [] : model.consumers.filter((each) => each.session === session)

@@ -35,8 +35,8 @@ export function* opening(model: Model): Iterable<TestFrame> {
 }
 
 /**
- * What follows as soon as version 4 or a later one holds. Failures count, and somebody takes the dead letters. Each log has
- * other settings, and most have exchanges, users, an override and a queue that nobody uses.
+ * The setup that follows as soon as version 4 or a later one is in effect: failures count, and a consumer takes the
+ * dead letters. Each log has different settings, and most have exchanges, users, an override and an unused queue.
  */
 export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame> {
   const mostly = (...commands: ControlCommand[]) => (dice.chance(0.7) ? commands : [])

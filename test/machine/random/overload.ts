@@ -63,7 +63,7 @@ export function overload({ chunks }: Restart): Restart {
   const [kept, ...cancelled] = Array.from({ length: CONSUMERS }, (_, i) => nextId(i))
   apply(...consume(QUEUES[0]!))
   apply()
-  // The first returns use up the entry's work. The others wait, with the lists of what was touched and what is held.
+  // The first requeues use up the entry's budget. The others stay pending, with their lists `handedOver` and `held`.
   const cancels = cancelled.map((consumer) => control({ type: 'cancel', consumer, touched: [[2, 1]] }))
   const held = [{ consumer: kept!, runs: [[2, 3] as const] }]
   sender.epoch = nextId(cancels.length)

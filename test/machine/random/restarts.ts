@@ -82,7 +82,7 @@ export function applyWithRestarts(applied: Applied, dice: Dice): Restart[] {
   return restarts
 }
 
-/** What nodes ask the machine. Much of it is not in a checkpoint, but follows from it. */
+/** The results of the queries that nodes make. Much of this is not stored in a checkpoint, but derived from it. */
 function outsideOf(machine: Machine): unknown[] {
   return [
     machine.nextTimerMs(),

@@ -41,7 +41,7 @@ function scene() {
   }
 }
 
-/** The deaths of a delivered message in few words. */
+/** The dead-letter records of a delivered message, as short strings. */
 function storyOf(delivery: ReturnType<typeof deliveriesOf>[number] | undefined) {
   return delivery?.deaths?.[0]?.map(({ queue, reason, count }) => `${queue} ${reason} ${count}`)
 }
@@ -78,7 +78,7 @@ describe('An exchange for dead letters', () => {
       return { ...it, declare, bind, publish }
     }
 
-    it('judges the headers that the message had when it was published', () => {
+    it('matches the headers that the message had when it was published', () => {
       const { configure, declare, bind, publish, reject, ready } = headersScene()
       declare()
       configure('jobs', { deadLetter: { exchange: 'failed' } })
@@ -92,7 +92,7 @@ describe('An exchange for dead letters', () => {
       expect(ready('reports', 'images', DEAD_LETTERS)).toEqual([1, 1, 0])
     })
 
-    it('judges them also after a stay in another queue', () => {
+    it('matches them also after a stay in another queue', () => {
       const { world, configure, declare, bind, publish, reject, ready } = headersScene()
       declare()
       bind('images', 'png')
@@ -128,7 +128,7 @@ describe('An exchange for dead letters', () => {
     client.publish(published)
     configure('jobs', { deadLetter: { exchange: 'failed' } })
     client.publish(published, published)
-    // The first one came when nobody needed its key, so it is a usual dead letter.
+    // The first message did not store its key, so it goes to the default dead-letter queue.
     reject('jobs')
     expect(ready('created', 'paid', DEAD_LETTERS)).toEqual([0, 0, 1])
     reject('jobs')
@@ -153,7 +153,7 @@ describe('An exchange for dead letters', () => {
 })
 
 describe('A message that waits in another queue for its next try', () => {
-  it('counts its deaths by queue and reason, the latest first, and knows how it came the first time', () => {
+  it('has one record for each queue and reason, the latest first, with its first destination', () => {
     const { world, client, configure, fanout, take, reject } = scene()
     configure('work', { deadLetter: { exchange: '', key: 'pause' } })
     configure('pause', { deadLetter: { exchange: '', key: 'work' }, ttlMs: 200 })
@@ -172,7 +172,7 @@ describe('A message that waits in another queue for its next try', () => {
     expect(work!.wallMs - work!.firstWallMs!).toBe(400)
   })
 
-  it('does not go in a circle in which nobody rejects it', () => {
+  it('does not follow a cycle in which no consumer rejects it', () => {
     const { world, client, configure, ready } = scene()
     configure('a', { deadLetter: { exchange: '', key: 'b' }, ttlMs: 100 })
     configure('b', { deadLetter: { exchange: '', key: 'a' }, ttlMs: 100 })

@@ -34,7 +34,7 @@ class Exchanges {
     return codeOf(this.client.control(command))
   }
 
-  /** Publishes a message. Returns the queues that got it, or the code of the refusal. */
+  /** Publishes a message. Returns the queues that got it, or the code of the rejection. */
   publish(exchange: string, keys: string | readonly string[], headers?: Readonly<Record<string, unknown>>): string {
     const all = typeof keys === 'string' ? [keys] : keys
     const text = headers && headersText(headers)
@@ -117,7 +117,7 @@ describe('an exchange', () => {
 })
 
 describe('exchanges that are bound to exchanges', () => {
-  it('pass messages on once, even in a circle', () => {
+  it('pass messages on once, even in a cycle', () => {
     const it = new Exchanges()
     it.declare('x', 'fanout')
     it.declare('y', 'topic')
@@ -168,8 +168,8 @@ describe('amq.topic', () => {
   })
 })
 
-describe('exchanges come and go', () => {
-  it('with their bindings, and one that deletes itself with the last binding from it', () => {
+describe('exchanges are created and deleted', () => {
+  it('with their bindings, and an auto-delete exchange with its last outgoing binding', () => {
     const it = new Exchanges()
     it.declare('x', 'fanout', { autoDelete: true })
     it.declare('y', 'fanout', { autoDelete: true })
@@ -178,12 +178,12 @@ describe('exchanges come and go', () => {
     it.bind('y', 'b')
     it.unbind('y', 'a')
     expect(it.publish('x', '')).toBe('b')
-    // The queue takes y with it, and y takes x.
+    // Deleting the queue deletes y, which deletes x.
     it.do({ type: 'deleteQueue', queue: 'b' })
     expect([it.publish('y', ''), it.publish('x', '')]).toEqual(['NotFound', 'NotFound'])
   })
 
-  it('and refuse what RabbitMQ refuses', () => {
+  it('and reject what RabbitMQ rejects', () => {
     const it = new Exchanges()
     expect(it.declare('x', 'direct')).toBe('ok')
     expect([it.declare('x', 'direct'), it.declare('x', 'topic')]).toEqual(['ok', 'Precondition'])
@@ -217,7 +217,7 @@ describe('a message to an exchange', () => {
     ])
   })
 
-  it('is refused if it needs a queue and the exchange has none for it', () => {
+  it('is rejected if it needs a queue and the exchange has none for it', () => {
     const it = new Exchanges()
     const destination = exchangeDestination({ exchange: 'amq.direct', keys: ['a key'] })
     const [effect] = publishAttributed(it.world, it.client, [destination, { requireQueue: 1 }])

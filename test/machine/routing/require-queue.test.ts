@@ -4,7 +4,7 @@ import { codeOf, typesOf, World } from '../support/world.ts'
 
 const requireQueue = 1
 
-it('A message that requires a queue is refused if no queue is bound to its topic, and the others are not', () => {
+it('A message that requires a queue is rejected if no queue is bound to its topic, and the others are not', () => {
   const world = newestWorld()
   const client = world.open()
   client.queue('q', 'a.*')
@@ -26,7 +26,7 @@ it('A message that requires a queue is refused if no queue is bound to its topic
   expect(world.machine.queueStats('q')).toMatchObject({ ready: 2 })
 })
 
-it('Machine version 3 refuses a frame with attributes as one that does not decode', () => {
+it('Machine version 3 rejects a frame with attributes as one that does not decode', () => {
   const world = new World()
   const client = world.open()
   const effects = publishAttributed(world, client, ['b', { requireQueue }])

@@ -1,5 +1,6 @@
 /**
- * Random logs on the machine and on the model side by side: whatever the machine does, the model must have said so.
+ * Applies random logs to the machine and to the model side by side. The model must predict everything that the machine
+ * does.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
@@ -33,15 +34,15 @@ export interface Upgrade {
 /** A number stands for one upgrade, to the newest version at this entry. */
 type Upgrades = number | readonly Upgrade[]
 
-/** A frame of a log, and the version that it met. */
+/** A frame of a log, and the machine version that applied it. */
 export interface SentFrame {
   readonly frame: TestFrame
   readonly version: number
-  /** It was new, and no part of it was refused. */
+  /** It was new, and no part of it was rejected. */
   readonly isAccepted: boolean
 }
 
-/** What became of a log. */
+/** The result of applying a log. */
 export interface Applied {
   readonly entries: readonly Uint8Array[]
   /** The machine version of each entry. */
@@ -56,7 +57,7 @@ type Look = (machine: Machine, model: Model, index: number) => void
 /** Most entries have no frames, and only run timers. A difference in the states stays, and to compare them takes long. */
 const COMPARE_EVERY = 8
 
-/** Applies the log to both, compares their effects and states, and lets `after` look at both after every entry. */
+/** Applies the log to both, compares their effects and states, and calls `after` with both after every entry. */
 export function applyToBoth(log: readonly LogEntry[], after: Look = () => {}, upgrades: Upgrades = []): Applied {
   return write(log, upgrades, (machine, model, index) => {
     if (model.frame >= 0 || index % COMPARE_EVERY === 0) compareStates(machine, model)
@@ -80,7 +81,7 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Appli
   let clockAheadMs = WALL_AHEAD_MS
   const applyEntry = (elapsedMs: number, nextFrames: Iterable<TestFrame>) => {
     const untilMs = model.timeMs + elapsedMs
-    // As a leader does, which proposes an entry whenever something is due. So things happen in the order of their times.
+    // Like a leader, propose an entry whenever a timer is due. So events happen in the order of their times.
     for (let dueMs = nextDueMs(); dueMs < untilMs; dueMs = nextDueMs()) applyAt(dueMs, [])
     applyAt(untilMs, nextFrames)
   }
@@ -120,7 +121,8 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Appli
     begin()
     for (const frame of nextFrames) {
       for (const part of model.needsOwnEntry(frame) ? partsOf(frame) : [frame]) {
-        // The model must know how many messages wait, and the machine may hand some out at once. So this has an entry of its own.
+        // The model must know how many messages are ready, and the machine may dispatch some at once. So this frame
+        // gets its own entry.
         const isAlone = model.needsOwnEntry(part)
         for (let isBusy = isAlone; isBusy; begin()) {
           end()
@@ -175,7 +177,7 @@ function isRefusal(effect: Effect): boolean {
   return ['staleFrame', 'attachRefused', 'bootRefused'].includes(effect.type)
 }
 
-/** Makes the machine's choices the model's own. */
+/** Compares the effects, and makes the model adopt the machine's choices. */
 function compareEffects(model: Model, effects: readonly Effect[]): void {
   const deliveries = effects.filter((effect) => effect.type === 'deliver')
   const received = effects.filter((effect) => effect.type === 'received')
@@ -192,7 +194,7 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
   )
 }
 
-/** Takes over the order of the messages that died together, as far as they wait. */
+/** Adopts the machine's order of the ready messages that were dead-lettered together. */
 function followDeaths(machine: Machine, model: Model, effects: readonly Effect[]): void {
   if (!effects.some(({ type }) => type === 'deadLettered')) return
   for (const queue of model.queues) {
@@ -229,7 +231,7 @@ function withoutMeasures(effect: Effect): Effect {
   return { type, to, notice }
 }
 
-/** Takes over the texts of refusals that the machine may word as it likes. The model's sessions keep these objects. */
+/** Adopts the texts of rejections that the model does not predict. The model's sessions retain these objects. */
 function followTexts(expected: readonly Effect[], effects: readonly Effect[]): void {
   for (const [i, effect] of expected.entries()) {
     const actual = effects[i]

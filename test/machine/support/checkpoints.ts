@@ -33,7 +33,7 @@ export class MirroredWorld extends World {
     const effects = super.applyBytes(entry)
     const { machine } = this
     expect(machine.brokenInvariants()).toEqual([])
-    // Of an entry with thousands of effects nobody reads the difference, and finding it takes minutes.
+    // A diff of thousands of effects is unreadable and takes minutes, so only equality is checked.
     expect(isDeepStrictEqual(this.#twin.apply(this.entries.length, 1, entry), effects)).toBe(true)
     expect(this.#twin.stateHash()).toBe(machine.stateHash())
     expect(this.#twin.nextTimerMs()).toBe(machine.nextTimerMs())

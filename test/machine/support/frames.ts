@@ -1,4 +1,4 @@
-/** Frames as the tests think of them, and their bytes. */
+/** Frames as plain objects for tests, and their encoding. */
 import { encodeEntry, encodeNodeCommand, type NodeCommand } from '../../../node/machine/index.ts'
 import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
@@ -9,7 +9,7 @@ import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { encodeProperties } from '../../../wire/message/message.ts'
 import { encodeBytes } from '../../../wire/message/raw-message.ts'
 
-/** Who sends a frame, under which attachment. */
+/** The session and epoch of a frame's sender. */
 export interface Sender {
   readonly session: number
   readonly epoch: number

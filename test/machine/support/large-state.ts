@@ -1,5 +1,5 @@
 /**
- * A machine that has much of everything, and for each kind of frame and command the calls that make the most work of it. A
+ * A machine with a large state, and for each kind of frame and command the calls that cause the most work in it. A
  * command without a row here does not compile.
  */
 
@@ -125,7 +125,7 @@ export function largeState(size: number) {
     ])
   })
   const removals = byCommand.findIndex(([name]) => name.startsWith('deleteExchange'))
-  /** In an order in which each still finds what it is about. */
+  /** Ordered so that the subject of each call still exists. */
   const calls = byCommand.toSpliced(removals, 0, ...frames)
   return { world, calls, senders: [client, crowd] }
 }

@@ -1,4 +1,4 @@
-/** A machine of the newest version with one client, and short forms of the commands that stories about queues need. */
+/** A machine of the newest version with one client, and short forms of the commands that tests of queues need. */
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-settings.ts'

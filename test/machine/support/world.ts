@@ -1,4 +1,4 @@
-/** A machine and its clients, for tests that tell a story: each call is one entry, and returns the effects of it. */
+/** A machine and its clients, for scenario tests: each call applies one entry, and returns its effects. */
 import { type Effect, Machine, type NodeCommand } from '../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
@@ -43,13 +43,13 @@ export class World {
     return this.apply({ kind: 'node', command })
   }
 
-  /** Lets time pass, and the machine see it. */
+  /** Advances the time and applies an `advance` entry. */
   advance(ms: number): Effect[] {
     this.timeMs += ms
     return this.node({ type: 'advance' })
   }
 
-  /** Entries until no work is left, as the leader would propose them. Returns how many that took, and all their effects. */
+  /** Applies entries until no work is left, as the leader would. Returns their number, and all their effects. */
   finish(): { entries: number; effects: Effect[] } {
     const effects: Effect[] = []
     let entries = 0
