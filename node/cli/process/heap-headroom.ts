@@ -4,7 +4,7 @@
  * V8 lets a heap grow by a share of its size, and counts new buffers as growth. A node has a small heap, and all its
  * messages are buffers. So a busy node would collect its whole heap ten times a second.
  *
- * The setting holds for the whole process. So only the command line sets it, and a node inside a service does not.
+ * The flag applies to the whole process. So only `meshmq start` sets it, and an embedded node does not.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
@@ -13,7 +13,12 @@ const HEADROOM_BYTES = 64 * 1024 * 1024
 /** Coarse steps, so that the setting changes rarely. */
 const STEP_PERCENT = 50
 const PERCENT_MAX = 300
-const LOOK_EVERY_MS = 1_000
+const POLL_MS = 1_000
+/**
+ * The major versions of Node on which the flag was tested. Node does not guarantee that a V8 flag can change after the
+ * start, so other versions keep V8's default. ADR 11 says how to test a further one.
+ */
+export const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
 
 /** The growth of a heap of this size, in percent. 0 leaves the choice to V8, whose share of a large heap is enough. */
 export function growthPercent(heapBytes: number): number {
@@ -21,15 +26,16 @@ export function growthPercent(heapBytes: number): number {
   return STEP_PERCENT * Math.round(percent / STEP_PERCENT)
 }
 
-/** Follows the size of the heap as long as the process lives. An operator's own setting stays as it is. */
+/** Adapts the flag to the heap size for the life of the process, unless the operator has passed the flag to Node. */
 export function keepHeapHeadroom(): void {
+  if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
   if (process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return
   let current = 0
-  const look = () => {
+  const adapt = () => {
     const percent = growthPercent(getHeapStatistics().used_heap_size)
     if (percent !== current) setFlagsFromString(`--heap-growing-percent=${percent}`)
     current = percent
   }
-  look()
-  every(backgroundClock, LOOK_EVERY_MS, look)
+  adapt()
+  every(backgroundClock, POLL_MS, adapt)
 }
