@@ -1,4 +1,4 @@
-/** The frame of all pages: the name of the node, the way to the other pages, and the login. */
+/** The layout of all pages: the name of the node, the navigation, and the login. */
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
 import { Down } from './down.tsx'
@@ -12,9 +12,9 @@ import { QueuePage } from './pages/queue.tsx'
 import { Queues } from './pages/queues.tsx'
 import { UserPage } from './pages/user.tsx'
 import { Users } from './pages/users.tsx'
-import { AskContext, Question, type Work } from './parts/action.tsx'
+import { ActionDialog, type ActionProps, DialogContext } from './parts/action.tsx'
 import { MissingMembers, missingMembers } from './parts/missing-members.tsx'
-import { Alarms, Failure } from './parts/notice.tsx'
+import { Alerts, Failure } from './parts/notice.tsx'
 import { OwnPassword } from './parts/own-password.tsx'
 import { SECOND, usePoll } from './poll.ts'
 import { linkTo, useRoute } from './route.ts'
@@ -25,7 +25,7 @@ interface Page {
   readonly path: string
   readonly title: string
   readonly View: ComponentType<PageProps>
-  /** Shows one thing of the list. */
+  /** The detail page of one item of the list. */
   readonly One?: ComponentType<PageProps>
 }
 
@@ -40,13 +40,13 @@ const pages: readonly Page[] = [
 
 export function App() {
   const session = useSession()
-  const [work, setWork] = useState<Work | undefined>(undefined)
+  const [action, setAction] = useState<ActionProps | undefined>(undefined)
   return (
-    <AskContext.Provider value={setWork}>
+    <DialogContext.Provider value={setAction}>
       <Content session={session} />
-      {/* Work on users may end the session of this page. Its result stays until it is read. */}
-      {work !== undefined && <Question work={work} close={() => setWork(undefined)} />}
-    </AskContext.Provider>
+      {/* A change of a user may end the session of this page. The dialog is outside it, so its result stays. */}
+      {action !== undefined && <ActionDialog action={action} close={() => setAction(undefined)} />}
+    </DialogContext.Provider>
   )
 }
 
@@ -56,19 +56,19 @@ function Content({ session }: { readonly session: Session }) {
     case 'connecting':
       return <p class="nothing">Connecting…</p>
     case 'login':
-      return <Login refusal={phase.refusal} logIn={logIn} />
+      return <Login rejection={phase.rejection} logIn={logIn} />
     case 'down':
       return <Down error={phase.error} session={session} />
     case 'up':
       return (
         <ClientContext.Provider value={phase.client}>
-          <Frame session={session} trouble={phase.trouble} />
+          <Layout session={session} disconnection={phase.disconnection} />
         </ClientContext.Provider>
       )
   }
 }
 
-function Frame({ session, trouble }: { readonly session: Session; readonly trouble: Error | undefined }) {
+function Layout({ session, disconnection }: { readonly session: Session; readonly disconnection: Error | undefined }) {
   const client = useClient()
   const route = useRoute()
   const { value: answer, error } = usePoll(() => client.admin.cluster(), 2 * SECOND)
@@ -91,7 +91,7 @@ function Frame({ session, trouble }: { readonly session: Session; readonly troub
         <span class="node">
           {status !== undefined && (
             <>
-              <i class={`dot ${trouble === undefined && isWell(status) ? 'good' : 'bad'}`} />
+              <i class={`dot ${disconnection === undefined && isHealthy(status) ? 'good' : 'bad'}`} />
               {status.clusterName} / {status.node}
             </>
           )}
@@ -106,17 +106,19 @@ function Frame({ session, trouble }: { readonly session: Session; readonly troub
         </span>
       </header>
       <main>
-        {trouble !== undefined && <Failure error={new Error(`No connection to the node: ${trouble.message}`)} />}
-        {trouble === undefined && <Failure error={error} />}
+        {disconnection !== undefined && (
+          <Failure error={new Error(`No connection to the node: ${disconnection.message}`)} />
+        )}
+        {disconnection === undefined && <Failure error={error} />}
         {answer === undefined && <p class="nothing">Loading…</p>}
         {answer !== undefined && status === undefined && (
-          <p class="notice bad">This user may not see the cluster: the right ‘observe’ is missing.</p>
+          <p class="notice bad">This user may not see the cluster: the permission ‘observe’ is missing.</p>
         )}
         {status !== undefined && (
           <>
-            <Alarms alarms={status.alarms} />
+            <Alerts alarms={status.alarms} />
             <MissingMembers status={status} />
-            {/* Another queue is another page, so nothing of the last one stays. */}
+            {/* The key resets the state of the view when another queue or user is opened. */}
             <View key={`${page.path}/${route.name}`} route={route} status={status} />
           </>
         )}
@@ -125,4 +127,4 @@ function Frame({ session, trouble }: { readonly session: Session; readonly troub
   )
 }
 
-const isWell = (status: NodeStatus) => status.alarms.length === 0 && missingMembers(status).length === 0
+const isHealthy = (status: NodeStatus) => status.alarms.length === 0 && missingMembers(status).length === 0

@@ -1,29 +1,31 @@
 /**
- * What can be said while the node gives no session, for example because its cluster has no leader. Then plain HTTP still
- * tells how the node sees its cluster.
+ * The page shown while no session can be opened, for example because the cluster has no leader. It reads the node's
+ * status over plain HTTP.
  */
 import { MissingMembers } from './parts/missing-members.tsx'
 import { NodeDetails } from './parts/node-details.tsx'
-import { Alarms } from './parts/notice.tsx'
+import { Alerts } from './parts/notice.tsx'
 import { SECOND, usePoll } from './poll.ts'
 import { fetchStatus, type Session } from './session.ts'
 import type { NodeStatus } from './status.ts'
 
 export function Down({ error, session }: { readonly error: Error; readonly session: Session }) {
-  const { value: status, error: silence } = usePoll(() => askStatus(session), 2 * SECOND)
+  const { value: status, error: statusError } = usePoll(() => loadStatus(session), 2 * SECOND)
   return (
     <main>
       <h1>No session</h1>
-      <p>This page tries again and again to connect to the node. The last attempt failed: {error.message}</p>
-      {silence !== undefined && <p class="notice bad">The node does not say how it is: {silence.message}</p>}
+      <p>This page keeps trying to connect to the node. The last attempt failed: {error.message}</p>
+      {statusError !== undefined && (
+        <p class="notice bad">The status of the node is not available: {statusError.message}</p>
+      )}
       {status !== undefined && (
         <>
-          <Alarms alarms={status.alarms} />
+          <Alerts alarms={status.alarms} />
           <MissingMembers status={status} />
           {status.alarms.length === 0 && (
             <p class="notice">
-              The node is ready, but takes no connection from this page. If you have opened the page under a name, start
-              the node with <code>--origin {location.origin}</code>.
+              The node is ready, but refuses connections from this page. If you have opened the page under a host name,
+              start the node with <code>--origin {location.origin}</code>.
             </p>
           )}
           <NodeDetails status={status} />
@@ -33,7 +35,7 @@ export function Down({ error, session }: { readonly error: Error; readonly sessi
   )
 }
 
-async function askStatus({ credentials }: Session): Promise<NodeStatus> {
+async function loadStatus({ credentials }: Session): Promise<NodeStatus> {
   const response = await fetchStatus(credentials)
   if (!response.ok) throw new Error(`${response.status} ${response.statusText}`)
   return (await response.json()) as NodeStatus

@@ -1,4 +1,4 @@
-/** Writes figures for people. Each kind always has the same shape, so that columns are easy to compare. */
+/** Formats numbers, durations and times. Each kind has one format, so that columns are easy to compare. */
 
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const tenths = new Intl.NumberFormat('en', { minimumFractionDigits: 1, maximumFractionDigits: 1 })

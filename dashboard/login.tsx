@@ -1,14 +1,14 @@
-/** Asks who the user is. */
+/** The login form. */
 import { useState } from 'preact/hooks'
 import type { Credentials } from './session.ts'
 
 interface LoginProps {
   /** Why the last login failed. */
-  readonly refusal: string | undefined
+  readonly rejection: string | undefined
   readonly logIn: (credentials: Credentials) => void
 }
 
-export function Login({ refusal, logIn }: LoginProps) {
+export function Login({ rejection, logIn }: LoginProps) {
   const [user, setUser] = useState('')
   const [secret, setSecret] = useState('')
   const submit = (event: Event) => {
@@ -37,9 +37,9 @@ export function Login({ refusal, logIn }: LoginProps) {
           onInput={({ currentTarget }) => setSecret(currentTarget.value)}
         />
       </label>
-      {refusal !== undefined && (
+      {rejection !== undefined && (
         <p class="notice bad" role="alert">
-          {refusal}
+          {rejection}
         </p>
       )}
       <button type="submit" class="main">

@@ -1,4 +1,4 @@
-/** The start of the dashboard in the browser. */
+/** The entry point of the dashboard in the browser. */
 import { render } from 'preact'
 import { App } from './app.tsx'
 

@@ -1,4 +1,4 @@
-/** What each page gets from the frame around it. */
+/** The props that the layout passes to each page. */
 import type { Route } from './route.ts'
 import type { NodeStatus } from './status.ts'
 

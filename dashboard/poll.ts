@@ -1,33 +1,33 @@
-/** Asks the node again and again while the tab is visible. */
+/** Polls the node while the tab is visible. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 
 export interface Polled<T> {
-  /** The last answer. It stays while the next one is on its way, so nothing flickers. */
+  /** The last result. It stays while the next request is pending, so nothing flickers. */
   readonly value: T | undefined
-  /** Why the last question failed. Undefined if it did not. */
+  /** The error of the last request. Undefined if it succeeded. */
   readonly error: Error | undefined
-  /** Asks at once, for example after a change. */
+  /** Polls at once, for example after a change. */
   refresh(): void
 }
 
 export const SECOND = 1_000
-/** An answer that took long is asked for less often, so that a busy node has time for other work. */
-const REST_FACTOR = 10
+/** The interval is at least this many times the duration of the last request, which throttles the load on a busy node. */
+const THROTTLE_FACTOR = 10
 
-/** `key` says what is asked for. When it changes, the new question is asked at once. */
-export function usePoll<T>(ask: () => Promise<T>, everyMs: number, key = ''): Polled<T> {
+/** `key` identifies the request. When it changes, the new request is sent at once. */
+export function usePoll<T>(load: () => Promise<T>, everyMs: number, key = ''): Polled<T> {
   const [answer, setAnswer] = useState<Pick<Polled<T>, 'value' | 'error'>>({ value: undefined, error: undefined })
-  const latest = useRef(ask)
-  latest.current = ask
+  const latest = useRef(load)
+  latest.current = load
   const refresh = useRef(() => {})
   useEffect(() => {
     const poll = new Poll(() => latest.current(), everyMs, setAnswer)
     refresh.current = () => poll.run()
-    const look = () => poll.run()
-    document.addEventListener('visibilitychange', look)
+    const onVisibilityChange = () => poll.run()
+    document.addEventListener('visibilitychange', onVisibilityChange)
     poll.run()
     return () => {
-      document.removeEventListener('visibilitychange', look)
+      document.removeEventListener('visibilitychange', onVisibilityChange)
       poll.end()
     }
   }, [key, everyMs])
@@ -35,28 +35,28 @@ export function usePoll<T>(ask: () => Promise<T>, everyMs: number, key = ''): Po
 }
 
 class Poll<T> {
-  readonly #ask: () => Promise<T>
+  readonly #load: () => Promise<T>
   readonly #everyMs: number
-  readonly #tell: (answer: (last: Pick<Polled<T>, 'value'>) => Pick<Polled<T>, 'value' | 'error'>) => void
+  readonly #update: (answer: (last: Pick<Polled<T>, 'value'>) => Pick<Polled<T>, 'value' | 'error'>) => void
   #timer: ReturnType<typeof setTimeout> | undefined
-  #isAsking = false
+  #isLoading = false
   #isWantedAgain = false
   #isOver = false
 
   constructor(
-    ask: () => Promise<T>,
+    load: () => Promise<T>,
     everyMs: number,
-    tell: (answer: (last: Pick<Polled<T>, 'value'>) => Pick<Polled<T>, 'value' | 'error'>) => void,
+    update: (answer: (last: Pick<Polled<T>, 'value'>) => Pick<Polled<T>, 'value' | 'error'>) => void,
   ) {
-    this.#ask = ask
+    this.#load = load
     this.#everyMs = everyMs
-    this.#tell = tell
+    this.#update = update
   }
 
   run(): void {
     clearTimeout(this.#timer)
     if (document.hidden) return
-    if (this.#isAsking) this.#isWantedAgain = true
+    if (this.#isLoading) this.#isWantedAgain = true
     else void this.#run()
   }
 
@@ -66,18 +66,18 @@ class Poll<T> {
   }
 
   async #run(): Promise<void> {
-    this.#isAsking = true
+    this.#isLoading = true
     const startMs = performance.now()
     try {
-      const value = await this.#ask()
-      if (!this.#isOver) this.#tell(() => ({ value, error: undefined }))
+      const value = await this.#load()
+      if (!this.#isOver) this.#update(() => ({ value, error: undefined }))
     } catch (error) {
-      if (!this.#isOver) this.#tell(({ value }) => ({ value, error: error as Error }))
+      if (!this.#isOver) this.#update(({ value }) => ({ value, error: error as Error }))
     }
-    this.#isAsking = false
+    this.#isLoading = false
     if (this.#isOver) return
-    const restMs = this.#isWantedAgain ? 0 : Math.max(this.#everyMs, REST_FACTOR * (performance.now() - startMs))
+    const delayMs = this.#isWantedAgain ? 0 : Math.max(this.#everyMs, THROTTLE_FACTOR * (performance.now() - startMs))
     this.#isWantedAgain = false
-    this.#timer = setTimeout(() => this.run(), restMs)
+    this.#timer = setTimeout(() => this.run(), delayMs)
   }
 }

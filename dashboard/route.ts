@@ -1,13 +1,13 @@
 /**
- * The part of the address after `#` says which page is open, and how its list is searched and sorted. So the browser's
- * buttons work, and an address can be passed on.
+ * The URL fragment holds the open page, and the search and sort order of its list. So the browser's history works, and
+ * a URL can be shared.
  */
 import { useEffect, useState } from 'preact/hooks'
 
 export interface Route {
   /** Such as `queues`; empty for the first page. */
   readonly page: string
-  /** The thing that the page is about, such as a queue. */
+  /** The queue or user that a detail page shows. */
   readonly name: string | undefined
   readonly params: URLSearchParams
 }
@@ -23,7 +23,7 @@ export function linkTo(page: string, name?: string, params: Params = {}): string
   return `#/${path}${query === '' ? '' : `?${query}`}`
 }
 
-/** Changes what the open page shows. The browser's back button leaves the page, and does not take each change back. */
+/** Changes the parameters of the open page without a new history entry, so the back button leaves the page. */
 export function changeParams({ page, name, params }: Route, changes: Params): void {
   history.replaceState(null, '', linkTo(page, name, { ...Object.fromEntries(params), ...changes }))
   dispatchEvent(new Event('hashchange'))
@@ -45,7 +45,7 @@ function routeOf(hash: string): Route {
   return { page, name: name === undefined ? undefined : decoded(name), params: new URLSearchParams(query) }
 }
 
-/** Somebody may have typed the address by hand. */
+/** A hand-typed URL may have invalid escapes. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text)

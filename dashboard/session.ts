@@ -3,17 +3,17 @@ import { createContext } from 'preact'
 import { useCallback, useContext, useEffect, useState } from 'preact/hooks'
 import { type Client, connect, MeshError } from '../client/browser.ts'
 
-/** What the user has logged in with. It is kept for this tab only. */
+/** The credentials of the login. They are stored for this tab only. */
 export type Credentials = { readonly token: string } | { readonly user: string; readonly password: string }
 
 export type Phase =
   | { readonly type: 'connecting' }
-  /** The node wants to know who asks. */
-  | { readonly type: 'login'; readonly refusal: string | undefined }
+  /** The node requires a login. */
+  | { readonly type: 'login'; readonly rejection: string | undefined }
   /** There is no session, for example because the cluster has no leader. */
   | { readonly type: 'down'; readonly error: Error }
-  /** `trouble`: the connection is lost, and the client tries to get it back. */
-  | { readonly type: 'up'; readonly client: Client; readonly trouble: Error | undefined }
+  /** `disconnection`: the connection is lost, and the client is reconnecting. */
+  | { readonly type: 'up'; readonly client: Client; readonly disconnection: Error | undefined }
 
 export interface Session {
   readonly phase: Phase
@@ -25,8 +25,8 @@ export interface Session {
 const KEY = 'meshmq.credentials'
 const CONNECT_MS = 4_000
 const RETRY_MS = 2_000
-/** A lost connection that comes back within this time is not worth a word. */
-const PATIENCE_MS = 1_500
+/** A lost connection is shown only if it is not back within this time. */
+const DISCONNECT_NOTICE_MS = 1_500
 
 export const ClientContext = createContext<Client | undefined>(undefined)
 
@@ -40,9 +40,9 @@ export function useSession(): Session {
   const [credentials, setCredentials] = useState(storedCredentials)
   const [phase, setPhase] = useState<Phase>({ type: 'connecting' })
   useEffect(() => {
-    const line = new Line(credentials, setPhase)
-    void line.open()
-    return () => line.end()
+    const connector = new Connector(credentials, setPhase)
+    void connector.open()
+    return () => connector.end()
   }, [credentials])
   const logIn = useCallback((given: Credentials) => {
     sessionStorage.setItem(KEY, JSON.stringify(given))
@@ -56,14 +56,14 @@ export function useSession(): Session {
   return { phase, credentials, logIn, logOut }
 }
 
-/** Asks the node how it is. It answers over HTTP while it gives no session, too. */
+/** Fetches the node's status over HTTP, which works without a session. */
 export function fetchStatus(credentials: Credentials | undefined): Promise<Response> {
   // With `omit` the browser does not ask for a password by itself.
   return fetch('status?stateHash=0', { headers: authorizationOf(credentials), credentials: 'omit' })
 }
 
-/** Why the node does not take this login. Undefined if it does, or does not answer. */
-async function refusalOf(credentials: Credentials | undefined): Promise<string | undefined> {
+/** Returns the node's reason for rejecting the credentials. Undefined if it accepts them, or does not answer. */
+async function rejectionOf(credentials: Credentials | undefined): Promise<string | undefined> {
   try {
     const response = await fetchStatus(credentials)
     return response.status === 401 ? (await response.json()).error.message : undefined
@@ -84,18 +84,18 @@ function storedCredentials(): Credentials | undefined {
   return stored === null ? undefined : (JSON.parse(stored) as Credentials)
 }
 
-/** Connects, and connects anew when the client has given up. */
-class Line {
+/** Connects, and connects again when the client has closed with an error. */
+class Connector {
   readonly #credentials: Credentials | undefined
-  readonly #tell: (phase: Phase) => void
+  readonly #onPhase: (phase: Phase) => void
   #client: Client | undefined
   #timer: ReturnType<typeof setTimeout> | undefined
   #isOver = false
 
-  constructor(credentials: Credentials | undefined, tell: (phase: Phase) => void) {
+  constructor(credentials: Credentials | undefined, onPhase: (phase: Phase) => void) {
     this.#credentials = credentials
-    this.#tell = (phase) => {
-      if (!this.#isOver) tell(phase)
+    this.#onPhase = (phase) => {
+      if (!this.#isOver) onPhase(phase)
     }
   }
 
@@ -111,7 +111,7 @@ class Line {
       })
       if (this.#isOver) return void client.close()
       this.#client = client
-      this.#tell({ type: 'up', client, trouble: undefined })
+      this.#onPhase({ type: 'up', client, disconnection: undefined })
       await this.#follow(client)
     } catch (error) {
       await this.#failed(error as Error)
@@ -130,9 +130,12 @@ class Line {
       if ('error' in status && status.error?.code === 'Unauthorized') throw status.error
       if (status.type === 'connected') {
         clearTimeout(this.#timer)
-        this.#tell({ type: 'up', client, trouble: undefined })
+        this.#onPhase({ type: 'up', client, disconnection: undefined })
       } else if (status.type === 'disconnected') {
-        this.#timer = setTimeout(() => this.#tell({ type: 'up', client, trouble: status.error }), PATIENCE_MS)
+        this.#timer = setTimeout(
+          () => this.#onPhase({ type: 'up', client, disconnection: status.error }),
+          DISCONNECT_NOTICE_MS,
+        )
       } else if (status.type === 'closed' && status.error !== undefined) throw status.error
     }
   }
@@ -143,16 +146,16 @@ class Line {
     if (error instanceof MeshError && error.code === 'Unauthorized') {
       const isFirstVisit = this.#credentials === undefined && this.#client === undefined
       // The message begins with the address of the node, which is that of the page.
-      const refusal = isFirstVisit ? undefined : error.message.replace(/^wss?:\S+ /, '')
-      return this.#tell({ type: 'login', refusal })
+      const rejection = isFirstVisit ? undefined : error.message.replace(/^wss?:\S+ /, '')
+      return this.#onPhase({ type: 'login', rejection })
     }
-    // A node without a leader refuses everybody, and does not say who may come in later.
-    const refusal = await refusalOf(this.#credentials)
+    // A node without a leader refuses all sessions without checking the credentials, so they are checked over HTTP.
+    const rejection = await rejectionOf(this.#credentials)
     if (this.#isOver) return
-    if (refusal !== undefined) {
-      return this.#tell({ type: 'login', refusal: this.#credentials && refusal })
+    if (rejection !== undefined) {
+      return this.#onPhase({ type: 'login', rejection: this.#credentials && rejection })
     }
-    this.#tell({ type: 'down', error })
+    this.#onPhase({ type: 'down', error })
     this.#timer = setTimeout(() => void this.open(), RETRY_MS)
   }
 }

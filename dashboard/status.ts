@@ -1,10 +1,10 @@
-/** What a node says about itself and its cluster (`NodeStatus` in node/admin/source.ts). */
+/** The status of a node and its cluster (`NodeStatus` in node/admin/source.ts). */
 
 export interface NodeStatus {
   readonly node: string
   readonly version: string
   readonly clusterName: string
-  /** Absent until the members have founded the cluster. */
+  /** Absent until the members have bootstrapped the cluster. */
   readonly clusterId?: string
   readonly role: string
   readonly term: number
@@ -30,11 +30,11 @@ export interface Member {
   readonly connected: boolean
   readonly down: boolean
   readonly role: string
-  /** Only the leader knows it. */
+  /** Only the leader reports it. */
   readonly progress?: { readonly lagEntries: number; readonly mode: string }
 }
 
-/** Undefined if the user may not see it: then the node says only who it is. */
+/** Undefined if the user lacks the permission `observe`: the node then reports only its identity. */
 export function statusOf(status: Readonly<Record<string, unknown>>): NodeStatus | undefined {
   return status.members === undefined ? undefined : (status as unknown as NodeStatus)
 }

@@ -20,7 +20,7 @@ RUN tar --extract --gzip --strip-components=1 --file /tmp/meshmq-*.tgz \
 FROM node:24-trixie-slim
 COPY --from=build /opt/meshmq /opt/meshmq
 ENV PATH=/opt/meshmq/bin:$PATH
-# Commands that run in the container ask its own node.
+# Commands that run in the container connect to its own node.
 ENV MESHMQ_SERVERS=ws://127.0.0.1:7101
 # A new volume gets the owner of the folder that it covers.
 RUN mkdir /data && chown 1000:1000 /data

@@ -1,7 +1,7 @@
 # Three nodes on one machine, each with a volume of its own. The file .env beside this one holds the secrets:
 #
-#     MESHMQ_SECRET=…    # any long text: openssl rand -hex 32
-#     MESHMQ_TOKENS=…    # what clients show
+#     MESHMQ_SECRET=…    # a long random string: openssl rand -hex 32
+#     MESHMQ_TOKENS=…    # the tokens with which clients log in
 #
 # docker compose --file deploy/compose.yaml up --build --detach
 

@@ -1,6 +1,6 @@
 /**
- * An e-mail worker. Mails wait in a queue until the mail server has taken them. A mail that fails again and again is
- * kept as a dead letter, and goes back to work when the mail server is repaired.
+ * An e-mail worker. Mails stay in a queue until the mail server has accepted them, and are retried with backoff. A mail
+ * that fails too often becomes a dead letter, and is redriven when the mail server is repaired.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -32,7 +32,7 @@ await mails.declare({ maxAttempts: 3, retry: { initialMs: 50 } })
 await mails.consume(async ({ body, attempt }) => {
   const status = await sendMail(body.to)
   console.log(`mail to ${body.to}, attempt ${attempt}: ${status}`)
-  if (status === 450) throw new RetryAfterError(100) // busy: this is no failure
+  if (status === 450) throw new RetryAfterError(100) // busy: does not count towards maxAttempts
   if (status === 550) throw new PermanentError('there is no such address')
   if (status !== 250) throw new Error(`the mail server says ${status}`)
 })
@@ -47,7 +47,7 @@ for (const { body, deadLetters } of await dead.peek({ max: 10 })) {
 
 mailServer.isBroken = false
 const moved = await dead.redrive({ reason: 'failed' })
-console.log(`the mail server is repaired, and ${moved} mails go back to work`)
+console.log(`the mail server is repaired, and ${moved} mails are redriven`)
 while (mailServer.sent.length < moved) await sleep(50)
 
 assert.deepEqual(mailServer.sent.sort(), ['jo@example.com', 'kim@example.com'], 'each mail is sent once')

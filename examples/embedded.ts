@@ -1,6 +1,6 @@
 /**
  * A cluster without a separate broker: three services, each with a node in its own process. Here the three share one
- * process, so that one command can show it. Each `startService` stands for a program on its own machine.
+ * process, so that one command can show it. Each `startService` stands for an application on its own machine.
  *
  * Then one service stops, and the other two go on with all stored messages.
  */
@@ -18,7 +18,7 @@ const cluster = {
   mail: 'ws://127.0.0.1:7233',
 }
 
-/** Starts the node of one service. The nodes may start in any order. A new cluster begins when all of them are there. */
+/** Starts the node of one service. The nodes may start in any order. The cluster bootstraps when all of them are up. */
 function startService(id: keyof typeof cluster) {
   return startNode({ id, listen: new URL(cluster[id]).host, dataDir: join(dataDir, id), cluster })
 }

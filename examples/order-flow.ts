@@ -1,6 +1,6 @@
 /**
- * A flow of orders. A handler takes an order, and publishes what follows from it: an invoice and a parcel. Order, invoice
- * and parcel are one transaction, so no order is left without one of them, and none has them twice.
+ * A flow of orders. A handler consumes an order, and publishes an invoice and a parcel. The ack and both publishes are
+ * one transaction, so each order gets exactly one of each, even if it is redelivered.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -52,7 +52,7 @@ while (invoiced.size < ORDERS) {
 console.log(`${invoiced.size} orders have one invoice each`)
 
 const { ready } = await parcels.stats({ consistent: true })
-assert.equal(ready, ORDERS, 'each invoice has its parcel, because both came into being at the same moment')
+assert.equal(ready, ORDERS, 'each invoice has its parcel, because one transaction published both')
 console.log(`${ready} parcels are packed`)
 
 await flow.close()

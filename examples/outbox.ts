@@ -3,7 +3,7 @@
  *
  * The service writes the message into a table, in the same transaction of the database as the change. A relay publishes
  * the rows and marks them. It may be killed between the two, and then publishes a row again. The row's number is the
- * `dedupId`, so the cluster stores the message once.
+ * `dedupId`, which makes the publish idempotent: the cluster stores the message once.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
@@ -53,7 +53,7 @@ async function relay(diesAt?: number): Promise<number> {
   try {
     for (const { id, topic, body, isPublished } of (await database.read()).outbox) {
       if (isPublished) continue
-      const dedupMs = 24 * 3_600_000 // longer than a relay is ever away
+      const dedupMs = 24 * 3_600_000 // longer than any downtime of the relay
       const { duplicate } = await client.publish(topic, body, { dedupId: `outbox-${id}`, dedupMs })
       if (duplicate) duplicates++
       if (id === diesAt) return duplicates
@@ -75,7 +75,7 @@ await mails.bind('user.created')
 for (const name of ['jo', 'kim', 'lee']) await signUp(name)
 await relay(2)
 console.log('the relay was killed after it had published row 2, and before it had marked the row')
-console.log('the next relay published again what was stored already:', await relay())
+console.log('duplicates that the next relay published, and the cluster dropped:', await relay())
 
 const messages = await mails.receive({ max: 10 })
 console.log('mails to', messages.map(({ body }) => body.name).join(', '))

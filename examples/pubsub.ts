@@ -1,6 +1,6 @@
 /**
  * Publish and subscribe: every queue that is bound to a topic gets a copy of each message, and the consumers of one
- * queue share its messages. If a handler fails, the message comes again.
+ * queue share its messages. If a handler fails, the message is redelivered.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -22,7 +22,7 @@ const shop = await connect(server)
 const desk = await connect(server, { logger: false })
 const other = await connect(server, { logger: false })
 
-// Two consumers share the queue `billing`. Order 3 fails once: its handler throws, so it comes again.
+// Two consumers share the queue `billing`. Order 3 fails once: its handler throws, so it is redelivered.
 const billed: number[] = []
 const bill = (who: string) => async (message: Message) => {
   const { order } = message.body as { order: number }
@@ -33,7 +33,7 @@ const bill = (who: string) => async (message: Message) => {
 await desk.subscribe('orders.created', bill('first desk'), { queue: 'billing', prefetch: 1 })
 await other.subscribe('orders.created', bill('second desk'), { queue: 'billing', prefetch: 1 })
 
-// The queue `audit` gets all orders too. It is declared before anybody reads it, and keeps everything published from now on.
+// The queue `audit` gets all orders too. It stores them from its binding on, even while it has no consumer.
 const audit = desk.queue('audit')
 await audit.declare()
 await audit.bind('orders.#')

@@ -1,6 +1,6 @@
 /**
  * Request and reply: responders on one topic share the requests, and errors are sent back. A request fails at once if
- * nobody responds to its topic, instead of waiting for the timeout.
+ * its topic has no responder, instead of waiting for the timeout.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'

@@ -1,5 +1,5 @@
 /**
- * Fair shares: ten thousand tenants share a queue. One of them has a large backlog, and does not delay the others.
+ * Fair queueing: ten thousand tenants share a queue. One of them has a large backlog, and does not delay the others.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -32,7 +32,7 @@ await new Promise<void>((resolve) => {
 })
 console.log(`all small tenants are served; meanwhile the large one got ${done.large} of its jobs done`)
 
-assert.ok(done.large > 0 && done.large < TENANTS / 10, 'the tenants take turns')
+assert.ok(done.large > 0 && done.large < TENANTS / 10, 'the tenants are served round robin')
 await client.close()
 await node.stop()
 await rm(dataDir, { recursive: true })

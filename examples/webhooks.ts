@@ -1,6 +1,6 @@
 /**
- * Webhooks: events go to the HTTP endpoints of customers. Each endpoint gets a limited number of calls in a time, in
- * order. If one asks for a pause, only its own events wait.
+ * Webhooks: events go to the HTTP endpoints of customers. Each endpoint has its own rate limit, and gets its events in
+ * order. If one answers with Retry-After, only its own events are delayed.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

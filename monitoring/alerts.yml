@@ -28,13 +28,13 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: 'The cluster {{ $labels.job }} has no leader, so it confirms nothing.'
+          summary: 'The cluster {{ $labels.job }} has no leader, so it confirms no publishes.'
       - alert: MeshmqInDoubt
         expr: meshmq_raft_in_doubt == 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'The node {{ $labels.instance }} may have forgotten promises, and the others cannot clear the doubt.'
+          summary: 'The node {{ $labels.instance }} may have lost votes or log entries, and the other nodes cannot clear the doubt.'
       - alert: MeshmqFollowerBehind
         expr: meshmq_raft_peer_lag_entries > 10000
         for: 5m
@@ -51,13 +51,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The process of {{ $labels.instance }} stands still for {{ $value | humanizeDuration }} at a time.'
+          summary: 'The event loop of {{ $labels.instance }} is blocked for {{ $value | humanizeDuration }} at a time.'
       - alert: MeshmqWarnings
         expr: meshmq_warnings > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'The node {{ $labels.instance }} has {{ $value }} warnings, which /readyz tells.'
+          summary: 'The node {{ $labels.instance }} has {{ $value }} warnings: see /readyz.'
       - alert: MeshmqFailedLogins
         expr: sum by (job) (increase(meshmq_failed_logins_total[5m])) > 20
         labels: { severity: warning }
@@ -95,12 +95,12 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: 'The node {{ $labels.instance }} lacks messages of {{ $value }} log entries, and no other node gives them.'
+          summary: 'The node {{ $labels.instance }} lacks messages of {{ $value }} log entries, and no other node has sent them.'
       - alert: MeshmqDiskDamagesData
         expr: increase(meshmq_bodies_repaired_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'The node {{ $labels.instance }} had to get damaged messages from another node: look at its disk.'
+          summary: 'The node {{ $labels.instance }} had to fetch damaged messages from another node: check its disk.'
 
   - name: meshmq-messages
     rules:
@@ -130,19 +130,19 @@ groups:
         expr: max by (job) (increase(meshmq_messages_failed_often_total[1h])) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'Messages of the cluster {{ $labels.job }} fail again and again: set maxAttempts of their queue.'
+          summary: 'Messages of the cluster {{ $labels.job }} fail repeatedly: set maxAttempts of their queue.'
       - alert: MeshmqDeadLetters
         expr: max by (job) (meshmq_dead_letters) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value | humanize }} messages of the cluster {{ $labels.job }} have failed for good.'
+          summary: '{{ $value | humanize }} messages of the cluster {{ $labels.job }} are dead letters.'
       - alert: MeshmqLongQueue
         expr: max by (job, queue) (meshmq_queue_messages_ready{queue!=""}) > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value | humanize }} messages wait in the queue {{ $labels.queue }}.'
+          summary: '{{ $value | humanize }} messages are ready in the queue {{ $labels.queue }}.'
       - alert: MeshmqOldMessages
         expr: max by (job, queue) (meshmq_queue_oldest_message_age_seconds{queue!="meshmq.dead-letters"}) > 1800
         for: 1m
@@ -156,10 +156,10 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'Nobody takes the {{ $value | humanize }} messages of the queue {{ $labels.queue }}.'
+          summary: 'No consumer is attached for the {{ $value | humanize }} messages of the queue {{ $labels.queue }}.'
       - alert: MeshmqQueuePaused
         expr: max by (job, queue) (meshmq_queue_paused) == 1
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: 'The queue {{ $labels.queue }} is paused since more than an hour.'
+          summary: 'The queue {{ $labels.queue }} has been paused for more than an hour.'

@@ -16,7 +16,7 @@ const columns: readonly Column[] = [
   { label: 'Session', isNumber: true, isMinor: true, title: 'Part of the ids of its messages' },
   { label: 'Consumers', sort: 'consumers', isNumber: true },
   { label: 'Responders', isNumber: true, isMinor: true, title: 'Patterns that it answers requests for' },
-  { label: 'In work', sort: 'unsettled', isNumber: true, title: 'Messages that it holds' },
+  { label: 'In flight', sort: 'unsettled', isNumber: true, title: 'Messages delivered to it and not settled yet' },
 ]
 
 export function Connections({ route }: PageProps) {
@@ -45,7 +45,7 @@ export function Connections({ route }: PageProps) {
               </tr>
             ))}
           </List>
-          {value.total === 0 && <Nothing>No client fits.</Nothing>}
+          {value.total === 0 && <Nothing>No client matches.</Nothing>}
           <Pager route={route} offset={options.offset} total={value.total} />
         </>
       )}

@@ -1,4 +1,4 @@
-/** The dead letters of all queues, by the queue in which they wait. */
+/** The dead letters of all queues, grouped by the queue that holds them. */
 import type { PageProps } from '../page.ts'
 import { DeadLetterList } from '../parts/dead-letter-list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -16,7 +16,7 @@ export function DeadLetters({ route }: PageProps) {
   return (
     <>
       <h1>Dead letters</h1>
-      <p class="quiet">Messages that were rejected, failed too often or were too old.</p>
+      <p class="quiet">Messages that were rejected, failed too often or expired.</p>
       <Failure error={error} />
       {counts?.length === 0 && <Nothing>There are no dead letters.</Nothing>}
       {queues.map((queue, position) => (

@@ -1,10 +1,10 @@
-/** What goes through the cluster, and what waits in it. */
+/** The throughput and the backlog of the cluster. */
 import type { HistoryPoint } from '../../client/browser.ts'
 import { count, duration, rate } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Chart } from '../parts/chart.tsx'
-import { Figures } from '../parts/figures.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { Stats } from '../parts/stats.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
@@ -15,16 +15,16 @@ export function Overview({ status }: PageProps) {
   const client = useClient()
   const { value: history = [], error } = usePoll(() => client.admin.history(), 3 * SECOND)
   const now = history.at(-1)
-  const valuesOf = (figure: Exclude<keyof HistoryPoint, 'at'>) => history.map((point) => point[figure])
+  const valuesOf = (stat: Exclude<keyof HistoryPoint, 'at'>) => history.map((point) => point[stat])
   const times = history.map(({ at }) => at)
   return (
     <>
       <h1>Overview</h1>
       <Failure error={error} />
-      <Figures
-        figures={[
+      <Stats
+        stats={[
           { label: 'Ready', value: now === undefined ? '–' : count(now.ready) },
-          { label: 'In work', value: now === undefined ? '–' : count(now.unsettled) },
+          { label: 'In flight', value: now === undefined ? '–' : count(now.unsettled) },
           { label: 'Delayed', value: now === undefined ? '–' : count(now.delayed) },
           { label: 'Queues', value: count(status.queues) },
           { label: 'Clients here', value: now === undefined ? '–' : count(now.connections) },
@@ -39,7 +39,7 @@ export function Overview({ status }: PageProps) {
           lines={[
             { label: 'Published', values: valuesOf('published') },
             { label: 'Delivered', values: valuesOf('delivered') },
-            { label: 'Done', values: valuesOf('settled') },
+            { label: 'Settled', values: valuesOf('settled') },
             { label: 'Dead letters', values: valuesOf('deadLettered') },
           ]}
         />
@@ -49,7 +49,7 @@ export function Overview({ status }: PageProps) {
           format={count}
           lines={[
             { label: 'Ready', values: valuesOf('ready') },
-            { label: 'In work', values: valuesOf('unsettled') },
+            { label: 'In flight', values: valuesOf('unsettled') },
             { label: 'Delayed', values: valuesOf('delayed') },
           ]}
         />
@@ -70,7 +70,7 @@ function LongestQueues() {
     <section>
       <h2>Longest queues</h2>
       <Failure error={error} />
-      {queues?.length === 0 && <Nothing>No messages wait.</Nothing>}
+      {queues?.length === 0 && <Nothing>No messages are ready.</Nothing>}
       {queues !== undefined && queues.length > 0 && (
         <table class="list">
           <thead>

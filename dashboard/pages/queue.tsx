@@ -1,19 +1,19 @@
-/** One queue: its figures, settings, consumers and messages, and what an operator may do with it. */
+/** One queue: its stats, settings, consumers and messages, and the operator's actions. */
 import type { QueueConsumer, QueueStats } from '../../client/browser.ts'
 import { bytes, count, duration, rate } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Badges } from '../parts/badges.tsx'
 import { DeadLetterList } from '../parts/dead-letter-list.tsx'
-import { Figures } from '../parts/figures.tsx'
 import { MessageList } from '../parts/message-list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { QueueActions } from '../parts/queue-actions.tsx'
+import { Stats } from '../parts/stats.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 
 const SHOWN = 50
-/** What a queue tells beside its settings. */
-const figureNames = new Set([
+/** The fields of `QueueStats` that are not settings. */
+const statNames = new Set([
   ...['queue', 'bindings', 'ready', 'unsettled', 'delayed', 'consumers', 'paused', 'resumesAtMs', 'overridden'],
   ...['published', 'delivered', 'settled', 'redelivered', 'deadLettered', 'redrives'],
 ])
@@ -38,15 +38,15 @@ export function QueuePage({ route }: PageProps) {
       {stats !== undefined && (
         <>
           <QueueActions queue={stats} refresh={refresh} />
-          <Figures
-            figures={[
+          <Stats
+            stats={[
               { label: 'Ready', value: count(stats.ready) },
-              { label: 'In work', value: count(stats.unsettled) },
+              { label: 'In flight', value: count(stats.unsettled) },
               { label: 'Delayed', value: count(stats.delayed) },
               { label: 'Oldest', value: duration(row?.oldestAgeMs) },
               { label: 'In/s', value: rate(row?.rates?.published) },
               { label: 'Out/s', value: rate(row?.rates?.delivered) },
-              { label: 'Done/s', value: rate(row?.rates?.settled) },
+              { label: 'Settled/s', value: rate(row?.rates?.settled) },
             ]}
           />
           <div class="halves">
@@ -65,9 +65,9 @@ export function QueuePage({ route }: PageProps) {
         </section>
       ) : (
         <section>
-          <h2>Waiting messages</h2>
+          <h2>Ready messages</h2>
           <Failure error={unread} />
-          {messages?.length === 0 && <Nothing>No messages wait.</Nothing>}
+          {messages?.length === 0 && <Nothing>No messages are ready.</Nothing>}
           <MessageList messages={messages ?? []} />
         </section>
       )}
@@ -76,12 +76,12 @@ export function QueuePage({ route }: PageProps) {
 }
 
 function Settings({ queue }: { readonly queue: QueueStats }) {
-  const settings = Object.entries(queue).filter(([name]) => !figureNames.has(name))
+  const settings = Object.entries(queue).filter(([name]) => !statNames.has(name))
   const overridden = (queue.overridden as readonly string[] | undefined) ?? []
   return (
     <section>
       <h2>Settings</h2>
-      <dl class="facts">
+      <dl class="details">
         {settings.map(([name, value]) => (
           <div key={name}>
             <dt>{name}</dt>
@@ -106,7 +106,7 @@ function Bindings({ patterns }: { readonly patterns: readonly string[] }) {
   return (
     <section>
       <h2>Bindings</h2>
-      {patterns.length === 0 && <Nothing>Bound to no topic: only what is sent to the queue itself arrives.</Nothing>}
+      {patterns.length === 0 && <Nothing>No bindings: the queue gets only messages sent to it directly.</Nothing>}
       <ul class="patterns">
         {patterns.map((pattern) => (
           <li key={pattern}>
@@ -123,7 +123,7 @@ function Consumers({ consumers }: { readonly consumers: readonly QueueConsumer[]
     <section>
       <h2>Consumers</h2>
       {consumers.length === 0 ? (
-        <Nothing>Nobody consumes this queue.</Nothing>
+        <Nothing>This queue has no consumers.</Nothing>
       ) : (
         <div class="scroll">
           <table class="list">
@@ -132,8 +132,8 @@ function Consumers({ consumers }: { readonly consumers: readonly QueueConsumer[]
                 <th>Client</th>
                 <th>Node</th>
                 <th class="minor">Kind</th>
-                <th class="number" title="Messages that it holds, and how many it may hold">
-                  In work
+                <th class="number" title="Messages delivered and not settled yet, of the consumer's prefetch">
+                  In flight
                 </th>
               </tr>
             </thead>

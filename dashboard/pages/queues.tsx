@@ -24,13 +24,13 @@ const sorts = [
 const columns: readonly Column[] = [
   { label: 'Queue', sort: 'name' },
   { label: 'Ready', sort: 'ready', isNumber: true, title: 'Messages that wait for a consumer' },
-  { label: 'In work', sort: 'unsettled', isNumber: true, title: 'Messages that consumers hold' },
+  { label: 'In flight', sort: 'unsettled', isNumber: true, title: 'Messages delivered and not settled yet' },
   { label: 'Delayed', sort: 'delayed', isNumber: true, isMinor: true },
   { label: 'In/s', sort: 'published', isNumber: true, isMinor: true, title: 'Published per second' },
   { label: 'Out/s', sort: 'delivered', isNumber: true, isMinor: true, title: 'Delivered per second' },
-  { label: 'Done/s', sort: 'settled', isNumber: true, isMinor: true, title: 'Accepted or rejected per second' },
+  { label: 'Settled/s', sort: 'settled', isNumber: true, isMinor: true, title: 'Acknowledged or rejected per second' },
   { label: 'Consumers', sort: 'consumers', isNumber: true, isMinor: true },
-  { label: 'Oldest', sort: 'age', isNumber: true, title: 'For how long the oldest message has waited' },
+  { label: 'Oldest', sort: 'age', isNumber: true, title: 'Age of the oldest ready message' },
 ]
 
 export function Queues({ route }: PageProps) {
@@ -51,7 +51,9 @@ export function Queues({ route }: PageProps) {
               <Row key={queue.queue} queue={queue} />
             ))}
           </List>
-          {value.total === 0 && <Nothing>{options.search === '' ? 'There are no queues.' : 'No queue fits.'}</Nothing>}
+          {value.total === 0 && (
+            <Nothing>{options.search === '' ? 'There are no queues.' : 'No queue matches.'}</Nothing>
+          )}
           <Pager route={route} offset={options.offset} total={value.total} />
         </>
       )}

@@ -1,4 +1,4 @@
-/** One user: the rights, what the user logs in with, and what an administrator may change. */
+/** One user: permissions, credentials and quotas, and the administrator's actions. */
 import type { UserChanges, UserInfo } from '../../client/browser.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
@@ -16,7 +16,7 @@ export function UserPage({ route }: PageProps) {
   const { value: users, error, refresh } = usePoll(() => admin.users(), 3 * SECOND)
   const user = users?.find((each) => each.user === name)
   const change = async (changes: UserChanges) => {
-    // `setUser` would make a user who was removed meanwhile.
+    // `setUser` would recreate a user that was removed meanwhile.
     const isKnown = (await admin.users()).some((each) => each.user === name)
     if (!isKnown) throw new Error(`There is no user ${name} any more.`)
     await admin.setUser(name, changes)
@@ -57,7 +57,7 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
   const { user: name, rights, denied, quotas } = user
   const changeRights = async (values: FormData) => {
     await change({ rights: changedRights(values, rights) })
-    return `The rights of ${name} are changed.`
+    return `The permissions of ${name} are changed.`
   }
   const changePassword = async (values: FormData) => {
     await change(secretsFrom(values))
@@ -75,14 +75,14 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
   return (
     <p class="buttons">
       <Action
-        label="Change rights"
-        question={`The change takes effect at once, also for programs that are connected as ${name}.`}
+        label="Change permissions"
+        question={`The change takes effect at once, also for applications that are connected as ${name}.`}
         fields={<RightFields rights={rights} />}
         run={changeRights}
       />
       <Action
         label="Deny patterns"
-        question={`${name} may not use what these patterns match, whatever the rights say. Write spaces between them.`}
+        question={`${name} may not use names that match these patterns, whatever the permissions. Separate them with spaces.`}
         fields={<DeniedFields denied={denied} />}
         run={async (values) => {
           await change({ denied: changedDenied(values, denied) })
@@ -91,7 +91,7 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
       />
       <Action
         label="Change quotas"
-        question={`The most that ${name} may have. A lower quota takes nothing away, and an empty field means no limit.`}
+        question={`Limits for ${name}. A lower quota deletes nothing, and an empty field means no limit.`}
         fields={<QuotaFields quotas={quotas} />}
         run={async (values) => {
           await change({ quotas: changedQuotas(values, quotas) })
@@ -100,20 +100,20 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
       />
       <Action
         label="New password"
-        question="Connections that were made with the old password end."
+        question="Connections that logged in with the old password are closed."
         fields={<PasswordFields />}
         run={changePassword}
       />
       <Action
         label="New token"
-        question="A token of the same name is replaced, and its connections end. Tokens of other names stay."
+        question="A token of the same name is replaced, and its connections are closed. Tokens of other names stay."
         fields={<TokenField />}
         run={addToken}
       />
       <Action
         label="Remove user"
         isDangerous
-        question={`${name} is removed, and all connections of this user end.`}
+        question={`${name} is removed, and all connections of this user are closed.`}
         run={remove}
       />
     </p>
@@ -126,7 +126,7 @@ function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
     <section>
       <h2>Quotas</h2>
       {set.length === 0 && <Nothing>No limits.</Nothing>}
-      <dl class="facts">
+      <dl class="details">
         {set.map((quota) => (
           <div key={quota}>
             <dt>{quotaLabels[quota]}</dt>
@@ -143,9 +143,9 @@ function Rights({ user: { rights, denied = {} } }: { readonly user: UserInfo }) 
   const given = [...Object.entries(rights), ...exceptions].filter(([, value]) => textOf(value) !== '')
   return (
     <section>
-      <h2>Rights</h2>
+      <h2>Permissions</h2>
       {given.length === 0 && <Nothing>None yet.</Nothing>}
-      <dl class="facts">
+      <dl class="details">
         {given.map(([right, value]) => (
           <div key={right}>
             <dt>{right}</dt>
@@ -173,12 +173,12 @@ function Logins({ user: { user: name, hasPassword, tokens }, change }: ChangePro
               <td class="name">{text}</td>
               <td class="number">
                 <Action
-                  label="Take away"
+                  label="Revoke"
                   isDangerous
-                  question={`${text}: ${name} can no longer log in with it, and connections that were made with it end.`}
+                  question={`${text}: ${name} can no longer log in with it, and connections that use it are closed.`}
                   run={async () => {
                     await change(changes)
-                    return `${text}: taken away from ${name}.`
+                    return `${text} of ${name} is revoked.`
                   }}
                 />
               </td>

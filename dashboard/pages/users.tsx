@@ -1,4 +1,4 @@
-/** The list of who may log in, and what each may do. */
+/** The list of users with their permissions. */
 import type { UserInfo } from '../../client/browser.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
@@ -11,10 +11,14 @@ import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
-/** The list has that many patterns of each right. The page of the user has all. */
+/** How many patterns of each permission the list shows. The page of the user shows all. */
 const PATTERNS_SHOWN = 5
 
-const columns: readonly Column[] = [{ label: 'User' }, { label: 'Logs in with', isMinor: true }, { label: 'Rights' }]
+const columns: readonly Column[] = [
+  { label: 'User' },
+  { label: 'Logs in with', isMinor: true },
+  { label: 'Permissions' },
+]
 
 export function Users({ route }: PageProps) {
   const client = useClient()
@@ -29,7 +33,7 @@ export function Users({ route }: PageProps) {
         {users !== undefined && <AddUser isFirst={users.length === 0} refresh={refresh} />}
       </div>
       <Failure error={error} />
-      {users?.length === 0 && <Nothing>There are no users. Whoever may connect may do everything.</Nothing>}
+      {users?.length === 0 && <Nothing>There are no users. Every client that can connect has all permissions.</Nothing>}
       {users !== undefined && users.length > 0 && (
         <>
           <List route={route} columns={columns} sort="" descending={false}>
@@ -43,7 +47,7 @@ export function Users({ route }: PageProps) {
               </tr>
             ))}
           </List>
-          {found.length === 0 && <Nothing>No user fits.</Nothing>}
+          {found.length === 0 && <Nothing>No user matches.</Nothing>}
           <Pager route={route} offset={offset} total={found.length} />
         </>
       )}
@@ -71,7 +75,7 @@ function AddUser({ isFirst, refresh }: { readonly isFirst: boolean; readonly ref
       label="Add user"
       question={
         isFirst
-          ? 'If the cluster has no tokens, everybody has to log in from now on. The first user then needs the right admin.'
+          ? 'If the cluster has no tokens, all clients have to log in from now on. The first user then needs the permission admin.'
           : 'The user can log in at every node.'
       }
       fields={

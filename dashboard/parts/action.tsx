@@ -1,44 +1,44 @@
-/** Buttons for work that changes something. A question comes first, and then the result. */
+/** Buttons for actions that change the cluster. A dialog asks for confirmation, and then shows the result. */
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Failure } from './notice.tsx'
 
-export interface Work {
-  /** What the buttons say. */
+export interface ActionProps {
+  /** The label of the button, and of the dialog's submit button. */
   readonly label: string
-  /** What will happen, in full. */
+  /** The text of the dialog, which describes the effect of the action. */
   readonly question: string
-  /** The inputs for what the work needs to know. */
+  /** The form fields for the arguments of the action. */
   readonly fields?: ComponentChildren
   readonly isDangerous?: boolean
-  /** Gets the values of the inputs by their names. Resolves with a sentence about what has happened. */
+  /** Runs the action with the values of the fields. Resolves with a sentence that describes the result. */
   readonly run: (values: FormData) => Promise<ComponentChildren>
 }
 
-/** Opens the dialog of the page. It does not belong to the button, which may be gone before the work is done. */
-export const AskContext = createContext<(work: Work) => void>(() => {})
+/** Opens the dialog of the page. The dialog does not belong to the button, which may be gone before the action ends. */
+export const DialogContext = createContext<(action: ActionProps) => void>(() => {})
 
-export function Action(work: Work) {
-  const ask = useContext(AskContext)
+export function Action(action: ActionProps) {
+  const openDialog = useContext(DialogContext)
   return (
-    <button type="button" class={work.isDangerous ? 'danger' : ''} onClick={() => ask(work)}>
-      {work.label}
+    <button type="button" class={action.isDangerous ? 'danger' : ''} onClick={() => openDialog(action)}>
+      {action.label}
     </button>
   )
 }
 
 type State = 'asking' | 'running' | { readonly done: ComponentChildren }
 
-export function Question({ work, close }: { readonly work: Work; readonly close: () => void }) {
-  const { label, question, fields, isDangerous = false, run } = work
+export function ActionDialog({ action, close }: { readonly action: ActionProps; readonly close: () => void }) {
+  const { label, question, fields, isDangerous = false, run } = action
   const dialog = useRef<HTMLDialogElement>(null)
   const cancel = useRef<HTMLButtonElement>(null)
   const [state, setState] = useState<State>('asking')
   const [error, setError] = useState<Error | undefined>(undefined)
-  // At once, so that the dialog gets the first key that follows the click.
+  // A layout effect, so that the dialog gets the first key press after the click.
   useLayoutEffect(() => {
     dialog.current!.showModal()
-    // Enter alone must change nothing. A field keeps the focus only if the form is invalid until somebody fills it in.
+    // Enter alone must change nothing. A field keeps the focus only if the form is invalid until it is filled in.
     if (dialog.current!.querySelector(':invalid') === null) cancel.current!.focus()
   }, [])
   const start = async (form: HTMLFormElement) => {
@@ -50,7 +50,7 @@ export function Question({ work, close }: { readonly work: Work; readonly close:
       setError(failure as Error)
       setState('asking')
     }
-    // The page keeps no password for longer than the work takes.
+    // Password fields are cleared as soon as the action has ended.
     const passwords = [...form.querySelectorAll<HTMLInputElement>('input[type=password]')]
     for (const input of passwords) input.value = ''
     passwords[0]?.focus()

@@ -1,10 +1,10 @@
-/** The settings of a queue in few words. */
+/** Badges that summarize the settings of a queue. */
 import type { DeadLetterRoute, QueueFigures } from '../../client/browser.ts'
 import { bytes, count, counted, duration } from '../format.ts'
 
 interface Badge {
   readonly text: string
-  /** Says the same in full. */
+  /** The tooltip. */
   readonly title: string
   readonly isWarning?: boolean
 }
@@ -16,12 +16,12 @@ interface Rate {
 
 const rateText = ({ count: messages, perMs }: Rate) => `${count(messages)} / ${duration(perMs)}`
 
-/** For each setting that deserves a badge, in their order. */
+/** The settings that have a badge, in display order. */
 const badgeFor: Readonly<Record<string, (value: never) => Badge | undefined>> = {
   paused: (paused: boolean) =>
     paused ? { text: 'paused', title: 'An operator has paused this queue', isWarning: true } : undefined,
   durable: (durable: boolean) =>
-    durable ? undefined : { text: 'transient', title: 'The queue is deleted when nobody uses it any more' },
+    durable ? undefined : { text: 'transient', title: 'The queue is deleted when it is no longer used' },
   exclusive: (exclusive: boolean) =>
     exclusive ? { text: 'exclusive', title: 'The queue belongs to one client' } : undefined,
   maxAttempts: (attempts: number) => ({
@@ -37,9 +37,9 @@ const badgeFor: Readonly<Record<string, (value: never) => Badge | undefined>> = 
     const route = 'topic' in to ? `the topic ${to.topic}` : `the exchange '${to.exchange}'`
     return { text: 'DLX', title: `Dead letters are published again, to ${route}` }
   },
-  maxLength: (length: number) => ({ text: `max ${count(length)}`, title: 'The most messages that may wait' }),
-  maxBytes: (size: number) => ({ text: `max ${bytes(size)}`, title: 'The most bytes of messages that may wait' }),
-  rate: (rate: Rate) => ({ text: rateText(rate), title: 'The most messages that are handed out' }),
+  maxLength: (length: number) => ({ text: `max ${count(length)}`, title: 'Maximum length of the queue' }),
+  maxBytes: (size: number) => ({ text: `max ${bytes(size)}`, title: 'Maximum size of the queue' }),
+  rate: (rate: Rate) => ({ text: rateText(rate), title: 'Rate limit of deliveries' }),
   perKey: () => ({ text: 'per key', title: 'The queue has a rule for messages with the same key' }),
   singleActive: (isSingle: boolean) =>
     isSingle ? { text: 'single active', title: 'One consumer gets all messages' } : undefined,

@@ -1,4 +1,4 @@
-/** Writes the body of a message as text. */
+/** Formats the body of a message as text. */
 import type { StoredMessage } from '../../client/browser.ts'
 
 /** Longer texts would make the page slow. */

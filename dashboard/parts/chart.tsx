@@ -1,4 +1,4 @@
-/** Lines over time, with their present values below. */
+/** A line chart over time, with the current values in its legend. */
 import { useState } from 'preact/hooks'
 
 export interface ChartLine {
@@ -44,7 +44,7 @@ export function Chart({ title, times, lines, format }: ChartProps) {
       </figcaption>
       <div class="plot">
         <span class="top quiet">{format(top)}</span>
-        {/* The values below say the same to those who do not see the drawing. */}
+        {/* Hidden from screen readers, which get the same values from the legend. */}
         <svg
           aria-hidden="true"
           viewBox={`0 0 ${WIDTH} ${HEIGHT}`}

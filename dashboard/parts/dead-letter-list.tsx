@@ -1,4 +1,4 @@
-/** The dead letters in a queue: where they came from and why, and the way back. */
+/** The dead letters in a queue, by origin and reason, with buttons to redrive them. */
 import type { DeadLetterCount } from '../../client/browser.ts'
 import { count, counted } from '../format.ts'
 import { SECOND, usePoll } from '../poll.ts'
@@ -29,7 +29,7 @@ export function DeadLetterList({ queue, route }: DeadLetterListProps) {
   const redrive = async (row?: DeadLetterCount) => {
     const moved = await client.queue(queue).redrive(row === undefined ? {} : { origin: row.queue, reason: row.reason })
     refresh()
-    return `${counted(moved, 'message')} went back.`
+    return `${counted(moved, 'message')} redriven.`
   }
   if (counts === undefined) return <Failure error={error} />
   if (counts.length === 0) return <Nothing>There are no dead letters.</Nothing>
@@ -47,7 +47,7 @@ export function DeadLetterList({ queue, route }: DeadLetterListProps) {
               <th class="number">
                 <Action
                   label="Redrive all"
-                  question={`All ${counted(total, 'dead letter')} go back to the queues that they came from.`}
+                  question={`Moves ${counted(total, 'dead letter')} back to the queues that they came from.`}
                   run={() => redrive()}
                 />
               </th>
@@ -72,7 +72,7 @@ export function DeadLetterList({ queue, route }: DeadLetterListProps) {
                 <td class="number">
                   <Action
                     label="Redrive"
-                    question={`${counted(row.messages, 'dead letter')} (${row.reason}) go back to the queue ${row.queue}.`}
+                    question={`Moves ${counted(row.messages, 'dead letter')} (${row.reason}) back to the queue ${row.queue}.`}
                     run={() => redrive(row)}
                   />
                 </td>

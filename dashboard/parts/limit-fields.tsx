@@ -1,4 +1,4 @@
-/** The inputs for what limits a user: quotas, and patterns that are denied in spite of its rights. */
+/** The form fields for the quotas and the denied patterns of a user. */
 import type { DeniedPatterns, QuotaChanges, UserQuotas } from '../../client/browser.ts'
 import { PatternField, patternsFrom, textOf } from './right-fields.tsx'
 
@@ -31,7 +31,7 @@ export function QuotaFields({ quotas = {} }: { readonly quotas: UserQuotas | und
   )
 }
 
-/** The quotas that differ from the former ones. So what somebody else has changed meanwhile stays. */
+/** Returns only the changed quotas, so that concurrent changes of the others are not overwritten. */
 export function changedQuotas(values: FormData, former: UserQuotas = {}): QuotaChanges {
   const all = QUOTAS.map((quota) => [quota, values.get(quota) === '' ? null : Number(values.get(quota))] as const)
   return Object.fromEntries(all.filter(([quota, most]) => most !== (former[quota] ?? null)))

@@ -1,11 +1,11 @@
-/** Long lists: a search, headings that sort, and pages. The node does the work, so a list may have any length. */
+/** Lists with a search, sortable columns and pages. The node searches, sorts and pages, so a list may have any length. */
 import type { ComponentChildren } from 'preact'
 import { count } from '../format.ts'
 import { changeParams, linkTo, type Route } from '../route.ts'
 
 const PAGE_ROWS = 50
 
-/** What the address says about the list. */
+/** Reads the search, sort order and page from the URL. */
 export function listOptions<Sort extends string>({ params }: Route, sorts: readonly Sort[]) {
   const sort = sorts.find((each) => each === params.get('sort')) ?? sorts[0]!
   const offset = Math.max(0, Math.floor(Number(params.get('offset')) || 0))
@@ -29,9 +29,9 @@ export interface Column {
   readonly label: string
   /** Without it the column does not sort. */
   readonly sort?: string
-  /** Numbers stand on the right, and the largest come first. */
+  /** Numbers are right-aligned, and sort in descending order first. */
   readonly isNumber?: boolean
-  /** False on narrow screens: other columns matter more. */
+  /** The column is hidden on narrow screens. */
   readonly isMinor?: boolean
   readonly title?: string
 }

@@ -1,4 +1,4 @@
-/** The inputs for what a user logs in with, and how they are read. */
+/** The form fields for the credentials of a user. */
 import { nanoid } from 'nanoid'
 import { useState } from 'preact/hooks'
 import type { UserChanges } from '../../client/browser.ts'
@@ -16,11 +16,10 @@ export function LoginFields() {
       <fieldset>
         <legend>Logs in with</legend>
         <label class="choice">
-          <input type="radio" name="login" defaultChecked onChange={() => setIsProgram(false)} />a password, as people
-          do
+          <input type="radio" name="login" defaultChecked onChange={() => setIsProgram(false)} />a password, for people
         </label>
         <label class="choice">
-          <input type="radio" name="login" onChange={() => setIsProgram(true)} />a token, as programs do
+          <input type="radio" name="login" onChange={() => setIsProgram(true)} />a token, for applications
         </label>
       </fieldset>
       {isProgram ? <TokenField /> : <PasswordFields />}
@@ -36,7 +35,7 @@ export function PasswordFields() {
         <input type="password" name="password" autocomplete="new-password" required />
       </label>
       <label>
-        The same again
+        Repeat the password
         <input type="password" name="again" autocomplete="new-password" required />
       </label>
     </>
@@ -52,7 +51,7 @@ export function TokenField() {
   )
 }
 
-/** Reads the inputs, and makes the token. Throws if the passwords differ. */
+/** Reads the fields, and generates the token. Throws if the passwords differ. */
 export function secretsFrom(values: FormData): Secrets {
   const [password, token] = ['password', 'token'].map((name) => values.get(name) as string | null)
   if (token) return { tokens: { [token]: nanoid(TOKEN_CHARS) } }
@@ -60,7 +59,7 @@ export function secretsFrom(values: FormData): Secrets {
   return { password: password! }
 }
 
-/** Shows a token that was made. Nobody can read it later, since the cluster stores only its digest. */
+/** Shows a new token. It cannot be shown later, since the cluster stores only its digest. */
 export function NewToken({ tokens = {} }: Secrets) {
   const [token] = Object.values(tokens)
   if (!token) return null

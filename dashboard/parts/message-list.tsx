@@ -1,4 +1,4 @@
-/** Messages that wait in a queue, with their contents on request. */
+/** A list of peeked messages, each of which expands to its properties and body. */
 import type { StoredMessage } from '../../client/browser.ts'
 import { duration, moment } from '../format.ts'
 import { linkTo } from '../route.ts'
@@ -19,30 +19,30 @@ export function MessageList({ messages }: { readonly messages: readonly StoredMe
 
 function MessageItem({ message }: { readonly message: StoredMessage }) {
   const body = bodyText(message)
-  const [death] = message.deadLetters
+  const [record] = message.deadLetters
   return (
     <li>
       <details>
         <summary>
           <span class="topic">{message.topic}</span>
-          {death !== undefined && <span class="badge warning">{death.reason}</span>}
+          {record !== undefined && <span class="badge warning">{record.reason}</span>}
           <span class="age quiet">{duration(Math.max(0, Date.now() - message.timestamp.getTime()))}</span>
-          <span class="preview">{death?.error ?? body.replace(/\s+/g, ' ').slice(0, PREVIEW_CHARS)}</span>
+          <span class="preview">{record?.error ?? body.replace(/\s+/g, ' ').slice(0, PREVIEW_CHARS)}</span>
         </summary>
-        <dl class="facts">
-          <Fact label="Id" value={message.id} />
-          <Fact label="Published" value={moment(message.timestamp)} />
-          <Fact label="Attempt" value={String(message.attempt)} />
-          <Fact label="Key" value={message.key} />
-          <Fact label="Priority" value={String(message.priority)} />
-          <Fact label="Correlation id" value={message.correlationId} />
-          <Fact label="Reply to" value={message.replyTo} />
+        <dl class="details">
+          <Detail label="Id" value={message.id} />
+          <Detail label="Published" value={moment(message.timestamp)} />
+          <Detail label="Attempt" value={String(message.attempt)} />
+          <Detail label="Key" value={message.key} />
+          <Detail label="Priority" value={String(message.priority)} />
+          <Detail label="Correlation id" value={message.correlationId} />
+          <Detail label="Reply to" value={message.replyTo} />
           {Object.entries(message.headers).map(([name, value]) => (
-            <Fact key={name} label={name} value={value} />
+            <Detail key={name} label={name} value={value} />
           ))}
           {message.deadLetters.map(({ queue, reason, attempts, timestamp, error }, number) => (
             <div key={`${number} ${queue}`}>
-              <dt>Left</dt>
+              <dt>Dead-lettered from</dt>
               <dd>
                 <a href={linkTo('queues', queue)}>{queue}</a>, {reason} after {attempts}{' '}
                 {attempts === 1 ? 'attempt' : 'attempts'}, {moment(timestamp)}
@@ -57,7 +57,7 @@ function MessageItem({ message }: { readonly message: StoredMessage }) {
   )
 }
 
-function Fact({ label, value }: { readonly label: string; readonly value: string | undefined }) {
+function Detail({ label, value }: { readonly label: string; readonly value: string | undefined }) {
   if (value === undefined) return null
   return (
     <div>

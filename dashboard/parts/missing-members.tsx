@@ -1,4 +1,4 @@
-/** Says which members this node does not reach, and what that means for the cluster. */
+/** A notice that names the members that this node cannot reach, and explains the consequences. */
 import type { NodeStatus } from '../status.ts'
 
 export function MissingMembers({ status }: { readonly status: NodeStatus }) {
@@ -21,7 +21,7 @@ export function MissingMembers({ status }: { readonly status: NodeStatus }) {
   )
 }
 
-/** Nodes that were not added yet, or were removed, may be away. Before there is a cluster, nobody was added. */
+/** Returns the unreachable members. Nodes that were not added yet, or were removed, count only before the bootstrap. */
 export function missingMembers({ clusterId, members }: NodeStatus): string[] {
   const missing = members.filter(({ connected, role }) => !connected && (role !== 'none' || clusterId === undefined))
   return missing.map(({ id }) => id)

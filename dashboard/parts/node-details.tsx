@@ -1,4 +1,4 @@
-/** The members of the cluster, and the state of the node that was asked. */
+/** The members of the cluster, and the state of the node that serves the page. */
 import { bytes, count } from '../format.ts'
 import type { Member, NodeStatus } from '../status.ts'
 
@@ -14,7 +14,7 @@ export function NodeDetails({ status }: { readonly status: NodeStatus }) {
               <th>Node</th>
               <th>State</th>
               <th>Role</th>
-              <th class="number" title="Log entries that the member does not have yet. The leader knows this.">
+              <th class="number" title="Log entries that the member does not have yet. Only the leader reports this.">
                 Behind by
               </th>
               <th class="minor">Address</th>
@@ -28,28 +28,28 @@ export function NodeDetails({ status }: { readonly status: NodeStatus }) {
         </table>
       </div>
       {status.leader !== undefined && status.leader !== status.node && (
-        <p class="quiet">The leader, {status.leader}, knows how far the members are behind: open its dashboard.</p>
+        <p class="quiet">Only the leader, {status.leader}, reports the lag of the members: open its dashboard.</p>
       )}
       <h2>This node: {status.node}</h2>
-      <dl class="facts columns">
-        <Fact label="Role" value={status.role} />
-        <Fact label="Leader" value={status.leader ?? 'none'} isBad={status.leader === undefined} />
-        <Fact label="Term" value={count(status.term)} />
-        <Fact
+      <dl class="details columns">
+        <Detail label="Role" value={status.role} />
+        <Detail label="Leader" value={status.leader ?? 'none'} isBad={status.leader === undefined} />
+        <Detail label="Term" value={count(status.term)} />
+        <Detail
           label="Applied"
           value={`${count(status.appliedIndex)} of ${count(status.commitIndex)} committed entries`}
         />
-        <Fact label="Log" value={`entries ${count(status.firstIndex)} to ${count(status.lastIndex)}`} />
-        <Fact
+        <Detail label="Log" value={`entries ${count(status.firstIndex)} to ${count(status.lastIndex)}`} />
+        <Detail
           label="Checkpoint"
           value={status.checkpointIndex === 0 ? 'none' : `at ${count(status.checkpointIndex)}`}
         />
-        <Fact label="Free disk" value={bytes(status.diskFreeBytes)} />
-        <Fact label="Memory" value={bytes(status.memoryBytes)} />
-        <Fact label="Sessions" value={count(status.sessions)} />
-        <Fact label="Release" value={status.version} />
-        <Fact label="Machine version" value={`${machine.version} of ${machine.known}`} />
-        {machine.waitsFor.length > 0 && <Fact label="Upgrade waits for" value={machine.waitsFor.join(', ')} />}
+        <Detail label="Free disk" value={bytes(status.diskFreeBytes)} />
+        <Detail label="Memory" value={bytes(status.memoryBytes)} />
+        <Detail label="Sessions" value={count(status.sessions)} />
+        <Detail label="Release" value={status.version} />
+        <Detail label="Machine version" value={`${machine.version} of ${machine.known}`} />
+        {machine.waitsFor.length > 0 && <Detail label="Upgrade waits for" value={machine.waitsFor.join(', ')} />}
       </dl>
     </>
   )
@@ -82,13 +82,13 @@ function MemberRow({ member, status }: { readonly member: Member; readonly statu
   )
 }
 
-interface FactProps {
+interface DetailProps {
   readonly label: string
   readonly value: string
   readonly isBad?: boolean
 }
 
-function Fact({ label, value, isBad = false }: FactProps) {
+function Detail({ label, value, isBad = false }: DetailProps) {
   return (
     <div>
       <dt>{label}</dt>

@@ -1,7 +1,7 @@
 /** Short messages to the user. */
 import type { ComponentChildren } from 'preact'
 
-/** Says why something failed. Nothing if nothing did. */
+/** Shows an error, if there is one. */
 export function Failure({ error }: { readonly error: Error | undefined }) {
   if (error === undefined) return null
   return (
@@ -11,7 +11,7 @@ export function Failure({ error }: { readonly error: Error | undefined }) {
   )
 }
 
-export function Alarms({ alarms }: { readonly alarms: readonly string[] }) {
+export function Alerts({ alarms }: { readonly alarms: readonly string[] }) {
   if (alarms.length === 0) return null
   return (
     <ul class="notice bad" role="alert">
@@ -22,7 +22,7 @@ export function Alarms({ alarms }: { readonly alarms: readonly string[] }) {
   )
 }
 
-/** Stands in the place of a list that has no rows. */
+/** The placeholder for an empty list. */
 export function Nothing({ children }: { readonly children: ComponentChildren }) {
   return <p class="nothing">{children}</p>
 }

@@ -1,4 +1,4 @@
-/** The button with which users change their own passwords. It needs no right. */
+/** The button with which users change their own passwords. It needs no permission. */
 import { useClient } from '../session.ts'
 import { Action } from './action.tsx'
 import { PasswordFields, secretsFrom } from './login-fields.tsx'
@@ -8,7 +8,7 @@ export function OwnPassword({ user }: { readonly user: string }) {
   return (
     <Action
       label="Password"
-      question={`${user} gets a new password. Connections that were made with the old one end, this one too.`}
+      question={`${user} gets a new password. Connections that use the old one are closed, including this one.`}
       fields={<PasswordFields />}
       run={async (values) => {
         await admin.setUser(user, secretsFrom(values))

@@ -1,4 +1,4 @@
-/** What an operator may do with a queue. */
+/** The operator's actions on a queue: pause, resume, move and purge. */
 import type { QueueStats } from '../../client/browser.ts'
 import { counted } from '../format.ts'
 import { useClient } from '../session.ts'
@@ -15,7 +15,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const resume = async () => {
     await queue.resume()
     refresh()
-    return 'The queue hands out messages.'
+    return 'The queue is resumed.'
   }
   const pause = async () => {
     await queue.pause()
@@ -26,7 +26,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
     const to = String(values.get('to'))
     const moved = await queue.move({ to })
     refresh()
-    return `${counted(moved, 'message')} went to ${to}.`
+    return `${counted(moved, 'message')} moved to ${to}.`
   }
   const purge = async () => {
     const purged = await queue.purge()
@@ -36,17 +36,17 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   return (
     <p class="buttons">
       {stats.paused ? (
-        <Action label="Resume" question="The queue hands out messages again." run={resume} />
+        <Action label="Resume" question="The queue delivers messages again." run={resume} />
       ) : (
         <Action
           label="Pause"
-          question="The queue hands out no messages until somebody resumes it. It still takes new ones."
+          question="The queue delivers no messages until it is resumed. It still accepts new ones."
           run={pause}
         />
       )}
       <Action
         label="Move messages"
-        question={`${counted(ready, 'waiting message')} of ${name} go to the end of another queue.`}
+        question={`Moves ${counted(ready, 'ready message')} of ${name} to the end of another queue.`}
         fields={
           <label>
             Queue to move to
@@ -58,7 +58,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
       <Action
         label="Purge"
         isDangerous
-        question={`${counted(ready + delayed, 'message')} in ${name} are deleted for ever. Messages in work stay.`}
+        question={`Permanently deletes ${counted(ready + delayed, 'message')} in ${name}. Messages in flight stay.`}
         run={purge}
       />
     </p>

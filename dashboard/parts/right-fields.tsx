@@ -1,26 +1,26 @@
-/** The inputs for the rights of a user, and how they are read. */
+/** The form fields for the permissions (`rights`) of a user. */
 import type { ComponentChildren } from 'preact'
 import type { UserRights } from '../../client/browser.ts'
 
 type Right = keyof UserRights
 
 const plain: Partial<Record<Right, string>> = {
-  admin: 'change members and users, and take backups. An admin can get every other right.',
+  admin: 'change members and users, and take backups. An admin can grant itself every other permission.',
   manage: 'delete, purge and pause all queues, and override their settings.',
-  observe: 'see the status and the figures of everything, but no messages.',
+  observe: 'see the status and all stats, but no messages.',
 }
 
 const patterns: Partial<Record<Right, string>> = {
   publish: 'topics to publish on, and to send requests on',
   subscribe: 'topics to subscribe to, and to bind queues to',
   respond: 'topics to answer requests on',
-  queues: 'queues to declare, fill, consume, read and purge',
+  queues: 'queues to declare, send to, consume, read and purge',
 }
 
 export function RightFields({ rights }: { readonly rights: UserRights }) {
   return (
     <fieldset>
-      <legend>Rights</legend>
+      <legend>Permissions</legend>
       {Object.entries(plain).map(([right, text]) => (
         <label key={right} class="choice">
           <input type="checkbox" name={right} defaultChecked={rights[right as Right] === true} />
@@ -30,7 +30,7 @@ export function RightFields({ rights }: { readonly rights: UserRights }) {
         </label>
       ))}
       <p class="quiet">
-        Write spaces between several names. <code>*</code> stands for one word, <code>#</code> for any number.
+        Separate several names with spaces. <code>*</code> stands for one word, <code>#</code> for any number.
       </p>
       {Object.entries(patterns).map(([right, text]) => (
         <PatternField key={right} name={right} value={rights[right as Right]}>
@@ -71,7 +71,7 @@ export function patternsFrom(values: FormData, name: string): string[] {
   return String(values.get(name)).match(/\S+/g) ?? []
 }
 
-/** The rights that differ from the former ones. So what somebody else has changed meanwhile stays. */
+/** Returns only the changed permissions, so that concurrent changes of the others are not overwritten. */
 export function changedRights(values: FormData, former: UserRights = {}): UserRights {
   const plainOnes = Object.keys(plain).map((right) => [right, values.has(right)] as const)
   const lists = Object.keys(patterns).map((right) => [right, patternsFrom(values, right)] as const)
@@ -79,7 +79,7 @@ export function changedRights(values: FormData, former: UserRights = {}): UserRi
   return Object.fromEntries(changed)
 }
 
-/** Without a right the text is empty. */
+/** Formats a permission. Returns '' if it is not granted. */
 export function textOf(value: UserRights[Right]): string {
   return typeof value === 'object' ? value.join(' ') : value === true ? 'yes' : ''
 }

@@ -8,7 +8,7 @@ metadata:
   labels: { app: meshmq }
 spec:
   clusterIP: None
-  # Members must find each other before they are ready, because they found the cluster together.
+  # Members must find each other before they are ready, because they bootstrap the cluster together.
   publishNotReadyAddresses: true
   selector: { app: meshmq }
   ports:
@@ -27,7 +27,7 @@ spec:
     - name: meshmq
       port: 7101
 ---
-# One of three nodes may be away. With two away, nothing is confirmed.
+# One of three nodes may be down. With two down, there is no quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -45,8 +45,8 @@ metadata:
 spec:
   serviceName: meshmq-members
   replicas: 3
-  # No node is ready before all of them have found the cluster, so they have to start together. Updates still go one by
-  # one.
+  # No node is ready before all of them have bootstrapped the cluster, so they have to start together. Updates still go
+  # one by one.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: meshmq }

@@ -4,7 +4,7 @@ kind: Secret
 metadata:
   name: meshmq
 stringData:
-  # Members prove to each other that they know this text: openssl rand -hex 32
+  # The shared secret with which members authenticate each other: openssl rand -hex 32
   secret: ''
-  # What clients show. Several tokens have commas between them.
+  # The tokens with which clients log in, separated by commas.
   tokens: ''

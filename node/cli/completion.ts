@@ -1,19 +1,19 @@
 /**
- * `meshmq completion`: makes shells complete commands, options and names of queues. The scripts for the shells ask the
- * hidden command `completion words`, which reads the definitions of the commands themselves. So they never get old.
+ * `meshmq completion`: shell completion of commands, options and queue names. The shell scripts call the hidden command
+ * `completion words`, which reads the command definitions, so an installed script never becomes outdated.
  */
 import { type Argument, type Command, type Option, Argument as Positional } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from './connect/connect.ts'
 import { example, printLine } from './io/output.ts'
 
-/** A word, and what it means. */
+/** A completion candidate and its description. */
 type Word = readonly [word: string, meaning: string]
 
-/** How arguments and options whose values are names of queues are described. */
+/** Matches the help texts of the arguments and options whose value is a queue name. */
 const OF_QUEUE = /^name of (the|the other|a) queue|<queue>|--queue </
-/** Nobody reads longer lists. */
+/** The most queue names that are offered. */
 const QUEUES_MAX = 100
-/** A person has just pressed a key, and a cluster may be away. */
+/** Short, because the shell blocks meanwhile and the cluster may be unreachable. */
 const QUEUES_WAIT_MS = 1_000
 
 const scripts = {
@@ -51,7 +51,7 @@ complete -c meshmq -f -a '(__meshmq_words)'`,
 export function addCompletionCommand(program: Command): void {
   const completion = program
     .command('completion')
-    .description('print a script that makes your shell complete commands, options and names of queues')
+    .description('print a script for shell completion of commands, options and queue names')
     .addArgument(new Positional('<shell>', 'your shell').choices(Object.keys(scripts)))
     .action((shell: keyof typeof scripts) => printLine(scripts[shell]))
   completion.addHelpText(
@@ -65,11 +65,11 @@ Examples:
   const words = completion
     .command('words', { hidden: true })
     .description('print the words that may follow')
-    .argument('[words...]', 'what is typed already, and the word that is being typed')
+    .argument('[words...]', 'the words typed so far, including the incomplete last one')
     .addHelpText('after', example('meshmq completion words -- queue pu'))
   addSessionOptions(words).action(async (typed: string[], options: SessionOptions) => {
     for (const [word, meaning] of await wordsAfter(program, typed, options)) await printLine(`${word}\t${meaning}`)
-    // The shell waits for this process, which may still be looking for its cluster.
+    // The shell waits for this process, which may still be trying to connect.
     process.exit()
   })
 }
@@ -90,39 +90,39 @@ async function wordsAfter(program: Command, typed: readonly string[], options: S
       else command = next
     }
   }
-  const fits = ([word]: Word) => word.startsWith(current)
-  if (option !== undefined) return (await valuesOf(option, current, options)).filter(fits)
+  const matches = ([word]: Word) => word.startsWith(current)
+  if (option !== undefined) return (await valuesOf(option, current, options)).filter(matches)
   if (current.startsWith('-')) {
     return command.options
       .filter(({ hidden }) => !hidden)
       .map(({ long, short, description }): Word => [long ?? short!, description])
-      .filter(fits)
+      .filter(matches)
   }
   const commands = operands === 0 ? command.createHelp().visibleCommands(command) : []
-  if (commands.length > 0) return commands.map((each): Word => [each.name(), each.description()]).filter(fits)
+  if (commands.length > 0) return commands.map((each): Word => [each.name(), each.description()]).filter(matches)
   const { registeredArguments } = command
   const argument = registeredArguments[operands] ?? registeredArguments.findLast(({ variadic }) => variadic)
-  return argument === undefined ? [] : (await valuesOf(argument, current, options)).filter(fits)
+  return argument === undefined ? [] : (await valuesOf(argument, current, options)).filter(matches)
 }
 
 function namesOf(command: Command): string[] {
   return [command.name(), ...command.aliases()]
 }
 
-/** Without words the shell completes names of files. */
+/** Returns the candidates for the value of an argument or option. With none, the shell completes file names. */
 async function valuesOf(value: Argument | Option, typed: string, options: SessionOptions): Promise<Word[]> {
   if (value.argChoices !== undefined) return value.argChoices.map((choice): Word => [choice, ''])
-  const told = 'flags' in value ? `${value.description} ${value.flags}` : value.description
-  return OF_QUEUE.test(told) ? queuesWith(typed, options) : []
+  const helpText = 'flags' in value ? `${value.description} ${value.flags}` : value.description
+  return OF_QUEUE.test(helpText) ? queuesWith(typed, options) : []
 }
 
 async function queuesWith(typed: string, options: SessionOptions): Promise<Word[]> {
-  const asking = withClient(options, (client) => client.admin.queuePage({ search: typed, limit: QUEUES_MAX }))
+  const query = withClient(options, (client) => client.admin.queuePage({ search: typed, limit: QUEUES_MAX }))
   let timer: NodeJS.Timeout | undefined
   const tooLate = new Promise<undefined>((resolve) => {
     timer = setTimeout(() => resolve(undefined), QUEUES_WAIT_MS)
   })
-  const page = await Promise.race([asking, tooLate])
+  const page = await Promise.race([query, tooLate])
   clearTimeout(timer)
   return (page?.queues ?? []).map(({ queue, ready }): Word => [queue, `${ready} ready`])
 }

@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
- * The first file of the process. It refuses a Node that is too old before that Node has to read the program. The
- * program takes a moment to load, and a signal may come before that. Process 1 of a container ignores a signal that it
- * has no handler for, so a node's handlers are set first.
+ * The entry point of the process. It rejects a Node that is too old before that Node has to parse the program. The
+ * program takes a moment to load, and a signal may arrive meanwhile. Process 1 of a container ignores signals without a
+ * handler, so `start` installs its handlers first.
  *
  * This file imports nothing that takes time to load, and uses no syntax that an old Node cannot read.
  */

@@ -1,8 +1,8 @@
 /**
- * The command line. Each command group has a file of its own. This file has what they share: how a failure is reported
- * (one line on standard error, with a code of the registry) and with which exit code.
+ * The command line. Each command group has its own file. This file assembles them, reports a failure (one line on
+ * standard error, with an error code of wire/errors.ts) and sets the exit code.
  *
- *     0 done   1 failed   2 called wrongly: commander says so, or the code is Validation
+ *     0 done   1 failed   2 usage error: one of commander, or the code is Validation
  *
  * The process never exits before standard output is written. A finished command leaves nothing behind that keeps the
  * process alive, so the process ends by itself.
@@ -41,13 +41,13 @@ const EXIT_FAILURE = 1
 const EXIT_USAGE = 2
 
 const hints = `
-To begin with:
+Getting started:
   $ meshmq dev                                # three nodes on this machine
   $ meshmq sub 'orders.*' --queue billing     # in a second terminal
   $ meshmq pub orders.created 'hello'         # in a third
 
 Environment: MESHMQ_SERVERS and MESHMQ_TOKEN for clients, MESHMQ_SECRET and MESHMQ_TOKENS for nodes, MESHMQ_DEBUG for stacks.
-Exit codes: 0 done, 1 failed, 2 called wrongly. An error is one line on standard error.`
+Exit codes: 0 done, 1 failed, 2 usage error. An error is one line on standard error.`
 
 function createProgram(): Command {
   const program = new Command('meshmq')
@@ -87,29 +87,29 @@ async function run(args: readonly string[]): Promise<number> {
     return Number(process.exitCode ?? 0)
   } catch (error) {
     if (error instanceof Interruption) return error.endProcess()
-    // It is reported below, together with failures that happen when no command waits for the output.
+    // `runProgram` reports it, as it does for writes that no command awaits.
     if (error instanceof OutputError) return 0
     if (!(error instanceof CommanderError)) return fail(error)
-    // Commander reports help and version as errors too. If it prints help without being asked, a command is missing.
+    // Commander throws for help and version too. Help with a nonzero exit code means that a command is missing.
     if (error.exitCode === 0) return 0
     if (error.code !== 'commander.help') {
-      tell('Validation', withSettingHint(error.message.replace(/^error: /, '')))
+      printError('Validation', withSettingHint(error.message.replace(/^error: /, '')))
     }
-    // For a monitoring system the usual code means that the cluster is broken.
+    // A monitoring system would read exit code 2 as CRITICAL.
     return args[0] === 'check' ? UNKNOWN : EXIT_USAGE
   }
 }
 
 function fail(error: unknown): number {
   const code = codeOf(error)
-  tell(code, explain(error))
+  printError(code, explain(error))
   if (process.env.MESHMQ_DEBUG !== undefined && error instanceof Error) {
     process.stderr.write(`${nameSources(String(error.stack))}\n`)
   }
   return code === 'Validation' ? EXIT_USAGE : EXIT_FAILURE
 }
 
-function tell(code: string, message: string): void {
+function printError(code: string, message: string): void {
   process.stderr.write(`meshmq: ${code}: ${message.replace(/\s*\n\s*/g, ' ')}\n`)
 }
 
@@ -121,6 +121,6 @@ export async function runProgram(args: readonly string[]): Promise<void> {
   // Commander does not wait until its help is written.
   await new Promise((resolve) => setImmediate(resolve))
   const failure = outputFailure()
-  // A reader that closes the pipe has seen enough.
+  // A pipe that its reader has closed is a normal end.
   if (failure !== undefined && !failure.isEnd && process.exitCode === 0) process.exitCode = fail(failure)
 }

@@ -14,19 +14,19 @@ export class Handlers {
   }
 
   /**
-   * Resolves when no handler is at work and `rest` finds nothing more to do. A handler that calls this waits only for the
+   * Resolves when no handler is running and `flush` finds no pending work. A handler that calls this waits only for the
    * others. Rejects with Timeout after `timeoutMs` of real time.
    */
-  async done(rest: () => Promise<void>, timeoutMs: number): Promise<void> {
-    // The code that has started a loop looks like the loop's own, so a loop is always waited for.
+  async done(flush: () => Promise<void>, timeoutMs: number): Promise<void> {
+    // The code that started a `for await` loop has the same async context as the loop's body, so loops are always awaited.
     const waiting = callers().filter(({ isLooped }) => !isLooped)
     for (const task of waiting) task.tasks.startWaiting(task)
     let timer: NodeJS.Timeout | undefined
     const late = new Promise<never>((_, reject) => {
-      timer = realTimers.setTimeout(() => reject(this.#late(timeoutMs)), timeoutMs)
+      timer = realTimers.setTimeout(() => reject(this.#timeoutError(timeoutMs)), timeoutMs)
     })
     try {
-      do await Promise.race([rest(), late])
+      do await Promise.race([flush(), late])
       while (await Promise.race([this.#wait(), late]))
     } finally {
       realTimers.clearTimeout(timer)
@@ -34,7 +34,7 @@ export class Handlers {
     }
   }
 
-  /** Waits for the handlers that are at work. Returns false if there are none. */
+  /** Waits for the running handlers. Returns false if there are none. */
   async #wait(): Promise<boolean> {
     const busy = this.#busy()
     await Promise.all(busy.map(({ tasks }) => tasks.othersDone()))
@@ -45,10 +45,10 @@ export class Handlers {
     return this.#clients.flatMap((client) => Client.workOf(client)).filter(({ tasks }) => tasks.hasOthers)
   }
 
-  #late(timeoutMs: number): MeshError {
+  #timeoutError(timeoutMs: number): MeshError {
     const busy = this.#busy().map(({ title, tasks }) => `${title} (${tasks.open})`)
     const what =
-      busy.length === 0 ? 'messages are still being passed on' : `handlers are still at work: ${busy.join(', ')}`
+      busy.length === 0 ? 'messages are still being delivered' : `handlers are still running: ${busy.join(', ')}`
     return new MeshError('Timeout', `not settled after ${timeoutMs} ms: ${what}`)
   }
 }

@@ -1,4 +1,4 @@
-/** The entry point for users' own tests: `import { TestMesh } from 'meshmq/testing'`. */
+/** The entry point for the unit tests of applications: `import { TestMesh } from 'meshmq/testing'`. */
 
 import { positive, refuseUnknown } from '../../client/base/options.ts'
 import type { Client, ConnectOptions } from '../../client/index.ts'
@@ -8,21 +8,43 @@ import { Handlers } from './handlers.ts'
 import { MemoryNode } from './memory-node.ts'
 import { TestClock } from './test-clock.ts'
 
+/** Options of {@link TestMesh.settled}. */
 export interface SettledOptions {
-  /** How long handlers may take, in real milliseconds. Default 2 000. */
+  /** How long running handlers may take, in real milliseconds. Default 2 000. */
   readonly timeoutMs?: number
 }
 
 const SETTLED_MS = 2_000
-/** Nobody tests more than a year. A larger number is a date by mistake. */
+/** One year. A larger number is most likely a timestamp that was passed by mistake. */
 const ADVANCE_MS_MAX = 366 * 24 * 3_600_000
-/** Jest's option `enableGlobally` does this. */
+/** The error for a fake `process.nextTick`, such as the one of Jest's option `enableGlobally`. */
 const FAKE_TICKS =
   "process.nextTick was a fake already when 'meshmq/testing' was imported: leave it real (in Jest: doNotFake: ['nextTick']), or use fake timers after the import"
 
 /**
- * A cluster of one node in memory, for unit tests. Its time stands still until `advance` moves it, for the node and for
- * all of its clients. Nothing else about the node and the clients differs from production.
+ * A cluster of one node in memory, for unit tests. It needs no ports or files and starts in a few milliseconds, so each
+ * test can have its own. Time is virtual for the node and all of its clients: it stands still until
+ * {@link TestMesh.advance} moves it. Nothing else about the node and the clients differs from production.
+ *
+ * A call that has to wait for time returns only after `advance`: a request without a reply, a `receive` with `waitMs`
+ * that finds no message, or a `redrive` or `move` with `perSecond`. Start such a call, call `advance`, and then await it.
+ * Without `perSecond`, `redrive` and `move` resolve by themselves. If they move more than about 16,000 messages, the
+ * time of the mesh advances by a millisecond for each such batch.
+ *
+ * Fake timers of Jest, vitest and Node do not disturb the mesh, and `advance` does not move them. If the application
+ * uses timers of its own, move both.
+ *
+ * @example
+ * ```js
+ * const mesh = await TestMesh.start()
+ * const client = await mesh.connect()
+ * const bodies = []
+ * await client.subscribe('reminders', (message) => void bodies.push(message.body))
+ * await client.publish('reminders', 'due', { delayMs: 3_600_000 })
+ * await mesh.advance(3_600_000) // an hour passes at once
+ * await mesh.settled() // bodies is ['due']
+ * await mesh.close()
+ * ```
  */
 export class TestMesh implements AsyncDisposable {
   readonly #clock: TestClock
@@ -37,7 +59,10 @@ export class TestMesh implements AsyncDisposable {
     this.#node = node
   }
 
-  /** Takes a few milliseconds. */
+  /**
+   * Starts a mesh with one empty node. Rejects with Precondition if `process.nextTick` was already a fake when
+   * `meshmq/testing` was imported.
+   */
   static async start(): Promise<TestMesh> {
     const clock = new TestClock()
     let isTicking = false
@@ -50,12 +75,16 @@ export class TestMesh implements AsyncDisposable {
     return new TestMesh(clock, node)
   }
 
-  /** The time of the mesh. It begins with the time of `start`. */
+  /** The virtual time of the mesh. It begins at the time of {@link TestMesh.start}. */
   get now(): Date {
     return new Date(this.#clock.wallMs())
   }
 
-  /** Connects a client. It has the same API as that of `connect`. */
+  /**
+   * Connects a client, the same kind that `connect` of `meshmq` returns. Rejects with Closed if the mesh is closed.
+   *
+   * @param options - The options of `connect`, without `servers`.
+   */
   async connect(options: Omit<ConnectOptions, 'servers'> = {}): Promise<Client> {
     this.#checkOpen()
     const client = await this.#node.connect(options)
@@ -64,9 +93,17 @@ export class TestMesh implements AsyncDisposable {
   }
 
   /**
-   * Moves the time of the mesh. Whatever is due meanwhile happens in its order: delayed messages, retries, timeouts.
-   * Handlers that wait only for promises and for the mesh have done their work when this call resolves. If a handler
-   * waits for anything else, such as a database, call `settled` before and after this call.
+   * Moves the time of the mesh forward. Everything that is due meanwhile happens in order: delayed messages, retries,
+   * visibility timeouts and other timeouts. Handlers that await only promises and the mesh have finished when this call
+   * resolves. If a handler waits for anything else, such as a database, call {@link TestMesh.settled} before and after.
+   *
+   * Idle time is cheap: a year passes in about a second. A message in flight costs more, since its client keeps renewing
+   * its lease.
+   *
+   * Rejects with Validation if `ms` is out of range, with Precondition while another `advance` is running, and with
+   * Closed if the mesh is closed.
+   *
+   * @param ms - Milliseconds, from 0 to 366 days.
    */
   async advance(ms: number): Promise<void> {
     this.#checkOpen()
@@ -86,21 +123,27 @@ export class TestMesh implements AsyncDisposable {
 
   /**
    * Resolves when everything is done that can be done without moving time: messages have reached their handlers, the
-   * handlers have finished, and their acknowledgements are stored. Rejects with Timeout if a handler takes too long.
+   * handlers have finished, and their acknowledgements are stored. Responders and the bodies of `for await` loops count
+   * as handlers. Delayed messages, and messages that the test itself has received, are not waited for. A handler that
+   * calls `settled` waits only for the others.
+   *
+   * Rejects with Timeout, naming the running handlers, after `timeoutMs` of real time, and with Closed if the mesh is
+   * closed.
    */
   async settled(options: SettledOptions = {}): Promise<void> {
     this.#checkOpen()
     refuseUnknown('settled', options, ['timeoutMs'])
     const timeoutMs = positive('timeoutMs', options.timeoutMs, SETTLED_MS)
-    await this.#handlers.done(() => this.#clock.rest(), timeoutMs)
+    await this.#handlers.done(() => this.#clock.flush(), timeoutMs)
   }
 
-  /** Closes the clients. The messages of the mesh are gone. May be called again. */
+  /** Closes all clients of the mesh and discards its messages. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
   }
 
+  /** Calls {@link TestMesh.close} at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }

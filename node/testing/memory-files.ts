@@ -1,8 +1,8 @@
-/** The file port in memory. What is written is gone with the process, so there is nothing to sync. */
+/** An in-memory implementation of `Files`. The data ends with the process, so there is nothing to sync. */
 import { dirname } from 'node:path'
 import type { File, Files } from '../storage/files/files.ts'
 
-/** More than anybody writes in a test. */
+/** The reported free space: more than any test writes. */
 const FREE_BYTES = 2 ** 40
 
 export class MemoryFiles implements Files {

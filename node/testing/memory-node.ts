@@ -17,7 +17,7 @@ import { MemoryStore } from './memory-store.ts'
 import type { TestClock } from './test-clock.ts'
 
 const ID = 'test'
-/** Nobody listens there, and nobody dials it. */
+/** A placeholder address, which is never bound or dialed. */
 const URL = 'ws://127.0.0.1:0'
 const HOUR_MS = 3_600_000
 
@@ -39,7 +39,7 @@ export class MemoryNode {
       cluster: { [ID]: URL },
       logger: false,
       segmentBytes: 2 * 1024 * 1024,
-      // No other node and no client can vanish, so that nobody need look for signs of life often.
+      // No other node and no client can fail, so failure detection may be slow.
       nodeGraceMs: HOUR_MS,
     })
     // This is longer than the option allows. Each heartbeat ends the idle time that the test clock skips.
@@ -59,7 +59,7 @@ export class MemoryNode {
     const core = await makeCore(config, storage, clock)
     core.start()
     await core.admission.ready()
-    // These look after other members and the disk, each second. Without them a test passes an hour in half the time.
+    // These poll the other members and the disk each second. Without them `advance` takes half the time.
     for (const watch of [core.keeper, core.machineUpgrade, core.space]) watch.stop()
     return new MemoryNode(core, clock)
   }
@@ -96,7 +96,7 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
     random: clock.random,
     mintClusterId: () => labelledClusterId(ID, ID),
     mintNonce: () => nonces.next(),
-    // As nobody handles the rejection, the test runner reports it.
+    // The test runner reports the unhandled rejection.
     onFailed: (failure) => void Promise.reject(failure),
   })
 }

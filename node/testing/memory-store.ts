@@ -1,4 +1,4 @@
-/** The store port in memory. */
+/** An in-memory implementation of `Store`. */
 import type { Store, StoreChange } from '../storage/store/store.ts'
 
 export class MemoryStore implements Store {

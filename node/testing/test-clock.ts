@@ -1,9 +1,9 @@
 /**
- * Time that a test moves. It stands still, and a timer fires only when the test moves time that far. Work that takes no
- * time goes on by itself, in turns of the real event loop, and so does the code of the test.
+ * A virtual clock. A timer fires only when the test moves time that far. Deferred work and the code of the test run in
+ * turns of the real event loop, without moving time.
  *
- * Node and clients have checks that repeat every second or so. In an idle mesh they find nothing, and a month has
- * millions of them. So they are postponed until something else happens, and then run once, as after a stall.
+ * The node and its clients have periodic checks, about one a second. In an idle mesh they have no effect, and a month
+ * has millions of them. So they are postponed until the next other event, and then run once, as after a stall.
  *
  * Test runners replace timers by fake ones. The clock keeps the real functions, and so works with both.
  */
@@ -13,11 +13,11 @@ import type { Clock } from '../../client/index.ts'
 const inNextTurn = setImmediate
 
 /**
- * How many turns of the event loop the code of a test may need between two calls of the mesh, without a timer of its own.
- * Time waits for that.
+ * How many idle event-loop turns pass before the next timer fires. The code of a test may need that many between two
+ * calls of the mesh.
  */
-const FREE_TURNS = 10
-/** The most time that the start or the end of a mesh may take, milliseconds. */
+const IDLE_TURNS = 10
+/** The most virtual time that the start or the close of a mesh may take, milliseconds. */
 const TASK_MS_MAX = 60_000
 /**
  * Periodic timers fire on time for this long after the last other event, milliseconds. It is longer than any wait that
@@ -36,9 +36,9 @@ export class TestClock implements Clock {
   #nowMs = 0
   /** The last time at which the test ran, or a timer fired that is not periodic. */
   #activeMs = 0
-  /** The wall clock shows this until `startWall`, and goes on from there. */
+  /** The wall clock shows this time until `startWall`, and runs from there. */
   readonly #wallStartMs = Date.now()
-  /** When the wall clock began to go. */
+  /** The virtual time at which `startWall` was called. */
   #wallSinceMs = Number.POSITIVE_INFINITY
   /** In the order in which they fire. */
   readonly #timers: Timer[] = []
@@ -53,7 +53,7 @@ export class TestClock implements Clock {
     return this.#wallStartMs + Math.floor(Math.max(0, this.#nowMs - this.#wallSinceMs))
   }
 
-  /** The test begins now. Its first moment is the moment at which the clock was made. */
+  /** Starts the wall clock, so that the test begins at the real time at which this clock was created. */
   startWall(): void {
     this.#wallSinceMs = this.#nowMs
   }
@@ -68,7 +68,7 @@ export class TestClock implements Clock {
     this.#timers.splice(after + 1, 0, timer)
     // A timer that is due already needs no time to pass.
     if (timer.atMs === this.#nowMs) this.defer(() => this.#fire(timer))
-    return () => void this.#take(timer)
+    return () => void this.#remove(timer)
   }
 
   readonly defer = (callback: () => void): void => {
@@ -79,19 +79,19 @@ export class TestClock implements Clock {
     })
   }
 
-  /** Resolves when nothing is left to do at this time. */
-  rest(): Promise<void> {
+  /** Resolves when all deferred work and all timers that are due now have run. */
+  flush(): Promise<void> {
     return this.#run(this.#nowMs)
   }
 
-  /** Moves time. The timers fire in their order, and each of them when the work of those before it is done. */
+  /** Moves time. Timers fire in order, each after the deferred work of the earlier ones has run. */
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms
     await this.#run(endMs)
     // If the mesh was closed meanwhile, more time may have passed.
     this.#nowMs = Math.max(this.#nowMs, endMs)
     // The postponed timers fire now.
-    await this.rest()
+    await this.flush()
   }
 
   /** Moves time until the promise settles, and returns its result. */
@@ -102,7 +102,7 @@ export class TestClock implements Clock {
     }
     promise.then(settled, settled)
     await this.#run(this.#nowMs + TASK_MS_MAX, () => isSettled)
-    if (!isSettled) throw new Error(`the test mesh has waited for itself for ${TASK_MS_MAX} ms of its time`)
+    if (!isSettled) throw new Error(`the test mesh did not start or close within ${TASK_MS_MAX} ms of virtual time`)
     return promise
   }
 
@@ -115,12 +115,12 @@ export class TestClock implements Clock {
   #run(endMs: number, isOver: () => boolean = () => false): Promise<void> {
     this.#activeMs = this.#nowMs
     return new Promise((resolve) => {
-      let freeTurns = FREE_TURNS
-      const goOn = (): void => {
-        if (this.#deferred > 0) freeTurns = FREE_TURNS
-        else if (freeTurns > 0) freeTurns--
+      let idleTurns = IDLE_TURNS
+      const step = (): void => {
+        if (this.#deferred > 0) idleTurns = IDLE_TURNS
+        else if (idleTurns > 0) idleTurns--
         else return this.#isStopped || isOver() ? resolve() : fireNext()
-        inNextTurn(goOn)
+        inNextTurn(step)
       }
       const fireNext = (): void => {
         const idleFromMs = this.#activeMs + IDLE_AFTER_MS
@@ -128,20 +128,20 @@ export class TestClock implements Clock {
         if (timer === undefined || timer.atMs > endMs) return resolve()
         this.#nowMs = Math.max(this.#nowMs, timer.atMs)
         if (!timer.isPeriodic) this.#activeMs = this.#nowMs
-        // If the callback throws, the process hears of it, as with any timer.
-        inNextTurn(goOn)
+        // Scheduled first, so that the run continues if the callback throws. The error is uncaught, as with any timer.
+        inNextTurn(step)
         this.#fire(timer)
       }
-      goOn()
+      step()
     })
   }
 
   #fire(timer: Timer): void {
-    if (this.#take(timer) && !this.#isStopped) timer.fire()
+    if (this.#remove(timer) && !this.#isStopped) timer.fire()
   }
 
   /** Returns false if the timer has fired or was cancelled. */
-  #take(timer: Timer): boolean {
+  #remove(timer: Timer): boolean {
     const at = this.#timers.indexOf(timer)
     if (at >= 0) this.#timers.splice(at, 1)
     return at >= 0

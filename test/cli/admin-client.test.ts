@@ -24,7 +24,7 @@ async function serve(ports: readonly number[], answer: RequestListener): Promise
   throw new Error(`none of the ports ${ports.join(', ')} is free`)
 }
 
-it('a node is asked on a port that browsers refuse', async () => {
+it('a node is reached on a port that browsers refuse', async () => {
   const url = await serve(REFUSED_PORTS, (_, response) => response.end('{"status":"ok"}'))
   await expect(fetch(url.replace('ws', 'http'))).rejects.toThrow()
   expect(await fetchAdmin(url, '/readyz')).toMatchObject({ ok: true, value: { status: 'ok' } })

@@ -127,9 +127,9 @@ describe('a backup', () => {
   it.each([
     ['meshmq backup - | head -c 100 > /dev/null', 'the backup is incomplete'],
     ['meshmq backup /dev/full', 'ENOSPC'],
-  ])('fails with %s', async (script, told) => {
+  ])('fails with %s', async (script, message) => {
     await sendLarge(4)
-    await expect(shell(script)).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining(told) })
+    await expect(shell(script)).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining(message) })
   })
 })
 

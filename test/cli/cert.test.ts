@@ -10,7 +10,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }))
 const certificate = (name: string) => new X509Certificate(readFileSync(path.join(folder, `${name}.pem`)))
 
 describe('meshmq cert', () => {
-  it('makes an authority, and certificates that it has signed for the given hosts', async () => {
+  it('makes a CA, and certificates that it has signed for the given hosts', async () => {
     const nodes = ['n1=10.0.0.1,n1.example.com', 'n2=[::1],*.members.test']
     const { code, stdout, stderr } = await runCli(['cert', ...nodes, '--out', folder, '--days', '30'])
     expect([code, stderr]).toEqual([0, ''])
@@ -33,7 +33,7 @@ describe('meshmq cert', () => {
     }
   })
 
-  it('renews a certificate with the same authority', async () => {
+  it('renews a certificate with the same CA', async () => {
     const [ca, before] = ['ca', 'n1'].map(certificate) as [X509Certificate, X509Certificate]
     const { code, stdout } = await runCli(['cert', 'n1=10.0.0.9', '--out', folder, '--json'])
     expect(code).toBe(0)
@@ -54,7 +54,7 @@ describe('meshmq cert', () => {
     expect([code, stderr]).toEqual([2, expect.stringMatching(text)])
   })
 
-  it('makes no second authority when the key of the first one is missing', async () => {
+  it('makes no second CA when the key of the first one is missing', async () => {
     rmSync(path.join(folder, 'ca-key.pem'))
     const { code, stderr } = await runCli(['cert', 'n1=10.0.0.1', '--out', folder])
     expect([code, stderr]).toEqual([1, expect.stringContaining('ca-key.pem is missing')])

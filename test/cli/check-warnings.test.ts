@@ -7,7 +7,7 @@ import { runCli } from './run-cli.ts'
 
 const files = new TlsFiles()
 
-it('`check health` reports the warnings of /readyz, and keeps `|` for its figures', async () => {
+it('`check health` reports the warnings of /readyz, and keeps `|` for its performance data', async () => {
   const ca = await issue('a|b', { days: [-1, 2.5] })
   const tls = files.write('node', [await issue('node', { by: ca })], [ca])
   const mesh = closeAfterTest(await TestMesh.start({ tls }, 1))

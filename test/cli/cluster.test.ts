@@ -16,15 +16,15 @@ afterEach(async () => {
   for (const close of open.splice(0).reverse()) await close()
 })
 
-/** Short election times, so that a lost leader costs a test little. */
+/** Short election timeouts, so that a failover takes little time. */
 const quick = { heartbeatMs: 30, electionTimeoutMs: 200, logger: false } as const
 
-interface Place {
+interface Setup {
   readonly urls: Readonly<Record<string, string>>
   readonly directory: string
 }
 
-async function places(ids: readonly string[]): Promise<Place> {
+async function prepare(ids: readonly string[]): Promise<Setup> {
   const directory = realDiskFolder()
   open.push(async () => rmSync(directory, { recursive: true, force: true }))
   const ports = await freePorts(ids.length)
@@ -32,7 +32,7 @@ async function places(ids: readonly string[]): Promise<Place> {
 }
 
 /** Starts a node. Returns a function that stops it. */
-async function start({ urls, directory }: Place, id: string, options: Partial<NodeOptions> = {}) {
+async function start({ urls, directory }: Setup, id: string, options: Partial<NodeOptions> = {}) {
   const place = { id, listen: new URL(urls[id]!).host, dataDir: path.join(directory, id), cluster: urls }
   const node = await startNode({ ...quick, ...place, ...options })
   node.failed.catch(() => {})
@@ -46,7 +46,7 @@ async function start({ urls, directory }: Place, id: string, options: Partial<No
 }
 
 async function startAll(ids: readonly string[], options: Partial<NodeOptions> = {}) {
-  const place = await places(ids)
+  const place = await prepare(ids)
   const stops = await Promise.all(ids.map((id) => start(place, id, options)))
   const urls = Object.values(place.urls)
   await eventually(async () => (await Promise.all(urls.map(isReady))).every(Boolean))
@@ -72,7 +72,7 @@ async function hungServer(): Promise<string> {
 }
 
 describe('a change of the members', () => {
-  it('passes over a removed node and one that hangs, and asks a node that knows the leader', async () => {
+  it('skips a removed node and one that hangs, and uses a node that knows the leader', async () => {
     const { urls } = await startAll(['n1', 'n2', 'n3'])
     const removed = await agreedLeader(Object.values(urls))
     expect(await cluster(Object.values(urls), 'remove', removed)).toMatchObject({ code: 0, stderr: '' })
@@ -95,7 +95,7 @@ describe('a change of the members', () => {
     await stopOf('n1')
     await stopOf('n2')
     await eventually(async () => (await statusOf(urls.n3!)).leader === undefined)
-    // This server comes after n3 in the list. When it is dialed, n3 has said that it knows no leader.
+    // This server comes after n3 in the list. When it is dialed, n3 has already answered that it knows no leader.
     const [port] = await freePorts(1)
     const last = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1')
     open.push(async () => last.close())
@@ -106,7 +106,7 @@ describe('a change of the members', () => {
   })
 
   it('that runs out of time while a node catches up can be continued by the same command', async () => {
-    const place = await places(['n1', 'n2', 'n4'])
+    const place = await prepare(['n1', 'n2', 'n4'])
     const { urls } = place
     const founders = { n1: urls.n1!, n2: urls.n2! }
     const first = await Promise.all(['n1', 'n2'].map((id) => start(place, id, { cluster: founders })))
@@ -142,8 +142,8 @@ describe('a change of the members', () => {
 })
 
 describe('the status', () => {
-  it('of a cluster that is not founded yet names the missing members, since a majority is not enough', async () => {
-    const place = await places(['n1', 'n2', 'n3'])
+  it('of a cluster that has not bootstrapped names the missing members, since a majority is not enough', async () => {
+    const place = await prepare(['n1', 'n2', 'n3'])
     for (const id of ['n1', 'n2']) await start(place, id)
     const status = await cluster([place.urls.n1!], 'status')
     expect(status.code).toBe(1)
@@ -153,8 +153,8 @@ describe('the status', () => {
     expect(status.stderr).toBe(`meshmq: NoQuorum: no leader is known: ${why}\n`)
   })
 
-  it('of a cluster whose members do not agree on their list names those that differ, since it is never founded', async () => {
-    const place = await places(['n1', 'n2', 'n3'])
+  it('of a cluster whose member lists differ names the deviating members, since it never bootstraps', async () => {
+    const place = await prepare(['n1', 'n2', 'n3'])
     const { n1, n2 } = place.urls
     await start(place, 'n1')
     await start(place, 'n2', { cluster: { n1: n1!, n2: n2! } })
@@ -164,7 +164,7 @@ describe('the status', () => {
     expect(status).toMatchObject({ code: 1, stderr: `meshmq: NoQuorum: no leader is known: ${why}\n` })
   })
 
-  it('of a cluster without a leader shows what each node says, names those that say nothing, and fails', async () => {
+  it('of a cluster without a leader shows the status of each node, names the unreachable ones, and fails', async () => {
     const { urls, stopOf } = await startAll(['n1', 'n2', 'n3'], { tokens: ['t1'] })
     const [unused] = await freePorts(1)
     const servers = [`ws://127.0.0.1:${unused}`, ...Object.values(urls)]
@@ -184,17 +184,21 @@ describe('the status', () => {
 
     const json = await cluster(servers, 'status', '--token', 't1', '--json')
     expect([json.code, json.stderr]).toEqual([1, table.stderr])
-    const told = JSON.parse(json.stdout)
-    expect(told.leader).toBeUndefined()
-    expect(told.members.map((member: { status?: object }) => member.status !== undefined)).toEqual([false, false, true])
-    expect(told.unanswered.map(({ server }: { server: string }) => server)).toEqual(servers.slice(0, 3))
+    const printed = JSON.parse(json.stdout)
+    expect(printed.leader).toBeUndefined()
+    expect(printed.members.map((member: { status?: object }) => member.status !== undefined)).toEqual([
+      false,
+      false,
+      true,
+    ])
+    expect(printed.unanswered.map(({ server }: { server: string }) => server)).toEqual(servers.slice(0, 3))
 
     const stranger = await cluster(servers, 'status', '--token', 'wrong')
     expect([stranger.code, stranger.stdout]).toEqual([1, ''])
     expect(stranger.stderr).toMatch(/^meshmq: Unauthorized: [^\n]+\n$/)
   })
 
-  it('is that of a node that knows the leader, even if a removed node is asked first', async () => {
+  it('is that of a node that knows the leader, even if a removed node is listed first', async () => {
     const { urls } = await startAll(['n1', 'n2', 'n3'])
     const removed = await agreedLeader(Object.values(urls))
     await cluster(Object.values(urls), 'remove', removed)

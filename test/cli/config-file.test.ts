@@ -23,7 +23,7 @@ const read = (content: string | Uint8Array) => {
 
 const utf16be = (text: string) => Buffer.from(text, 'utf16le').swap16()
 
-describe('a configuration file is read as people save it', () => {
+describe('a hand-written configuration file is read', () => {
   const text = '{ "id": "n1", "dataDir": "/data/größe" }'
   it.each<[string, string | Uint8Array]>([
     ['as UTF-8', text],
@@ -38,7 +38,7 @@ describe('a configuration file is read as people save it', () => {
     expect(read(content)).toEqual({ id: 'n1', dataDir: '/data/größe' })
   })
 
-  it('with slashes and commas inside of texts, which stay as they are', () => {
+  it('with slashes and commas inside strings, which stay as they are', () => {
     const value = { secret: 'a//b /* c */ ,} ,] \\" // d', cluster: { n1: 'ws://127.0.0.1:7101' } }
     expect(read(JSON.stringify(value))).toEqual(value)
   })
@@ -54,7 +54,7 @@ describe('a configuration file is read as people save it', () => {
   })
 })
 
-describe('a fault in a configuration file is reported with its line', () => {
+describe('a syntax error in a configuration file is reported with its line', () => {
   it.each([
     ['a comma that is missing', '{\n  "id": "n1"\n  "listen": "x"\n}', 3, "Expected ',' or '}' after property value"],
     [

@@ -11,7 +11,7 @@ let data: string
 let port: number
 let dev: CliProcess
 let environment: Record<string, string>
-/** Looks at the effects of the commands. */
+/** Checks the effects of the commands. */
 let client: Client
 const running: CliProcess[] = []
 
@@ -130,9 +130,9 @@ describe('meshmq pub and sub', () => {
     expect(await statsOf('work')).toMatchObject({ ready: 0, unsettled: 0 })
   })
 
-  it('receive messages of a queue once, and give back those that are not acknowledged', async () => {
+  it('receive messages of a queue once, and requeue those that are not acknowledged', async () => {
     await emptyQueue('asked', 'asked.#')
-    const nothing = "meshmq: the queue 'asked' has no message to hand out\n"
+    const nothing = "meshmq: the queue 'asked' has no message to deliver\n"
     expect(await mesh('queue', 'receive', 'asked')).toEqual({ code: 0, stdout: '', stderr: nothing })
     expect(await mesh('queue', 'receive', 'asked', '--json')).toEqual({ code: 0, stdout: '', stderr: '' })
     await mesh('pub', 'asked.item', 'x', '--count', '3')
@@ -154,13 +154,13 @@ describe('meshmq pub and sub', () => {
     expect((await mesh('queue', 'receive', 'unbound', '--ack')).stdout).toBe('unbound hello\n')
   })
 
-  it('fail if no queue gets a message, but only when told so', async () => {
+  it('fail if no queue gets a message, but only with --require-queue', async () => {
     expect(await mesh('pub', 'nobody.listens', 'x')).toMatchObject({ code: 0 })
     const refused = await mesh('pub', 'nobody.listens', 'x', '--require-queue')
     expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('Unroutable: no queue is bound') })
   })
 
-  it('delete waiting messages only when told so', async () => {
+  it('purge a queue only with a confirmation', async () => {
     await mesh('queue', 'declare', 'full')
     await mesh('queue', 'send', 'full', 'x', '--count', '3')
     expect(await mesh('queue', 'purge', 'full')).toMatchObject({ code: 2, stderr: expect.stringContaining('--yes') })
@@ -170,7 +170,7 @@ describe('meshmq pub and sub', () => {
     expect(await statsOf('full')).toMatchObject({ ready: 0 })
   })
 
-  it('show dead letters with their errors, and send them back to work', async () => {
+  it('show dead letters with their errors, and redrive them', async () => {
     await mesh('queue', 'declare', 'mails', 'maxAttempts=1', 'retry=10,2')
     await mesh('queue', 'send', 'mails', 'x', '--count', '3')
     expect((await mesh('queue', 'info', 'mails')).stdout).toMatch(/^retry +10,2,3600000$/m)
@@ -202,7 +202,7 @@ describe('meshmq pub and sub', () => {
     expect(await statsOf('mails')).not.toHaveProperty('retry')
   })
 
-  it('set settings of queues that win over those of programs', async () => {
+  it('override the settings that applications declare', async () => {
     await mesh('queue', 'declare', 'slow.jobs', 'visibilityTimeoutMs=5000')
     expect(await mesh('queue', 'set', 'slow.*', 'visibilityTimeoutMs=60000')).toEqual({
       code: 0,
@@ -232,13 +232,13 @@ describe('meshmq pub and sub', () => {
     expect((await subscriber.ended()).stdout).toBe('stdin.test two\nlines\n')
   })
 
-  it('end quietly when nobody reads any more', async () => {
+  it('end quietly when the reader closes the pipe', async () => {
     const subscriber = start(['sub', 'pipe.test', '--queue', 'pipe'])
     await consumed('pipe')
     subscriber.child.stdout!.destroy()
     await mesh('pub', 'pipe.test', 'x', '--count', '100')
     expect(await subscriber.ended()).toEqual({ code: 0, stdout: '', stderr: '' })
-    // The messages are back at once: no lease has to end first.
+    // The messages are requeued at once: no lease has to expire first.
     expect(await statsOf('pipe')).toMatchObject({ ready: 100, unsettled: 0, consumers: 0 })
   })
 
@@ -263,7 +263,7 @@ describe('meshmq pub and sub', () => {
     await Promise.all(messages.map((message) => message.ack()))
   })
 
-  it('warn that nobody gets a message, but do not warn a script', async () => {
+  it('warn that no queue gets a message, but not with --json', async () => {
     const { code, stderr } = await mesh('pub', 'nobody.listens', 'x')
     expect([code, stderr]).toEqual([
       0,
@@ -280,7 +280,7 @@ describe('meshmq pub and sub', () => {
 })
 
 describe('meshmq request and reply', () => {
-  it('fail at once when nobody replies', async () => {
+  it('fail at once without a responder', async () => {
     const { code, stdout, stderr } = await mesh('request', 'nobody.there', 'x')
     expect([code, stdout]).toEqual([1, ''])
     expect(stderr).toMatch(/^meshmq: NoResponders: [^\n]+\n$/)
@@ -370,7 +370,7 @@ describe('meshmq queue and cluster', { timeout: 60_000 }, () => {
     expect((await mesh('queue', 'list')).stdout).not.toMatch(/^named /m)
   })
 
-  it('take the cluster, as programs do, from a variable with an address on each line', async () => {
+  it('read the servers, as the SDK does, from a variable with an address on each line', async () => {
     const servers = environment.MESHMQ_SERVERS!.replaceAll(',', '\n')
     expect((await runCli(['queue', 'ls'], { environment: { MESHMQ_SERVERS: `${servers}\n` } })).code).toBe(0)
     vi.stubEnv('MESHMQ_SERVERS', `${servers}\n`)

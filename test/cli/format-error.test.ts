@@ -1,4 +1,4 @@
-/** Tests how a command reports a failure: in one line, which ends with the deepest reason. */
+/** Tests how a command reports a failure: in one line, which ends with the root cause. */
 import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -24,7 +24,7 @@ describe('a failure', () => {
     )
   })
 
-  it('comes to an end, even if its causes form a circle', () => {
+  it('is reported even if its causes form a cycle', () => {
     const [first, second] = [new Error('first'), new Error('second')]
     first.cause = second
     second.cause = first
@@ -44,9 +44,9 @@ describe('a failure', () => {
   })
 })
 
-it('comes with a stack that names the sources, if it is asked for', async () => {
+it('comes with a stack that names the sources, if MESHMQ_DEBUG is set', async () => {
   const { stderr } = await runCli(['start'], { environment: { MESHMQ_DEBUG: '1' } })
-  expect(stderr).toMatch(/ at gatherOptions \(\S+\/node\/cli\/start-options\.ts:\d+:\d+\)\n/)
+  expect(stderr).toMatch(/ at gatherOptions \(\S+\/node\/cli\/local\/start-options\.ts:\d+:\d+\)\n/)
 })
 
 describe('a stack within the program', () => {
@@ -68,7 +68,7 @@ describe('a stack within the program', () => {
       syncBuiltinESMExports()
       const write = process.stderr.write.bind(process.stderr)
       process.stderr.write = (text) => write(text + new Error('read').stack)`)
-    expect(stderr).toMatch(/ at tell \(file:/)
+    expect(stderr).toMatch(/ at printError \(file:/)
     expect(stdout).toBe('')
   })
 
@@ -78,7 +78,7 @@ describe('a stack within the program', () => {
         const error = new Error('nobody catches this')
         setImmediate(() => { throw error })
       }`)
-    expect(stderr).toMatch(/ at tell \(\S+\/node\/cli\/program\.ts:\d+:\d+\)\n/)
+    expect(stderr).toMatch(/ at printError \(\S+\/node\/cli\/program\.ts:\d+:\d+\)\n/)
   })
 })
 

@@ -1,4 +1,4 @@
-/** Tests that commands which look at messages do them no harm, find all dead letters, and ask before they delete. */
+/** Tests that commands which inspect messages do not lose them, find all dead letters, and ask before they delete. */
 import { rmSync } from 'node:fs'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type QueueOptions } from '../../client/index.ts'
@@ -14,7 +14,7 @@ let client: Client
 
 const mesh = (...args: string[]) => runCli(args, { environment })
 
-/** Runs a command whose standard input says that it is a terminal. The end of the input is Ctrl-D. */
+/** Runs a command whose standard input claims to be a terminal. The end of the input is Ctrl-D. */
 function onTerminal(input: string, ...args: string[]) {
   const NODE_OPTIONS = '--import=data:text/javascript,process.stdin.isTTY=true'
   return runCli(args, { input, environment: { ...environment, NODE_OPTIONS } })
@@ -73,7 +73,7 @@ describe('messages with one attempt', () => {
     expect(await statsOf('orders')).toMatchObject({ ready: 3, deadLettered: 0 })
   })
 
-  it('are not even delivered by queue peek, which also looks into a paused queue', async () => {
+  it('are not even delivered by queue peek, which also works on a paused queue', async () => {
     const orders = await filled('orders', ['a', 'b', 'c'], settings)
     await orders.pause()
     expect(await mesh('queue', 'peek', 'orders', '--max', '2')).toEqual({
@@ -91,7 +91,7 @@ it('queue peek says why it prints nothing', async () => {
   expect(await mesh('queue', 'peek', 'orders')).toEqual({
     code: 0,
     stdout: '',
-    stderr: "meshmq: no message waits in the queue 'orders' (0 with consumers, 1 delayed)\n",
+    stderr: "meshmq: no message is ready in the queue 'orders' (0 in flight, 1 delayed)\n",
   })
   expect(await mesh('queue', 'peek', 'missing')).toMatchObject({ code: 1, stderr: expect.stringContaining('NotFound') })
 })
@@ -129,7 +129,7 @@ describe('dlq', () => {
     }
   }
 
-  it('lists and shows dead letters wherever they wait, also if their first queue is gone', async () => {
+  it('lists and shows dead letters in all queues, also if their origin is deleted', async () => {
     await rejectThree()
     await client.queue('own').delete()
     expect(JSON.parse((await mesh('dlq', 'ls', '--json')).stdout)).toEqual([
@@ -143,7 +143,7 @@ describe('dlq', () => {
     expect((await mesh('dlq', 'show', '--raw', '--origin', 'own')).stdout).toBe('from own')
   })
 
-  it('redrives from other queues only what is named', async () => {
+  it('redrives from other queues than the default one only with --origin or --queue', async () => {
     await rejectThree()
     expect(await mesh('dlq', 'redrive', '--yes')).toEqual({
       code: 0,
@@ -156,7 +156,7 @@ describe('dlq', () => {
   })
 
   // This is the last test, since the cluster needs a login from then on.
-  it('shows and redrives for a user without admin rights just the dead letters of its queues', async () => {
+  it('shows and redrives for a user who is no admin just the dead letters of its queues', async () => {
     await rejectThree()
     const [root, token] = ['r'.repeat(32), 't'.repeat(32)]
     await client.admin

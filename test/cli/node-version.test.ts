@@ -1,4 +1,4 @@
-/** Tests that a Node that is too old is refused in words. It can neither run the program nor say why. */
+/** Tests that a Node that is too old gets a clear error. Otherwise it would fail with an obscure one. */
 import { readFileSync } from 'node:fs'
 import { transform } from 'esbuild'
 import { expect, it } from 'vitest'
@@ -15,7 +15,7 @@ it.each(['18.20.4', '20.18.3', '20.9.0', '8.0.0'])('Node %s is too old', (versio
   expect(problemOfNode(version)).toMatch(`needs Node 20.19 or later, this is Node ${version}:`)
 })
 
-it('the least version is that of package.json', () => {
+it('the minimum version is that of package.json', () => {
   const { engines } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8'))
   const least = engines.node.replace('>=', '')
   expect(problemOfNode(`${least}.0`)).toBeUndefined()
@@ -33,14 +33,14 @@ it.each([[['pub', 'a', 'b']], [['start']], [['dev', '--help']], [[]]])(
   },
 )
 
-it.each(['main.ts', 'node-version.ts'])(
+it.each(['main.ts', 'process/node-version.ts'])(
   '%s has no syntax that Node 18 cannot read, and imports nothing newer',
   async (file) => {
     const source = readFileSync(new URL(`node/cli/${file}`, root), 'utf8')
     const compile = (target: string) => transform(source, { loader: 'ts', target, format: 'esm' })
     expect((await compile('node14.8')).code).toBe((await compile('esnext')).code)
     expect([...source.matchAll(/^import .* from '(.*)'/gm)].map(([, from]) => from)).toEqual(
-      file === 'main.ts' ? ['./node-version.ts'] : [],
+      file === 'main.ts' ? ['./process/node-version.ts'] : [],
     )
   },
 )

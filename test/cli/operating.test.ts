@@ -1,4 +1,4 @@
-/** Tests the commands with which operators look into queues and work on them, against a cluster of one node. */
+/** Tests the commands with which operators inspect and manage queues, against a cluster of one node. */
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
@@ -31,7 +31,7 @@ afterAll(async () => {
   rmSync(data, { recursive: true, force: true })
 })
 
-it('meshmq route shows who gets the messages on a topic', async () => {
+it('meshmq route shows the queues and responders of a topic', async () => {
   await client.queue('billing').declare()
   await client.queue('billing').bind('orders.*')
   await client.respond('orders.#', () => 'fine')
@@ -46,7 +46,7 @@ it('meshmq route shows who gets the messages on a topic', async () => {
   expect((await mesh('route', 'orders.*')).code).toBe(2)
 })
 
-it('Exchanges come from definitions and go into them, and meshmq shows the ways through them', async () => {
+it('Exchanges are imported and exported with definitions, and meshmq shows the routes through them', async () => {
   const exchanges = [
     { exchange: 'docs', kind: 'headers', boundTo: [{ exchange: 'logs', key: 'web.#' }] },
     { exchange: 'logs', kind: 'topic', autoDelete: true },
@@ -83,20 +83,20 @@ it('Exchanges come from definitions and go into them, and meshmq shows the ways 
   await expect(client.admin.importDefinitions(wrong)).rejects.toMatchObject({ code: 'Validation' })
 })
 
-it('meshmq queue pause stops a queue from handing out messages, until it is resumed', async () => {
+it('meshmq queue pause stops the deliveries of a queue until it is resumed', async () => {
   await client.queue('reports').declare()
   await client.queue('reports').send('daily')
   expect(await mesh('queue', 'pause', 'reports', '--for', '600000')).toEqual({ code: 0, stdout: '', stderr: '' })
   expect((await mesh('queue', 'ls')).stdout).toMatch(/^reports +1 +0 +0 +0 +yes$/m)
   expect((await mesh('queue', 'info', 'reports')).stdout).toMatch(/^paused +true\nresumes +\S+Z$/m)
   const { stdout, stderr } = await mesh('queue', 'receive', 'reports')
-  expect([stdout, stderr]).toEqual(['', "meshmq: the queue 'reports' has no message to hand out (it is paused)\n"])
+  expect([stdout, stderr]).toEqual(['', "meshmq: the queue 'reports' has no message to deliver (it is paused)\n"])
   expect((await mesh('queue', 'resume', 'reports')).code).toBe(0)
   expect((await mesh('queue', 'receive', 'reports')).stdout).toBe('reports daily\n')
   expect((await mesh('queue', 'pause', 'nowhere')).stderr).toContain("there is no queue 'nowhere'")
 })
 
-it('meshmq queue move brings messages to another queue, and asks first', async () => {
+it('meshmq queue move moves messages to another queue, after a confirmation', async () => {
   for (const queue of ['late', 'parking']) await client.queue(queue).declare()
   await mesh('queue', 'send', 'late', 'x', '--count', '3')
   expect(await mesh('queue', 'move', 'late', 'parking')).toMatchObject({
@@ -109,7 +109,7 @@ it('meshmq queue move brings messages to another queue, and asks first', async (
   expect((await mesh('queue', 'move', 'parking', 'nowhere', '--yes')).stderr).toContain("there is no queue 'nowhere'")
 })
 
-it('meshmq queue in-flight shows who holds messages', async () => {
+it('meshmq queue in-flight shows which consumers hold messages', async () => {
   const held = client.queue('held')
   await held.declare()
   expect((await mesh('queue', 'in-flight', 'held')).stdout).toBe('no consumer holds a message\n')
@@ -146,7 +146,7 @@ it('meshmq backup makes a file, and meshmq restore the directory of a node that 
   await node.ended()
 })
 
-it('meshmq definitions prints what is set up, and sets it up again', async () => {
+it('meshmq definitions exports the definitions, and imports them again', async () => {
   await client.queue('claims').declare({ maxAttempts: 4 })
   const file = path.join(data, 'definitions.json')
   writeFileSync(file, (await mesh('definitions', 'export')).stdout)

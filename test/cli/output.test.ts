@@ -1,4 +1,4 @@
-/** Tests processes whose output nobody reads: a node goes on, and a command that only prints fails. */
+/** Tests processes whose output cannot be written: a node continues, and a command that only prints fails. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync, rmSync } from 'node:fs'
@@ -100,7 +100,7 @@ describe.runIf(process.platform === 'linux')('a command that only prints', () =>
     expect(stderr()).toMatch(/^meshmq: ENOSPC: standard output cannot be written[^\n]*no space left[^\n]*\n$/)
   })
 
-  it('succeeds when its reader has seen enough', async () => {
+  it('succeeds when its reader closes the pipe', async () => {
     const { child, stderr } = run([program, '--help'], 'pipe')
     child.stdout!.destroy()
     expect(await once(child, 'close')).toEqual([0, null])

@@ -11,7 +11,7 @@ it.each([
   [['declare', 'a', 'retry=5s'], 'retry.initialMs must be a whole number from 0 to 86400000.'],
   [['declare', 'a', 'durable=null'], 'durable must be true or false.'],
   [['set', 'a'], "missing required argument 'setting=value'"],
-])('meshmq queue %j is refused before a cluster is asked', async (args, message) => {
+])('meshmq queue %j is refused before it connects', async (args, message) => {
   const { code, stderr } = await runCli(['queue', ...args], { environment: { MESHMQ_SERVERS: 'ws://127.0.0.1:1' } })
   expect(code).toBe(2)
   expect(stderr).toContain(message)

@@ -1,7 +1,4 @@
-/**
- * Tests `meshmq repair` as an operator meets it: a lone node whose log has rotted refuses to start, and says what to
- * run.
- */
+/** Tests `meshmq repair` as an operator uses it: a single node with a corrupt log refuses to start, and names it. */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -59,10 +56,10 @@ it('reports the damage and what accepting it means, and lets the node start once
   await publishAndDamage()
   await expect(start()).rejects.toMatchObject({ code: 'DamagedLog', message: expect.stringContaining('meshmq repair') })
 
-  const told = await runCli(['repair', '--data', dataDir])
-  expect([told.code, told.stderr]).toEqual([0, ''])
-  expect(told.stdout).toMatch(/n1, node n1\n.*\.wal, offset \d+: .*\n/)
-  expect(told.stdout).toMatch(/the only voter of its cluster.*lost for good.*\n\nTo accept it.*--accept-loss/s)
+  const report = await runCli(['repair', '--data', dataDir])
+  expect([report.code, report.stderr]).toEqual([0, ''])
+  expect(report.stdout).toMatch(/n1, node n1\n.*\.wal, offset \d+: .*\n/)
+  expect(report.stdout).toMatch(/the only voter of its cluster.*lost for good.*\n\nTo accept it.*--accept-loss/s)
   await expect(start()).rejects.toMatchObject({ code: 'DamagedLog' })
 
   const accepted = await runCli(['repair', '--data', dataDir, '--accept-loss', '--json'])

@@ -25,7 +25,7 @@ export class CliProcess {
 
   constructor(args: readonly string[], environment: Readonly<Record<string, string>> = {}, file = program) {
     this.child = spawn(process.execPath, [file, ...args], {
-      // Nobody's saved contexts matter here.
+      // XDG_CONFIG_HOME hides the developer's own saved contexts.
       env: { PATH: process.env.PATH, HOME: process.env.HOME, XDG_CONFIG_HOME: folder, ...environment },
       stdio: ['pipe', 'pipe', 'pipe'],
     })

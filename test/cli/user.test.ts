@@ -8,7 +8,7 @@ import { freePorts, realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
 
 const lines: { message: string; fields: unknown }[] = []
-const tell = (message: string, fields?: object) => void lines.push({ message, fields })
+const log = (message: string, fields?: object) => void lines.push({ message, fields })
 
 let folder: string
 let node: MeshNode
@@ -23,7 +23,7 @@ beforeAll(async () => {
   const [port] = await freePorts(1)
   const url = `ws://127.0.0.1:${port}`
   environment = { MESHMQ_SERVERS: url, MESHMQ_TOKEN: 'master' }
-  const logger = { debug() {}, info() {}, warn: tell, error: tell }
+  const logger = { debug() {}, info() {}, warn: log, error: log }
   const place = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: path.join(folder, 'n1'), cluster: { n1: url } }
   node = await startNode({ ...place, tokens: ['master'], logger })
   await node.ready()
@@ -34,7 +34,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-it('meshmq user makes users, changes their rights and tokens, and removes them', async () => {
+it('meshmq user creates users, changes their permissions and tokens, and removes them', async () => {
   const added = await mesh('user', 'add', 'billing', '--new-token', 'main', '--queues', 'billing.#', '--observe')
   expect(added).toMatchObject({ code: 0, stderr: '' })
   const program = await connect(environment.MESHMQ_SERVERS!, { token: added.stdout.trim(), logger: false })
@@ -85,7 +85,7 @@ it('The log has a line for each change, with who made it and from where, and no 
   expect(JSON.stringify(lines)).not.toMatch(/from a|scrypt/)
 })
 
-it('meshmq user deny takes a queue from under a wider pattern, and says when it takes nothing', async () => {
+it('meshmq user deny excepts a queue from a wider pattern, and warns when it changes nothing', async () => {
   const rights = ['--queues', '#', '--publish', 'a.b', '--manage']
   const token = (await mesh('user', 'add', 'wide', '--new-token', 'main', ...rights)).stdout.trim()
   const program = await connect(environment.MESHMQ_SERVERS!, { token, logger: false })
@@ -114,7 +114,7 @@ it('meshmq user deny takes a queue from under a wider pattern, and says when it 
   await program.close()
 })
 
-it('meshmq user passwd lets a user without rights change its own password', async () => {
+it('meshmq user passwd lets a user without permissions change its own password', async () => {
   const token = (await mesh('user', 'add', 'plain', '--new-token', 'main')).stdout.trim()
   const own = { environment: { ...environment, MESHMQ_TOKEN: token, MESHMQ_NEW_PASSWORD: 'my own' } }
   expect(await runCli(['user', 'passwd', 'plain'], own)).toMatchObject({ code: 0, stderr: '' })

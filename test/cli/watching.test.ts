@@ -90,7 +90,7 @@ it('commands log in as a user, over WebSockets and HTTP, also from a saved clust
   })
 })
 
-it('meshmq top shows the longest queues first, and sorts as it is told', async () => {
+it('meshmq top shows the longest queues first, and sorts by --sort', async () => {
   expect((await mesh('top', '--once')).stdout).toMatch(
     /3 queues, by ready: .*\n\nQUEUE +READY .* OLDEST\njobs +1 +0 +0 +0 .*\d+s\n/,
   )

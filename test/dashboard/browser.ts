@@ -1,6 +1,6 @@
 /**
- * Chromium for tests of the dashboard. After each test its pages are closed, and the test fails if one of them has asked
- * another server than its node, or has reported an error.
+ * Chromium for tests of the dashboard. After each test its pages are closed, and the test fails if one of them has sent
+ * a request to another server than its node, or has reported an error.
  */
 import { accessSync, constants } from 'node:fs'
 import path from 'node:path'
@@ -13,7 +13,7 @@ const quiet = [
   ...['--disable-background-networking', '--disable-component-update', '--disable-sync'],
 ]
 /** Longer than a page needs on a busy machine, milliseconds. */
-const PATIENCE_MS = 15_000
+const TIMEOUT_MS = 15_000
 
 let browser: Browser
 const problems: string[] = []
@@ -34,21 +34,21 @@ afterEach(async () => {
 afterAll(() => browser?.close())
 
 /** Opens a page of the node's dashboard, such as `queues`, in a tab of its own. `url` is the node's address for clients. */
-export async function openDashboard(url: string, place = '', options: BrowserContextOptions = {}): Promise<Page> {
+export async function openDashboard(url: string, route = '', options: BrowserContextOptions = {}): Promise<Page> {
   const context = await browser.newContext(options)
   const page = await context.newPage()
   const node = url.replace(/^ws/, 'http')
-  page.setDefaultTimeout(PATIENCE_MS)
+  page.setDefaultTimeout(TIMEOUT_MS)
   page.on('pageerror', (error) => problems.push(error.message))
-  // A policy that is broken is reported here.
+  // Violations of the content security policy are reported here.
   page.on('console', (message) => {
     if (message.type() === 'error' && !/WebSocket|status of 40[13]/.test(message.text())) problems.push(message.text())
   })
   page.on('dialog', (dialog) => problems.push(`a script of a user ran: ${dialog.message()}`))
   page.on('request', (request) => {
-    if (!request.url().startsWith(node)) problems.push(`the page asked ${request.url()}`)
+    if (!request.url().startsWith(node)) problems.push(`the page requested ${request.url()}`)
   })
-  await page.goto(`${node}/#/${place}`)
+  await page.goto(`${node}/#/${route}`)
   return page
 }
 

@@ -21,7 +21,7 @@ afterAll(() => mesh.close())
 
 const sees = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor()
 
-it('An operator finds a failed message among the dead letters, and sends it back to work', async () => {
+it('An operator finds a failed message among the dead letters, and redrives it', async () => {
   const client = await mesh.clientOf([url], { logger: false })
   const mail = client.queue('mail')
   await mail.declare()
@@ -40,10 +40,10 @@ it('An operator finds a failed message among the dead letters, and sends it back
   await sees(page, '"order": 4711')
   isBroken = false
   await page.getByRole('button', { name: 'Redrive', exact: true }).click()
-  await sees(page, '1 dead letter (rejected) go back to the queue mail.')
+  await sees(page, 'Moves 1 dead letter (rejected) back to the queue mail.')
   expect(handled).toEqual([])
   await page.getByRole('dialog').getByRole('button', { name: 'Redrive' }).click()
-  await sees(page, '1 message went back.')
+  await sees(page, '1 message redriven.')
   await eventually(() => handled.length > 0, { what: 'the message is handled' })
   expect(handled).toEqual([{ order: 4711 }])
   await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click()
@@ -63,7 +63,7 @@ it('Dead letters in a queue of their own are on the page of dead letters too', a
   await page.getByRole('link', { name: 'scans.dead' }).waitFor()
   await page.getByRole('button', { name: 'Redrive', exact: true }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Redrive' }).click()
-  await sees(page, '1 message went back.')
+  await sees(page, '1 message redriven.')
   expect(await scans.stats({ consistent: true })).toMatchObject({ ready: 1 })
 })
 
@@ -88,7 +88,7 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
   expect(await page.locator('img').count()).toBe(0)
 })
 
-it('Waiting messages are deleted only after a question, and the keyboard is enough for that', async () => {
+it('A queue is purged only after a confirmation, and the keyboard is enough for that', async () => {
   const client = await mesh.clientOf([url])
   const queue = client.queue('purged')
   await queue.declare()
@@ -98,7 +98,7 @@ it('Waiting messages are deleted only after a question, and the keyboard is enou
   const purge = page.getByRole('button', { name: 'Purge' })
   await purge.focus()
   await page.keyboard.press('Enter')
-  await sees(page, '3 messages in purged are deleted for ever.')
+  await sees(page, 'Permanently deletes 3 messages in purged.')
   await page.keyboard.press('Escape')
   await page.getByRole('dialog').waitFor({ state: 'hidden' })
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 3 })
@@ -138,7 +138,7 @@ it('A queue is paused, resumed, and its messages are moved', async () => {
   expect(await client.queue('to').stats()).toMatchObject({ ready: 1 })
 })
 
-it('The list of queues is searched and sorted by the node, and its address can be passed on', async () => {
+it('The list of queues is searched and sorted by the node, and its URL can be shared', async () => {
   const client = await mesh.clientOf([url])
   await Promise.all(Array.from({ length: 60 }, (_, i) => client.queue(`list-${i}`).declare()))
   await client.queue('list-7').send('one')
@@ -155,7 +155,7 @@ it('The list of queues is searched and sorted by the node, and its address can b
   await sees(other, '51–60 of 60')
 })
 
-describe('The look of the pages', () => {
+describe('The layout of the pages', () => {
   let client: Client
 
   beforeAll(async () => {
@@ -171,7 +171,7 @@ describe('The look of the pages', () => {
 
   afterAll(() => client.close())
 
-  it.each([...pages, `queues/${LONG}`])('fits a telephone without sideways scrolling: #/%s', async (place) => {
+  it.each([...pages, `queues/${LONG}`])('fits a phone without sideways scrolling: #/%s', async (place) => {
     const page = await openDashboard(url, place, { viewport: { width: 360, height: 700 }, hasTouch: true })
     await page.getByRole('heading', { level: 1 }).waitFor()
     // The lists arrive a moment after the headings.

@@ -1,4 +1,4 @@
-/** Tests who gets in, and the page of a node whose cluster has no leader. */
+/** Tests the login, and the page of a node whose cluster has no leader. */
 import { expect, it } from 'vitest'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'

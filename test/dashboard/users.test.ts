@@ -1,4 +1,4 @@
-/** Tests what an administrator does about users in the dashboard. */
+/** Tests the administration of users in the dashboard. */
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
@@ -9,11 +9,11 @@ import { logIn, openDashboard } from './browser.ts'
 const TOKEN = 'a-token-that-nobody-guesses-in-time'
 const FIRST = 'the first password'
 const SECOND = 'another password'
-const telephone = { viewport: { width: 360, height: 700 }, hasTouch: true }
+const phone = { viewport: { width: 360, height: 700 }, hasTouch: true }
 
-/** What the node has logged. */
+/** The log of the node. */
 const lines: string[] = []
-const tell = (message: string, fields?: object) => void lines.push(JSON.stringify({ message, ...fields }))
+const log = (message: string, fields?: object) => void lines.push(JSON.stringify({ message, ...fields }))
 
 let mesh: TestMesh
 let url: string
@@ -21,7 +21,7 @@ let url: string
 let operator: Client
 
 beforeAll(async () => {
-  const logger = { debug: tell, info: tell, warn: tell, error: tell }
+  const logger = { debug: log, info: log, warn: log, error: log }
   mesh = await TestMesh.start({ logger, tokens: [TOKEN] }, 1)
   url = mesh.url('n1')
   operator = await connect(url, { token: TOKEN })
@@ -35,14 +35,14 @@ afterAll(async () => {
 const sees = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor()
 
 /** Opens the dashboard as the operator. */
-async function openAsOperator(place: string): Promise<Page> {
-  const page = await openDashboard(url, place, telephone)
+async function openAsOperator(route: string): Promise<Page> {
+  const page = await openDashboard(url, route, phone)
   await logIn(page, '', TOKEN)
   return page
 }
 
-/** Opens the dialog of a button, fills in its texts, and confirms. Resolves with what has happened. */
-async function work(page: Page, button: string, texts: Readonly<Record<string, string>> = {}): Promise<string> {
+/** Opens the dialog of a button, fills in its fields, and confirms. Resolves with the text of the result. */
+async function runAction(page: Page, button: string, texts: Readonly<Record<string, string>> = {}): Promise<string> {
   await page.getByRole('button', { name: button, exact: true }).click()
   const dialog = page.getByRole('dialog')
   for (const [label, text] of Object.entries(texts)) await dialog.getByLabel(new RegExp(`^${label}`)).fill(text)
@@ -55,7 +55,7 @@ async function work(page: Page, button: string, texts: Readonly<Record<string, s
   return done
 }
 
-const twice = (password: string) => ({ 'New password': password, 'The same again': password })
+const twice = (password: string) => ({ 'New password': password, 'Repeat the password': password })
 
 async function open(login: { user: string; password: string } | { token: string }): Promise<Client> {
   return closeAfterTest(await connect(url, { ...login, logger: false }))
@@ -67,10 +67,12 @@ function auditOf(user: string): string[] {
   return audit.filter(({ subject }) => subject === user).map(({ action }) => action)
 }
 
-it('An administrator adds a user on a telephone', async () => {
+it('An administrator adds a user on a phone', async () => {
   const page = await openAsOperator('users')
   await sees(page, 'There are no users')
-  expect(await work(page, 'Add user', { Name: 'ann', queues: 'jobs mails.#', ...twice(FIRST) })).toBe('ann can log in.')
+  expect(await runAction(page, 'Add user', { Name: 'ann', queues: 'jobs mails.#', ...twice(FIRST) })).toBe(
+    'ann can log in.',
+  )
   await page.getByRole('link', { name: 'ann' }).waitFor()
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(360)
   const ann = await open({ user: 'ann', password: FIRST })
@@ -80,16 +82,16 @@ it('An administrator adds a user on a telephone', async () => {
   expect(lines.join()).not.toContain(FIRST)
 })
 
-it('An administrator changes the rights and the password of a user', async () => {
+it('An administrator changes the permissions and the password of a user', async () => {
   const token = 'a-token-of-a-program'
   await operator.admin.setUser('bob', { tokens: { main: token }, rights: { queues: ['jobs'], observe: true } })
   const bob = await open({ token })
   const page = await openAsOperator('users/bob')
-  await work(page, 'Change rights', { queues: 'bills' })
+  await runAction(page, 'Change permissions', { queues: 'bills' })
   await sees(page, 'bills')
   await bob.queue('bills').declare()
   await expect(bob.queue('jobs').declare()).rejects.toMatchObject({ code: 'Forbidden' })
-  await work(page, 'New password', twice(SECOND))
+  await runAction(page, 'New password', twice(SECOND))
   await sees(page, 'Password')
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(360)
   await open({ user: 'bob', password: SECOND })
@@ -106,7 +108,7 @@ it('An administrator removes a user, whose connections end', async () => {
   await operator.admin.setUser('eve', { tokens: { main: token } })
   const status = (await open({ token })).status()
   const page = await openAsOperator('users/eve')
-  await work(page, 'Remove user')
+  await runAction(page, 'Remove user')
   await sees(page, 'There is no such user')
   expect((await status.next()).value).toMatchObject({ type: 'disconnected', error: { code: 'Unauthorized' } })
   await expect(open({ token })).rejects.toMatchObject({ code: 'Unauthorized' })
@@ -120,11 +122,11 @@ it('The page forgets passwords when the node has answered, and when two of them 
   const dialog = page.getByRole('dialog')
   const attempt = async (first: string, again: string, error: string) => {
     await dialog.getByLabel('New password').fill(first)
-    await dialog.getByLabel('The same again').fill(again)
+    await dialog.getByLabel('Repeat the password').fill(again)
     await page.keyboard.press('Enter')
     await dialog.getByRole('alert').getByText(error).waitFor()
     expect(await dialog.getByLabel('New password').inputValue()).toBe('')
-    expect(await dialog.getByLabel('The same again').inputValue()).toBe('')
+    expect(await dialog.getByLabel('Repeat the password').inputValue()).toBe('')
   }
   await dialog.getByLabel('Name').fill('max')
   await attempt(FIRST, SECOND, 'The two passwords differ.')
@@ -142,26 +144,26 @@ it('The first user of an open cluster is made with the keyboard, gets a token, a
   await page.keyboard.type('root')
   await press('Tab', 'ArrowDown', 'Tab', 'Enter')
   const token = await page.getByLabel('The token, which').inputValue()
-  // The page had no user, and nobody gets in without one any more. The token can still be read.
+  // The page was not logged in, which the cluster now requires. The dialog with the token stays open.
   await sees(page, 'the cluster has users now: log in as one')
   await press('Escape')
   await logIn(page, '', token)
   await page.getByRole('link', { name: 'root' }).click()
-  await page.getByRole('button', { name: 'Take away' }).click()
-  await page.getByRole('dialog').getByRole('button', { name: 'Take away' }).click()
+  await page.getByRole('button', { name: 'Revoke' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Revoke' }).click()
   await sees(page, "the user 'root' is the last one with the right 'admin'")
 })
 
-it('An administrator sets quotas and denied patterns, and a user without rights changes its own password', async () => {
+it('An administrator sets quotas and denied patterns, and a user without permissions changes its own password', async () => {
   await operator.admin.setUser('limited', { password: FIRST, quotas: { connections: 9 } })
   const page = await openAsOperator('users/limited')
-  await work(page, 'Change quotas', { Queues: '0', Connections: '' })
-  await work(page, 'Deny patterns', { queues: 'pay.# hr.*' })
+  await runAction(page, 'Change quotas', { Queues: '0', Connections: '' })
+  await runAction(page, 'Deny patterns', { queues: 'pay.# hr.*' })
   await sees(page, '0 of 0')
   await sees(page, 'pay.# hr.*')
   expect((await operator.admin.users()).find(({ user }) => user === 'limited')!.quotas).toEqual({ queues: 0 })
-  const own = await openDashboard(url, '', telephone)
+  const own = await openDashboard(url, '', phone)
   await logIn(own, 'limited', FIRST)
-  await work(own, 'Password', twice(SECOND))
+  await runAction(own, 'Password', twice(SECOND))
   await open({ user: 'limited', password: SECOND })
 })

@@ -67,7 +67,7 @@ describe('the compose file', () => {
     }
   })
 
-  it('builds the image once, and asks no registry for it', () => {
+  it('builds the image once, and never pulls it', () => {
     const all = Object.values(services)
     expect(all.filter(({ build }) => build !== undefined)).toHaveLength(1)
     for (const service of all) expect(service.pull_policy).toBe('never')
@@ -150,7 +150,7 @@ describe('the Kubernetes manifests', () => {
     )
   })
 
-  it('ask for paths that a ready node answers', async () => {
+  it('probe paths that a ready node answers', async () => {
     const mesh = closeAfterTest(await TestMesh.start({}, 1))
     for (const probe of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
       const response = await fetch(new URL(probe!.httpGet!.path!, mesh.url('n1').replace('ws', 'http')))
@@ -180,7 +180,7 @@ it('systemd never gives up restarting a node', () => {
   expect(service).toMatch(/^Restart=always$/m)
 })
 
-it('commands in a container ask the node on the port that the image exposes', () => {
+it('commands in a container connect to the port that the image exposes', () => {
   const [, port] = /^EXPOSE (\d+)$/m.exec(read('Dockerfile'))!
   expect(read('Dockerfile')).toMatch(new RegExp(`^ENV MESHMQ_SERVERS=ws://127\\.0\\.0\\.1:${port}$`, 'm'))
 })

@@ -61,7 +61,7 @@ describe('a web page', () => {
 
   it.each(['http://localhost:3000', 'http://127.0.0.1', ...ORIGINS])('from %s gets one', async (origin) => {
     const socket = new RawSocket(url, '/client', { origin })
-    expect(await socket.greet({ token: 'first-token' })).toMatchObject({ node: 'n1' })
+    expect(await socket.handshake({ token: 'first-token' })).toMatchObject({ node: 'n1' })
     socket.socket.terminate()
   })
 

@@ -8,13 +8,13 @@ import { TestMesh } from './mesh.ts'
 
 const BACKLOG = Number(process.env.MESHMQ_BACKLOG ?? 60_000)
 /**
- * The most messages under way at the same time. If the queues did not take turns, a live message would wait for all of
- * them.
+ * The most messages in flight at the same time. If the queues were not served round robin, a live message would wait
+ * for all of them.
  */
 const PREFETCH = 10_000
 /**
- * The queues take turns, a frame each. So a live message waits for one frame of the backlog at most, which has some
- * 1,900 messages.
+ * The queues are served round robin, a frame each. So a live message waits for one frame of the backlog at most, which
+ * has about 1,900 messages.
  */
 const WAIT_MAX = PREFETCH / 2
 

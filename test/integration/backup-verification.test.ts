@@ -31,7 +31,7 @@ function streamOf(some: readonly BackupRecord[]): AsyncIterable<Uint8Array> {
   return Readable.from([...encodeHead(), ...part.bytes].map((byte) => Uint8Array.of(byte)))
 }
 
-it('A whole backup passes, and one without an entry is found out', async () => {
+it('A complete backup passes, and a missing entry is detected', async () => {
   expect(await verifyBackup(streamOf(records))).toEqual({ isStateVerified: true, missingEntries: 0 })
   expect(await verifyBackup(streamOf(records.slice(0, -1)))).toEqual({ isStateVerified: true, missingEntries: 1 })
 })

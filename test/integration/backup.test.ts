@@ -1,4 +1,4 @@
-/** Tests that a backup of a working cluster becomes a new cluster, with everything as it was. */
+/** Tests that a backup of a running cluster is restored into a new cluster with the same state. */
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
@@ -100,7 +100,7 @@ it('Attempts, delays, dead letters, keys and ids come back, in a cluster with ot
   expect(id.split('-')[0]).toBe(ids[0]!.id.split('-')[0])
 }, 90_000)
 
-it('Users come back with their passwords and rights', async () => {
+it('Users are restored with their passwords and permissions', async () => {
   const tokens = ['the-token-of-the-operators']
   const mesh = closeAfterTest(await TestMesh.start({ tokens }, 1))
   const client = await mesh.clientOf(undefined, { token: tokens[0]! })

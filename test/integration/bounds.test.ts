@@ -40,11 +40,11 @@ describe('a node', () => {
     expect(await client.queue('q').stats({ consistent: true })).toMatchObject({ ready: count })
   })
 
-  it('stops reading from clients when its buffers are full, until there is room', async () => {
+  it('stops reading from clients when its buffers are full, until they drain', async () => {
     const options = { gatewayPendingBytesMax: limits.smallFrameBytesMax, leaderlessCloseMs: 60_000 }
     const mesh = closeAfterTest(await TestMesh.start(options))
     const socket = new RawSocket(mesh.url('n1'), '/client')
-    const { session, epoch } = await socket.greet()
+    const { session, epoch } = await socket.handshake()
     await Promise.all(['n2', 'n3'].map((id) => mesh.stopNode(id)))
     // Nothing can be applied now. 48 MiB are more than the socket buffers of both ends take.
     const count = 192
@@ -53,7 +53,7 @@ describe('a node', () => {
       builder.add('a', new Uint8Array(limits.frameBytesTarget))
       socket.send(builder.finish({ group: 0, session, epoch, sequence, seen: 0 }))
     }
-    // Each of these requests gives the node a turn in which it could read more.
+    // Each of these requests gives the node an event-loop turn in which it could read more.
     for (let i = 0; i < 100; i++) await statusOf(mesh.url('n1'))
     expect(socket.socket.bufferedAmount).toBeGreaterThan(1024 * 1024)
     await Promise.all(['n2', 'n3'].map((id) => mesh.startNode(id)))
@@ -62,7 +62,7 @@ describe('a node', () => {
     socket.socket.terminate()
   })
 
-  it('refuses a connection above its limit, and accepts one when there is room again', async () => {
+  it('refuses a connection above its limit, and accepts one when another has closed', async () => {
     const mesh = closeAfterTest(await TestMesh.start({ connectionsMax: 2 }, 1))
     const first = await mesh.client('n1')
     const second = await mesh.client('n1')

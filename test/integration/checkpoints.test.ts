@@ -21,7 +21,7 @@ const small = {
 }
 
 /**
- * The most that the log's files take at rest: three segments with parts of the newest log, the next segment, and the
+ * The most that the log's files take when idle: three segments with parts of the newest log, the next segment, and the
  * spares. Nodes on a slow disk reach this, since their compactions free several segments at once.
  */
 const LOG_BYTES_MAX = (3 + 1 + SPARES_MAX) * small.segmentBytes
@@ -47,7 +47,7 @@ async function publish(client: Client, topic: string, from: number, count: numbe
   }
 }
 
-/** Takes all messages out of a queue, in the order in which they come. */
+/** Consumes all messages of a queue, and returns their numbers in delivery order. */
 async function consume(client: Client, queue: string, topic: string, count: number): Promise<number[]> {
   const numbers: number[] = []
   const take = ({ body }: { readonly body: unknown }) => void numbers.push((body as { number: number }).number)
@@ -60,7 +60,7 @@ async function consume(client: Client, queue: string, topic: string, count: numb
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 describe('checkpoints under load', () => {
-  it('come at another place of the log on each node, so that a majority is never busy with them', async () => {
+  it('are taken at a different log index on each node, so that a majority is never busy with them', async () => {
     const mesh = closeAfterTest(await TestMesh.start(small))
     const client = await mesh.client('n1')
     await makeQueue(client, 'work', 'work')
@@ -75,7 +75,7 @@ describe('checkpoints under load', () => {
     expect(new Set(indexes).size).toBe(3)
   })
 
-  it('keep the disk bounded while messages come and go, and an old message that nobody takes is kept', async () => {
+  it('keep the disk bounded while messages come and go, and retain an old message that is not consumed', async () => {
     const mesh = closeAfterTest(await TestMesh.start(small))
     const client = await mesh.client('n1')
     await makeQueue(client, 'old', 'old')
@@ -85,7 +85,7 @@ describe('checkpoints under load', () => {
     for (let round = 0; round < 12; round++) {
       await publish(client, 'flow', round * 2_000, 2_000)
       await eventually(() => received === (round + 1) * 2_000)
-      // Compaction is paced. On a busy machine it may be some segments behind, but not for long.
+      // Compaction is rate-limited. On a busy machine it may be some segments behind, but not for long.
       await eventually(() => mesh.ids.every((id) => logBytes(mesh, id) <= LOG_BYTES_MAX))
     }
     // 24 MB of messages have gone through the queue.
@@ -99,7 +99,7 @@ describe('checkpoints under load', () => {
     await mesh.agreedState()
   })
 
-  it('do not keep what came with the messages that wait, and bring these back, to a node that was emptied too', async () => {
+  it('retain only the unconsumed messages of an entry, and restore them, also on a node that was emptied', async () => {
     const mesh = closeAfterTest(await TestMesh.start(small))
     const client = await mesh.client('n1')
     await makeQueue(client, 'waiting', 'waiting')
@@ -163,8 +163,8 @@ describe("a follower that was away for longer than the leader's log goes back", 
     loading = false
     await load
     await mesh.agreedState()
-    // The node counts, since the leader has a majority with it alone. It also serves clients, with bodies that came by
-    // the install.
+    // The node counts for the quorum, since the leader has a majority with it alone. It also serves clients, with bodies
+    // from the install.
     await mesh.stopNode(stays)
     const other = await mesh.client(away)
     await publish(other, 'a', loaded, 1)
@@ -204,7 +204,7 @@ describe("a follower that was away for longer than the leader's log goes back", 
     rmSync(mesh.dataDir(away), { recursive: true })
     await publish(client, 'a', 0, 4_000)
     await eventually(async () => (await statusOf(mesh.url(leader))).firstIndex > 1)
-    // The directory was emptied. The node comes back as a learner by an install, and then takes its old place.
+    // The directory was emptied. The node returns as a learner by an install, and is then promoted to a voter again.
     await mesh.startNode(away)
     await eventually(async () => (await statusOf(mesh.url(away))).member === 'voter')
     await mesh.agreedState()

@@ -25,7 +25,7 @@ describe('a new cluster', () => {
     await expect(mesh.client('n3', { connectTimeoutMs: 300 })).rejects.toMatchObject({ name: 'MeshError' })
     await mesh.startNode('n1')
     await eventually(async () => (await statusOf(mesh.url('n1'))).members.find(({ id }) => id === 'n3')?.connected)
-    // Two of three know each other. They must not found a cluster, since the third may found one with another node.
+    // Two of three are connected. They must not bootstrap a cluster, since the third may bootstrap one with another node.
     expect(await statusOf(mesh.url('n1'))).toMatchObject({ term: 0, lastIndex: 0 })
     await mesh.startNode('n2')
     await mesh.ready()
@@ -34,10 +34,10 @@ describe('a new cluster', () => {
       const client = await mesh.client(id)
       await client.publish('hello', id)
     }
-    const told = await Promise.all(mesh.urls.map((url) => statusOf(url)))
-    expect(new Set(told.map(({ clusterId }) => clusterId)).size).toBe(1)
-    expect(new Set(told.map(({ incarnation }) => incarnation)).size).toBe(3)
-    expect(told.filter(({ role }) => role === 'leader')).toHaveLength(1)
+    const statuses = await Promise.all(mesh.urls.map((url) => statusOf(url)))
+    expect(new Set(statuses.map(({ clusterId }) => clusterId)).size).toBe(1)
+    expect(new Set(statuses.map(({ incarnation }) => incarnation)).size).toBe(3)
+    expect(statuses.filter(({ role }) => role === 'leader')).toHaveLength(1)
   })
 
   it('of one node starts by itself', async () => {
@@ -82,7 +82,7 @@ describe('the status of all nodes', () => {
 })
 
 describe('a node that stops', () => {
-  it('in good order leaves the others with a new leader soon, and catches up when it is back', async () => {
+  it('gracefully leaves the others with a new leader soon, and catches up when it is back', async () => {
     const mesh = await start()
     const leader = await mesh.leader()
     const rest = mesh.ids.filter((id) => id !== leader)

@@ -6,19 +6,19 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { type OpenDoors, openDoors } from '../support/listeners.ts'
 import { TestMesh } from './mesh.ts'
 
-let doors: OpenDoors
+let listeners: OpenDoors
 let full: string
 
 beforeAll(async () => {
   const cluster = { n1: 'ws://127.0.0.1:7101' }
   const config = parseNodeOptions({ id: 'n1', listen: '127.0.0.1:7101', dataDir: '-', cluster, logger: false })
-  // The door of a process that has no descriptor to spare. No client gets as far as the gateway.
+  // The listener of a process that has no file descriptor to spare. No client gets as far as the gateway.
   const gateway = { connections: 0, adopt: () => expect.unreachable() }
-  doors = await openDoors(0, new ClientDoor(config, gateway, () => false))
-  full = doors.url
+  listeners = await openDoors(0, new ClientDoor(config, gateway, () => false))
+  full = listeners.url
 })
 
-afterAll(() => doors.close())
+afterAll(() => listeners.close())
 
 it('a client learns that a node has no file descriptor for it', async () => {
   await expect(connect({ servers: [full], connectTimeoutMs: 500 })).rejects.toMatchObject({

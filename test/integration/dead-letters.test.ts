@@ -1,4 +1,4 @@
-/** Tests retries and dead letters from end to end: handlers fail, and operators look at what is left and send it back. */
+/** Tests retries and dead letters from end to end: handlers fail, and operators inspect and redrive the dead letters. */
 import { expect, it } from 'vitest'
 import { type Message, PermanentError, RetryAfterError } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -49,7 +49,7 @@ it('A message that fails too often is kept with its errors, also over a restart,
   await Promise.all(again.map((message) => message.ack()))
 })
 
-it('Five deployments of a busy worker count no attempts of messages that nobody had in hand', async () => {
+it('Five deployments of a busy worker count no attempts of messages that never reached a handler', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf()
   const jobs = client.queue('jobs')
@@ -89,7 +89,7 @@ it('A redrive moves messages at its rate, and an abort ends it', async () => {
   expect(redrives).toMatchObject([{ isDone: true, moved: 100 - ready }])
 })
 
-it('Only so much is shown at once, and a message of full size is shown too', async () => {
+it('A peek is limited in bytes, and still returns a message of full size', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf()
   const large = client.queue('large')
@@ -118,6 +118,6 @@ it('The log names a queue whose messages fail without end, once in the whole clu
   })
   await jobs.send('broken')
   await eventually(() => failures > 25)
-  const told = warnings.filter((text) => text.includes("the queue 'jobs' have failed 20 times"))
-  expect(told).toHaveLength(1)
+  const logged = warnings.filter((text) => text.includes("the queue 'jobs' have failed 20 times"))
+  expect(logged).toHaveLength(1)
 })

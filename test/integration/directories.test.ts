@@ -1,6 +1,6 @@
 /**
- * Data directories that come back where they do not belong: one that was replaced, an older copy, one of another
- * cluster. And a fresh directory whose node stops while the cluster takes it in.
+ * Nodes that start with the wrong data directory: one that was replaced, an older copy, one of another cluster. And a
+ * fresh directory whose node stops while it is being admitted to the cluster.
  */
 import { cpSync, renameSync, rmSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
@@ -18,7 +18,7 @@ interface Line {
 }
 
 /** A logger, and the warnings that it got. */
-function listening(): { readonly warnings: Line[]; readonly logger: Logger } {
+function recordWarnings(): { readonly warnings: Line[]; readonly logger: Logger } {
   const warnings: Line[] = []
   const none = () => {}
   return {
@@ -41,7 +41,7 @@ async function isLinked(mesh: TestMesh, asked: string, id: string): Promise<bool
 
 describe('a directory that another one has replaced', () => {
   it('is refused when it comes back: its node stops and says why, and the newer directory goes on', async () => {
-    const { logger, warnings } = listening()
+    const { logger, warnings } = recordWarnings()
     const mesh = closeAfterTest(await TestMesh.start({ ...quick, logger }))
     const leader = await mesh.leader()
     const [id, other] = mesh.ids.filter((each) => each !== leader) as [string, string]
@@ -79,7 +79,7 @@ describe('a directory that another one has replaced', () => {
     await client.publish('a', 'it counts')
   })
 
-  it('is taken in each time that it was emptied', async () => {
+  it('is admitted each time that it was emptied', async () => {
     const mesh = closeAfterTest(await TestMesh.start(quick))
     const leader = await mesh.leader()
     const [id] = mesh.ids.filter((each) => each !== leader) as [string]
@@ -94,7 +94,7 @@ describe('a directory that another one has replaced', () => {
     await mesh.agreedState()
   })
 
-  it('is taken in also if the clock of its machine was ahead before that, and is right now', async () => {
+  it('is admitted also if the clock of its machine was ahead before that, and has been corrected', async () => {
     const mesh = closeAfterTest(await TestMesh.start(quick))
     const leader = await mesh.leader()
     const [id, other] = mesh.ids.filter((each) => each !== leader) as [string, string]
@@ -132,7 +132,7 @@ describe('an older copy of a directory', () => {
     await mesh.stopNode(id)
     rmSync(directory, { recursive: true })
     renameSync(`${directory}-copy`, directory)
-    // Whichever of the two leads next, the new leader does not know what that node had confirmed.
+    // Whichever of the two leads next, it has no record of the entries that the third node had acknowledged.
     await mesh.stopNode(leader)
     await mesh.startNode(leader)
     await mesh.leader()
@@ -174,16 +174,16 @@ describe('a fresh directory', () => {
 
 describe('a directory of another cluster with the same name and secret', () => {
   it('gets no link to nodes that know that they belong to another cluster', async () => {
-    const { logger, warnings } = listening()
+    const { logger, warnings } = recordWarnings()
     const mesh = closeAfterTest(await TestMesh.startWithSpares({ ...quick, logger }, 3, 2))
-    // n5 founds a cluster of its own.
+    // n5 bootstraps a cluster of its own.
     await mesh.startNode('n5', { cluster: { n5: mesh.url('n5') } })
     await mesh.node('n5').ready()
     await mesh.stopNode('n5')
     await mesh.startNode('n5')
     await mesh.node('n5').ready()
-    const told = /peer 'n5' belongs to another cluster of this name/
-    await eventually(() => warnings.some(({ fields }) => told.test(String(fields.error))))
+    const warning = /peer 'n5' belongs to another cluster of this name/
+    await eventually(() => warnings.some(({ fields }) => warning.test(String(fields.error))))
     for (const id of mesh.ids.slice(0, 3)) expect(await isLinked(mesh, id, 'n5')).toBe(false)
     expect((await get(mesh.url('n1'), '/readyz')).status).toBe(200)
 

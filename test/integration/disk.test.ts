@@ -16,7 +16,7 @@ const MIB = 1024 * 1024
 class Space {
   readonly #bytes: number
   readonly #sizes = new Map<string, number>()
-  /** Number of writes for which there was no room. */
+  /** Number of writes that failed with ENOSPC. */
   refused = 0
 
   constructor(bytes: number) {
@@ -29,7 +29,7 @@ class Space {
     return free
   }
 
-  /** Called before the file grows to this size. Throws as the system does when there is no room. */
+  /** Called before the file grows to this size. Throws ENOSPC if the disk is too small. */
   take(name: string, size: number): void {
     const known = this.#sizes.get(name) ?? 0
     if (size <= known) return
@@ -101,7 +101,7 @@ class DiskMesh {
   readonly ids: readonly string[]
   readonly disks: ReadonlyMap<string, TestDisk>
   /** The warnings and errors in the nodes' logs. */
-  readonly said: string[] = []
+  readonly logged: string[] = []
   readonly #folder = realDiskFolder()
   readonly #nodes = new Map<string, Node>()
   readonly #clients: Client[] = []
@@ -137,7 +137,7 @@ class DiskMesh {
   }
 
   async startNode(id: string): Promise<Node> {
-    const note = (level: string) => (message: string) => void this.said.push(`${id} ${level} ${message}`)
+    const note = (level: string) => (message: string) => void this.logged.push(`${id} ${level} ${message}`)
     const node = await Node.start(
       {
         heartbeatMs: 30,
@@ -161,7 +161,7 @@ class DiskMesh {
     await node.stop()
   }
 
-  /** Lets the disks fail in the middle of the work, so that the nodes cannot stop in good order. */
+  /** Makes the disks fail while the nodes run, so that the nodes cannot stop gracefully. */
   async crash(...ids: string[]): Promise<void> {
     const ends = ids.map(async (id) => {
       const node = this.#nodes.get(id)!
@@ -198,10 +198,7 @@ class DiskMesh {
     return readdirSync(folder).some((name) => readFileSync(path.join(folder, name)).includes(text))
   }
 
-  /**
-   * Changes one byte wherever a node's log has this text, whether or not the node runs. Returns the number of such
-   * places.
-   */
+  /** Corrupts one byte of each occurrence of this string in a node's log, running or not. Returns their number. */
   damage(id: string, text: string): number {
     const folder = path.join(this.folder(id), 'wal')
     let places = 0
@@ -241,7 +238,7 @@ async function takeAll(client: Client, queue: string, count: number): Promise<un
 }
 
 describe('a disk that is nearly full', () => {
-  it('refuses publishes, lets consumers empty the queues, and takes publishes again when there is room', async () => {
+  it('refuses publishes, lets consumers empty the queues, and accepts publishes again when space is free', async () => {
     mesh = await DiskMesh.start({ diskReserveBytes: 100 * MIB })
     const leader = await mesh.leader()
     const follower = mesh.ids.find((id) => id !== leader)!
@@ -262,7 +259,7 @@ describe('a disk that is nearly full', () => {
       { status: 'ok', warnings: [expect.stringContaining('nearly full')] },
     ])
     expect(await metricOf(mesh.url(leader), 'meshmq_disk_free_bytes')).toBe(99 * MIB)
-    // The node makes room where it can. Normally a checkpoint needs far more log than this.
+    // The node frees space where it can. Normally a checkpoint needs far more log than this.
     await eventually(async () => (await statusOf(mesh.url(leader))).checkpointIndex > 0)
     // Meanwhile queues can still be emptied, bound and deleted.
     await makeQueue(client, 'other')
@@ -278,7 +275,7 @@ describe('a disk that is nearly full', () => {
 })
 
 describe('disks of followers that are nearly full', () => {
-  it('stop publishes only when the members with room are no majority', async () => {
+  it('stop publishes only when the members with free space are no majority', async () => {
     mesh = await DiskMesh.start({ diskReserveBytes: 100 * MIB })
     const leader = await mesh.leader()
     const [one, other] = mesh.ids.filter((id) => id !== leader)
@@ -306,7 +303,7 @@ describe('a small disk that three nodes share', () => {
   const reserve = 12 * MIB
 
   /**
-   * Publishes until a publish is refused for good. A publish may also be refused for a moment, because of recent
+   * Publishes until publishes are refused permanently. A publish may also be refused for a moment, because of recent
    * writes, while the node checks the disk again. Those do not count.
    */
   async function fill(client: Client, space: Space): Promise<number> {
@@ -349,7 +346,7 @@ describe('a small disk that three nodes share', () => {
       }
       await client.publish('q', 'last')
       expect(space.refused).toBe(0)
-      expect(mesh.said.filter((what) => what.includes('stops itself'))).toEqual([])
+      expect(mesh.logged.filter((what) => what.includes('stops itself'))).toEqual([])
     },
     90_000,
   )
@@ -416,7 +413,7 @@ describe('damage of the log', () => {
     await mesh.crash(other)
     expect(mesh.damage(damaged, 'message-9')).toBeGreaterThan(0)
     await mesh.startNode(damaged)
-    await eventually(() => mesh.said.some((each) => each.startsWith(`${damaged} warn`) && each.includes('forgotten')))
+    await eventually(() => mesh.logged.some((each) => each.startsWith(`${damaged} warn`) && each.includes('forgotten')))
     await eventually(async () => (await statusOf(mesh.url(leader))).members.find(({ id }) => id === damaged)?.connected)
     // The damaged node does not make a majority with the leader. It may have forgotten entries that were committed
     // because it had confirmed them.
@@ -492,7 +489,7 @@ describe('a leader whose disk does not respond', () => {
     await client.publish('q', 1)
     const others = mesh.ids.filter((id) => id !== leader).map((id) => mesh.url(id))
     await eventually(async () => (await agreedLeader(others)) !== leader)
-    expect(mesh.said).toContain(`${leader} warn this node hands its leadership over`)
+    expect(mesh.logged).toContain(`${leader} warn this node hands its leadership over`)
     const ready = await get(mesh.url(leader), '/readyz')
     expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining('does not come back')])
     await client.publish('q', 2)
@@ -506,17 +503,17 @@ describe('all nodes', () => {
   it('whose disks fail at the same time come back with everything that was confirmed, more than once', async () => {
     mesh = await DiskMesh.start({ checkpointBytes: MIB / 2, segmentBytes: 2 * MIB, trailingLogBytesMax: MIB })
     const confirmed: number[] = []
-    for (let life = 0; life < 3; life++) {
+    for (let round = 0; round < 3; round++) {
       const client = await mesh.client()
-      if (life === 0) await makeQueue(client, 'q')
+      if (round === 0) await makeQueue(client, 'q')
       for (let n = 0; n < 300; n++) {
-        const number = life * 1_000 + n
+        const number = round * 1_000 + n
         client.publish('q', { number, text: 'x'.repeat(3_000) }).then(
           () => confirmed.push(number),
           () => {},
         )
       }
-      await eventually(() => confirmed.filter((number) => number >= life * 1_000).length > 150)
+      await eventually(() => confirmed.filter((number) => number >= round * 1_000).length > 150)
       await mesh.crash(...mesh.ids)
       await client.close()
       for (const id of mesh.ids) await mesh.startNode(id)

@@ -5,8 +5,8 @@ import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { TestMesh } from './mesh.ts'
 
-/** A line to a node, which the test breaks and mends. */
-class Line {
+/** A TCP proxy to a node, which the test cuts and restores. */
+class TcpProxy {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #isBroken = false
@@ -28,11 +28,11 @@ class Line {
     })
   }
 
-  static async to(url: string): Promise<Line> {
-    const line = new Line(new URL(url))
-    line.#server.listen(0, '127.0.0.1')
-    await once(line.#server, 'listening')
-    return line
+  static async to(url: string): Promise<TcpProxy> {
+    const proxy = new TcpProxy(new URL(url))
+    proxy.#server.listen(0, '127.0.0.1')
+    await once(proxy.#server, 'listening')
+    return proxy
   }
 
   get url(): string {
@@ -44,7 +44,7 @@ class Line {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  mend(): void {
+  restore(): void {
     this.#isBroken = false
   }
 
@@ -57,24 +57,24 @@ class Line {
 
 it('A message that was extended stays with its consumer while the connection is broken, and the others go to another one', async () => {
   const mesh = closeAfterTest(await TestMesh.start({ detachGraceMs: 100 }))
-  const line = closeAfterTest(await Line.to(mesh.url('n1')))
-  const worker = await mesh.clientOf([line.url], { logger: false, reconnect: { initialMs: 10, maxMs: 50 } })
+  const proxy = closeAfterTest(await TcpProxy.to(mesh.url('n1')))
+  const worker = await mesh.clientOf([proxy.url], { logger: false, reconnect: { initialMs: 10, maxMs: 50 } })
   const jobs = worker.queue('jobs')
   await jobs.declare()
   for (const body of ['long', 'short']) await jobs.send(body)
   const [long, short] = await jobs.receive({ max: 2 })
   expect([long!.body, short!.body]).toEqual(['long', 'short'])
   await long!.extend(60_000)
-  line.break()
+  proxy.break()
 
   const other = (await mesh.client('n2')).queue('jobs')
   const [taken] = await other.receive({ max: 2, waitMs: 10_000 })
-  // The grace of the broken connection is over, since the message behind has come back.
+  // The grace period of the broken connection is over, since the second message has been redelivered.
   expect(taken).toMatchObject({ body: 'short' })
   expect(await other.receive({ max: 2, waitMs: 500 })).toEqual([])
   expect(await other.stats({ consistent: true })).toMatchObject({ ready: 0, unsettled: 2 })
 
-  line.mend()
+  proxy.restore()
   await long!.ack()
   await taken!.ack()
   expect(await other.stats({ consistent: true })).toMatchObject({ ready: 0, unsettled: 0, settled: 2 })

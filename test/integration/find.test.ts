@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { TestMesh } from './mesh.ts'
 
-it('A message is found in every queue that has it, in work, delayed and as a dead letter, also after a restart', async () => {
+it('A message is found in every queue that has it, in flight, delayed and as a dead letter, also after a restart', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf(undefined, { name: 'worker', logger: false })
   const [first, second] = [client.queue('first'), client.queue('second')]
@@ -63,7 +63,7 @@ it('A message is found in every queue that has it, in work, delayed and as a dea
   expect(await copiesOf(id)).toEqual([])
 })
 
-it('A message that no queue has is told from one that never was, and a wrong id is refused', async () => {
+it('A message that is gone is distinguished from one that was never published, and a wrong id is refused', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf()
   const { id } = await client.publish('nobody', 1)

@@ -41,7 +41,7 @@ it('answers 503 to credentials that it does not know, and 401 once it has caught
   expect(await statuses('/publish/t')).toEqual([200, 200, 401, 401])
 })
 
-it('does not publish for a stranger who came while the node took the cluster for one without users', async () => {
+it('does not publish for an anonymous caller who came before the node had caught up with the users', async () => {
   const { startOthers, statusOf } = await emptied([])
   const publishing = statusOf('/publish/t')
   expect(await statusOf('/status')).toBe(200)

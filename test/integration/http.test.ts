@@ -15,7 +15,7 @@ beforeAll(async () => {
 
 afterAll(() => mesh.close())
 
-interface Asked {
+interface HttpRequest {
   readonly path: string
   readonly method?: string
   readonly headers?: Record<string, string>
@@ -30,9 +30,9 @@ interface Answer {
   readonly localPort: number | undefined
 }
 
-function ask({ path, method = 'GET', headers = {}, body, agent }: Asked): Promise<Answer> {
+function send({ path, method = 'GET', headers = {}, body, agent }: HttpRequest): Promise<Answer> {
   return new Promise((resolve, reject) => {
-    const asked = request(
+    const outgoing = request(
       { host: '127.0.0.1', port, path, method, headers, agent: agent ?? false },
       async (response) => {
         const { localPort } = response.socket
@@ -41,8 +41,8 @@ function ask({ path, method = 'GET', headers = {}, body, agent }: Asked): Promis
         resolve({ status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString(), localPort })
       },
     )
-    asked.on('upgrade', () => reject(new Error('the node took an offer that it does not know')))
-    asked.on('error', reject).end(body)
+    outgoing.on('upgrade', () => reject(new Error('the node accepted an upgrade to an unknown protocol')))
+    outgoing.on('error', reject).end(body)
   })
 }
 
@@ -52,8 +52,8 @@ const http2 = { Connection: 'Upgrade, HTTP2-Settings', Upgrade: 'h2c', 'HTTP2-Se
 it.each(['/livez', '/healthz', '/readyz', '/status', '/metrics', '/', 'http://elsewhere/livez'])(
   '%s is answered even if the client offers HTTP/2 or a WebSocket',
   async (path) => {
-    expect((await ask({ path, headers: http2 })).status).toBe(200)
-    expect((await ask({ path, headers: { Connection: 'upgrade', Upgrade: 'websocket' } })).status).toBe(200)
+    expect((await send({ path, headers: http2 })).status).toBe(200)
+    expect((await send({ path, headers: { Connection: 'upgrade', Upgrade: 'websocket' } })).status).toBe(200)
   },
 )
 
@@ -65,7 +65,7 @@ it('a body that comes with the offer arrives whole', async () => {
     { 'Transfer-Encoding': 'chunked' },
   ]
   for (const framing of framings) {
-    const { status, text } = await ask({
+    const { status, text } = await send({
       path: '/cluster/remove',
       method: 'POST',
       headers: { ...headers, ...framing },
@@ -80,7 +80,7 @@ it('the connection serves further requests, each with an offer of its own', asyn
   const agent = new Agent({ keepAlive: true, maxSockets: 1 })
   const ports = new Set<number | undefined>()
   for (let i = 0; i < 5; i++) {
-    const answer = await ask({
+    const answer = await send({
       path: '/livez',
       headers: { ...http2, Connection: 'keep-alive, Upgrade, HTTP2-Settings' },
       agent,
@@ -93,7 +93,7 @@ it('the connection serves further requests, each with an offer of its own', asyn
 })
 
 it('a path that does not exist is answered with 404, with or without an offer', async () => {
-  expect((await ask({ path: '/elsewhere', headers: http2 })).status).toBe(404)
+  expect((await send({ path: '/elsewhere', headers: http2 })).status).toBe(404)
 })
 
 it('a message that is posted reaches subscribers like any other', async () => {
@@ -101,15 +101,15 @@ it('a message that is posted reaches subscribers like any other', async () => {
   const messages = client.subscribe('posted.*')
   await messages.ready
   const headers = { 'Content-Type': 'application/json', 'Meshmq-Header-Tenant': 'acme' }
-  const answer = await ask({ path: '/publish/posted.order', method: 'POST', headers, body: '{ "order": 1 }' })
+  const answer = await send({ path: '/publish/posted.order', method: 'POST', headers, body: '{ "order": 1 }' })
   const { value: message } = await messages.next()
   expect(message).toMatchObject({ topic: 'posted.order', body: { order: 1 }, headers: { tenant: 'acme' } })
   expect(answer).toMatchObject({ status: 200, text: `${JSON.stringify({ id: message.id })}\n` })
-  expect((await ask({ path: '/publish/posted.*', method: 'POST', body: 'x' })).status).toBe(400)
+  expect((await send({ path: '/publish/posted.*', method: 'POST', body: 'x' })).status).toBe(400)
   await client.close()
 })
 
 it('a web page of another origin cannot post a message', async () => {
   const headers = { Origin: 'https://elsewhere.example' }
-  expect((await ask({ path: '/publish/posted.order', method: 'POST', headers, body: 'x' })).status).toBe(403)
+  expect((await send({ path: '/publish/posted.order', method: 'POST', headers, body: 'x' })).status).toBe(403)
 })

@@ -1,4 +1,4 @@
-/** Tests keys, priorities and shares from end to end, on real nodes. */
+/** Tests keys, priorities and dispatch policies from end to end, on real nodes. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -17,7 +17,7 @@ afterAll(() => shared.close())
 /** Three clients, each of another node. */
 const clients = (): Promise<Client[]> => Promise.all(shared.ids.map((id) => shared.client(id, { logger: false })))
 
-it('A key and a priority reach consumers and those who look, also after a restart of all nodes', async () => {
+it('A key and a priority are delivered and peeked, also after a restart of all nodes', async () => {
   const mesh = closeAfterTest(await TestMesh.start())
   const client = await mesh.clientOf(undefined, { logger: false })
   const jobs = client.queue('jobs')
@@ -46,16 +46,16 @@ it('A key and a priority reach consumers and those who look, also after a restar
 it('Messages with the same key are handled one after the other by all clients, and others beside them', async () => {
   const [one, ...others] = await clients()
   await one!.queue('orders').declare()
-  const inHand = new Map<string, number>()
+  const inFlight = new Map<string, number>()
   const handled = new Map<string, unknown[]>()
   let mostAtOnce = 0
   for (const client of others) {
     await client.queue('orders').consume(async ({ key, body, attempt }) => {
-      expect(inHand.get(key!) ?? 0).toBe(0)
-      inHand.set(key!, 1)
-      mostAtOnce = Math.max(mostAtOnce, [...inHand.values()].filter(Boolean).length)
+      expect(inFlight.get(key!) ?? 0).toBe(0)
+      inFlight.set(key!, 1)
+      mostAtOnce = Math.max(mostAtOnce, [...inFlight.values()].filter(Boolean).length)
       await new Promise((resolve) => setImmediate(resolve))
-      inHand.set(key!, 0)
+      inFlight.set(key!, 0)
       // A message that failed holds back its key.
       if (body === 3 && attempt === 1) throw new Error('again')
       handled.set(key!, [...(handled.get(key!) ?? []), body])
@@ -69,7 +69,7 @@ it('Messages with the same key are handled one after the other by all clients, a
   expect(mostAtOnce).toBeGreaterThan(1)
 })
 
-it('Keys take turns by their priorities, so a long backlog of one key delays no other', async () => {
+it('Keys are served round robin by their priorities, so a long backlog of one key delays no other', async () => {
   const [one, two] = await clients()
   const jobs = one!.queue('jobs')
   await jobs.declare()
@@ -78,12 +78,12 @@ it('Keys take turns by their priorities, so a long backlog of one key delays no 
   await jobs.send('urgent', { priority: 9 })
   const order: unknown[] = []
   await two!.queue('jobs').consume(({ body }) => void order.push(body), { concurrency: 1 })
-  await eventually(() => ['a', 'b', 'c'].every((key) => order.includes(key)), { what: 'all keys had a turn' })
+  await eventually(() => ['a', 'b', 'c'].every((key) => order.includes(key)), { what: 'all keys were served' })
   expect(order[0]).toBe('urgent')
   expect(order.indexOf('c')).toBeLessThan(10)
 })
 
-it('perKey lets a key have more messages in work', async () => {
+it('perKey lets a key have more messages in flight', async () => {
   const [one, two] = await clients()
   const exports = one!.queue('exports')
   await exports.declare({ perKey: { concurrency: 2 } })
@@ -91,7 +91,7 @@ it('perKey lets a key have more messages in work', async () => {
   await exports.send('other', { key: 'other' })
   const held = new Held()
   await two!.queue('exports').consume(held.handler)
-  await eventually(() => held.bodies.includes('other'), { what: 'the other key has its turn' })
+  await eventually(() => held.bodies.includes('other'), { what: 'the other key is served' })
   expect(held.bodies.filter((body) => body !== 'other')).toEqual([1, 2])
   held.finish(held.bodies.indexOf(1))
   await eventually(() => held.bodies.includes(3), { what: 'the next message of the key' })
@@ -113,7 +113,7 @@ it('A rate holds for all consumers of a queue together, and a rate of each key f
     for (const key in hooks) await one!.queue('hooks').send(i, { key })
   }
   await eventually(() => [calls, hooks.a!, hooks.b!].every(({ length }) => length === 11), { what: 'all came' })
-  // The way to a handler may take longer for one message than for the next, so this allows for some milliseconds.
+  // The latency to the handler varies between messages, so this allows for some milliseconds.
   for (const times of [calls, hooks.a!, hooks.b!]) expect(times[10]! - times[0]!).toBeGreaterThan(2 * perMs - 100)
 })
 

@@ -1,4 +1,4 @@
-/** Messages of up to 16 MiB, on their whole way through a mesh whose buffers and files are as small as they may be. */
+/** Messages of up to 16 MiB, from end to end in a mesh whose buffers and files are as small as they may be. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client, Message } from '../../client/index.ts'
 import { metricOf } from '../support/admin.ts'
@@ -9,7 +9,7 @@ import { TestMesh } from './mesh.ts'
 const MIB = 1024 * 1024
 const FULL_BYTES = 16 * MIB
 
-/** The smallest values that the first release takes, whose messages had 1 MiB. */
+/** The smallest values that 0.1.0 accepts, whose messages had at most 1 MiB. */
 const smallest = {
   clientBufferBytesMax: 1_114_112,
   gatewayPendingBytesMax: 1_114_112,
@@ -18,7 +18,7 @@ const smallest = {
   segmentBytes: 2 * MIB,
 }
 
-/** Bytes that differ from place to place, so that parts in a wrong order are noticed. */
+/** Bytes that depend on their offset, so that parts in a wrong order are noticed. */
 function bytesOf(length: number, seed: number): Buffer<ArrayBuffer> {
   const bytes = Buffer.alloc(length)
   for (let at = 0; at + 4 <= length; at += 4096) bytes.writeUInt32LE(at ^ seed, at)
@@ -59,7 +59,7 @@ describe('a message of 16 MiB', { timeout: TEST_MS }, () => {
     }
   })
 
-  it('can be looked at, found, rejected and sent back, and waits in front of a client that takes it slowly', async () => {
+  it('can be peeked, found, rejected and redriven', async () => {
     const client = await mesh.client('n2')
     const queue = client.queue('looked-at')
     await queue.declare()
@@ -132,6 +132,6 @@ it('While one node knows only the former limit, messages above it are refused wi
   const published = client.publish('a', new Uint8Array(FULL_BYTES), { timeoutMs: 20_000 })
   const url = `${mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
   const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
-  await eventually(async () => (await fetch(url, post)).ok, { what: 'the cluster goes over' })
+  await eventually(async () => (await fetch(url, post)).ok, { what: 'the cluster upgrades' })
   await published
 })

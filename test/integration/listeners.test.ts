@@ -1,4 +1,4 @@
-/** Another protocol at a node. One door speaks it, and uses the cluster through the SDK like any client. */
+/** A custom protocol at a node. Its listener uses the cluster through the SDK like any client. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import { expect, it } from 'vitest'
@@ -13,7 +13,7 @@ import { freePorts, realDiskFolder } from '../support/place.ts'
  * `pub TOPIC TEXT` is answered with `ok` when the message is confirmed. After `sub TOPIC`, each message comes as
  * `msg TOPIC TEXT`.
  */
-class LineDoor implements Listener {
+class LineListener implements Listener {
   readonly #node: Node
   readonly #port: number
   readonly #sockets = new Set<Socket>()
@@ -41,17 +41,17 @@ class LineDoor implements Listener {
       this.#sockets.delete(socket)
       void client.close()
     })
-    for await (const line of createInterface(socket)) await this.#obey(client, socket, line.split(' '))
+    for await (const line of createInterface(socket)) await this.#execute(client, socket, line.split(' '))
   }
 
-  async #obey(client: Client, socket: Socket, [verb, topic = '', ...words]: string[]): Promise<void> {
+  async #execute(client: Client, socket: Socket, [verb, topic = '', ...words]: string[]): Promise<void> {
     if (verb === 'pub') await client.publish(topic, words.join(' '))
     else await client.subscribe(topic, (message) => void socket.write(`msg ${message.topic} ${message.body}\n`))
     socket.write('ok\n')
   }
 }
 
-/** A client that speaks this protocol, and the lines that it got. */
+/** A client of this protocol, and the lines that it has received. */
 class Caller {
   readonly lines: string[] = []
   isClosed = false
@@ -65,7 +65,7 @@ class Caller {
     })
   }
 
-  async ask(line: string): Promise<void> {
+  async send(line: string): Promise<void> {
     const answers = () => this.lines.filter((each) => each === 'ok').length
     const before = answers()
     this.#socket.write(`${line}\n`)
@@ -77,7 +77,7 @@ async function startWithLines(): Promise<{ readonly node: Node; readonly lines: 
   const [own, lines] = (await freePorts(2)) as [number, number]
   const place = { id: 'n1', listen: `127.0.0.1:${own}`, cluster: { n1: `ws://127.0.0.1:${own}` } }
   const options = { ...place, dataDir: realDiskFolder(), logger: false } as const
-  const node = await Node.start(options, { doors: (started) => [new LineDoor(started, lines)] })
+  const node = await Node.start(options, { doors: (started) => [new LineListener(started, lines)] })
   closeAfterTest({ close: () => node.stop() })
   await node.ready()
   return { node, lines }
@@ -86,8 +86,8 @@ async function startWithLines(): Promise<{ readonly node: Node; readonly lines: 
 it('connects its callers through the cluster, and closes their sockets when the node stops', async () => {
   const { node, lines } = await startWithLines()
   const [reader, writer] = [new Caller(lines), new Caller(lines)]
-  await reader.ask('sub greetings.*')
-  await writer.ask('pub greetings.first hello there')
+  await reader.send('sub greetings.*')
+  await writer.send('pub greetings.first hello there')
   await eventually(() => reader.lines.includes('msg greetings.first hello there'))
   await node.stop()
   await eventually(() => reader.isClosed && writer.isClosed)
@@ -104,7 +104,7 @@ it('fails the start of the node when its port is in use, and leaves nothing open
     dataDir: realDiskFolder(),
     logger: false,
   } as const
-  const doors = (started: Node) => [new LineDoor(started, lines)]
+  const doors = (started: Node) => [new LineListener(started, lines)]
   await expect(Node.start(options, { doors })).rejects.toThrow('EADDRINUSE')
   const node = await Node.start(options)
   await node.stop()

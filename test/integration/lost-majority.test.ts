@@ -1,4 +1,4 @@
-/** The disks of a majority are lost: the nodes say so, and the remaining directory becomes a new cluster. */
+/** The disks of a majority are lost: the nodes report this, and the remaining directory becomes a new cluster. */
 import { rmSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { backupNode, restoreNode } from '../../node/index.ts'
@@ -7,7 +7,7 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestMesh } from './mesh.ts'
 
-it('Two of three nodes come back empty, all say why there is no leader, and the third directory is rescued', async () => {
+it('Two of three nodes come back empty, all log why there is no leader, and the third directory is rescued', async () => {
   const mesh = closeAfterTest(await TestMesh.start({ segmentBytes: 2 * 1024 * 1024 }))
   const client = await mesh.client('n1', { logger: false })
   await client.queue('jobs').declare()

@@ -19,7 +19,7 @@ interface Changed {
   readonly error?: { readonly code: string; readonly message: string }
 }
 
-/** Asks any node for a change, and follows its redirection to the leader. */
+/** Sends a change to any node, and follows its redirect to the leader. */
 async function change(mesh: TestMesh, what: string, body: object, asked = mesh.runningUrls[0]!): Promise<Changed> {
   const target = new URL(`/cluster/${what}`, asked.replace(/^ws/, 'http'))
   const headers = { 'content-type': 'application/json', connection: 'close' }
@@ -44,7 +44,7 @@ describe('a node that is not a member', () => {
     const before = await statusOf(mesh.url(await mesh.leader()))
     await mesh.startNode('n4')
     await eventually(async () => (await statusOf(mesh.url('n1'))).members.find(({ id }) => id === 'n4')?.connected)
-    // The new node asks for votes in vain, and learns the term from the refusals.
+    // The new node requests votes in vain, and learns the term from the rejections.
     await eventually(async () => (await statusOf(mesh.url('n4'))).term === before.term)
     await filledQueue(mesh, 'n1', 20)
     const after = await statusOf(mesh.url('n1'))
@@ -56,7 +56,7 @@ describe('a node that is not a member', () => {
 })
 
 describe('an operator', () => {
-  it('adds a node, promotes it, and removes others, the leader too, by asking any node', async () => {
+  it('adds a node, promotes it, and removes others, the leader too, through any node', async () => {
     const mesh = await startWithSpare()
     await filledQueue(mesh, 'n2', 30)
     expect(await change(mesh, 'add', { id: 'n4' })).toMatchObject({ status: 409, error: { code: 'Precondition' } })
@@ -139,7 +139,7 @@ describe('a node that does not know the address of a member', () => {
     await mesh.stopNode('n1')
     const warnings: unknown[] = []
     const none = () => {}
-    const logger = { debug: none, info: none, error: none, warn: (...said: unknown[]) => void warnings.push(said) }
+    const logger = { debug: none, info: none, error: none, warn: (...logged: unknown[]) => void warnings.push(logged) }
     const cluster = Object.fromEntries(mesh.ids.slice(0, 3).map((id) => [id, mesh.url(id)]))
     await mesh.startNode('n1', { cluster, logger })
     await mesh.ready()
@@ -149,12 +149,12 @@ describe('a node that does not know the address of a member', () => {
     const answer = await get(mesh.url('n1'), '/readyz')
     const warning = expect.stringContaining('no address of n4')
     expect([answer.status, await answer.json()]).toEqual([200, { status: 'ok', warnings: [warning] }])
-    const told = ['members have no address in the --cluster of this node', { members: ['n4'] }]
-    await eventually(() => warnings.some((said) => JSON.stringify(said) === JSON.stringify(told)))
+    const expected = ['members have no address in the --cluster of this node', { members: ['n4'] }]
+    await eventually(() => warnings.some((logged) => JSON.stringify(logged) === JSON.stringify(expected)))
   })
 })
 
-describe('a leader that stops in good order', () => {
+describe('a leader that stops gracefully', () => {
   it('hands over first, so that the next leader needs only one term and no election timeout', async () => {
     const mesh = closeAfterTest(await TestMesh.start({ heartbeatMs: 100, electionTimeoutMs: 4_000 }))
     const leader = await mesh.leader()
@@ -173,7 +173,7 @@ describe('a leader that stops in good order', () => {
 })
 
 describe('a node whose directory was emptied', () => {
-  it('does not count without a majority that takes it in, and gets its old place from such a majority', async () => {
+  it('does not count until a majority admits it, and then becomes a voter again', async () => {
     const mesh = closeAfterTest(await TestMesh.start(quick))
     const leader = await mesh.leader()
     const [wiped, other] = mesh.ids.filter((id) => id !== leader) as [string, string]

@@ -41,7 +41,7 @@ export class TestMesh {
     return mesh
   }
 
-  /** Founds a cluster with this many members. The other nodes do not run, but all members have their addresses. */
+  /** Bootstraps a cluster with this many members. The other nodes do not run, but all members have their addresses. */
   static async startWithSpares(options: MeshNodeOptions, members: number, spares: number): Promise<TestMesh> {
     const mesh = await TestMesh.prepare(options, members + spares)
     const founders = mesh.ids.slice(0, members)

@@ -185,7 +185,7 @@ describe('competing consumers', () => {
 })
 
 describe('settling', () => {
-  it('returns a nacked message to its old place, with a higher attempt', async () => {
+  it('requeues a nacked message at its old position, with a higher attempt', async () => {
     const topic = fresh('work')
     const queue = fresh('queue')
     const held = new Held()
@@ -268,17 +268,17 @@ describe('settling', () => {
 })
 
 describe('a queue', () => {
-  it('has consistent figures on every node as soon as another node has confirmed a publish', async () => {
+  it('has consistent stats on every node as soon as another node has confirmed a publish', async () => {
     const topic = fresh('topic')
     const name = fresh('queue')
     const publisher = await mesh.client('n1')
     await declare(publisher, name, topic)
-    const askers = await Promise.all(mesh.ids.map((id) => mesh.client(id)))
+    const requesters = await Promise.all(mesh.ids.map((id) => mesh.client(id)))
     for (let n = 1; n <= 20; n++) {
       await publisher.publish(topic, n)
       // A consistent read that starts after a publish was confirmed sees that publish, on any node.
-      for (const asker of askers) {
-        expect(await asker.queue(name).stats({ consistent: true })).toMatchObject({
+      for (const requester of requesters) {
+        expect(await requester.queue(name).stats({ consistent: true })).toMatchObject({
           queue: name,
           ready: n,
           bindings: [topic],
@@ -287,7 +287,7 @@ describe('a queue', () => {
     }
   })
 
-  it('is deleted with its messages, and its consumers are told', async () => {
+  it('is deleted with its messages, and its consumers are cancelled', async () => {
     const topic = fresh('topic')
     const name = fresh('queue')
     const owner = await mesh.client('n1')

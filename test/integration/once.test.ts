@@ -24,7 +24,7 @@ it('A message with a known id is stored once, also if another client publishes i
   await message!.ack()
 })
 
-it('A client that requires queues learns that nobody gets its message', async () => {
+it('A client that requires queues gets Unroutable for a message that reaches none', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf(mesh.urls, { requireQueue: true })
   const refused = { code: 'Unroutable', retryable: false, outcome: 'not-applied' }

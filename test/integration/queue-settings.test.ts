@@ -19,7 +19,7 @@ describe('the visibility timeout of a queue', () => {
     const holder = await mesh.client('n1')
     const [held] = await holder.queue('jobs').receive({ waitMs: 5_000, autoExtend: false })
     expect(held?.attempt).toBe(1)
-    // The client sends nothing more for this message, so it is delivered again long before the default of 30 s.
+    // The client sends nothing more for this message, so it is redelivered long before the default of 30 s.
     const [again] = await client.queue('jobs').receive({ waitMs: 10_000 })
     expect(again?.attempt).toBe(2)
     await again!.ack()
@@ -55,7 +55,7 @@ describe('the visibility timeout of a queue', () => {
     const declared = waiting.queue('jobs').declare({ visibilityTimeoutMs: 1_000 })
     const url = `${mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
     const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
-    await eventually(async () => (await fetch(url, post)).ok, { what: 'the cluster goes over' })
+    await eventually(async () => (await fetch(url, post)).ok, { what: 'the cluster upgrades' })
     await declared
   })
 })

@@ -26,24 +26,24 @@ describe('a request', () => {
       headers,
       asked,
     }))
-    const asker = await mesh.client(from)
-    const reply = await asker.request(`${topic}.quote`, 21, { headers: { tenant: 'acme' } })
+    const requester = await mesh.client(from)
+    const reply = await requester.request(`${topic}.quote`, 21, { headers: { tenant: 'acme' } })
     expect(reply.body).toEqual({ twice: 42, headers: { tenant: 'acme' }, asked: `${topic}.quote` })
   })
 
   it.each(['n1', 'n2', 'n3'])('without a responder fails at once on %s, long before its deadline', async (from) => {
-    const asker = await mesh.client(from)
-    const asked = asker.request(fresh('nobody'), 1, { timeoutMs: 3_600_000 })
+    const requester = await mesh.client(from)
+    const asked = requester.request(fresh('nobody'), 1, { timeoutMs: 3_600_000 })
     await expect(asked).rejects.toMatchObject({ code: 'NoResponders', outcome: 'not-applied' })
   })
 
   it('finds a responder that has just been confirmed on another node', async () => {
-    const asker = await mesh.client('n1')
+    const requester = await mesh.client('n1')
     const responder = await mesh.client('n3')
     for (let i = 0; i < 20; i++) {
       const topic = fresh('new')
       await responder.respond(topic, () => i)
-      expect((await asker.request(topic, 1)).body).toBe(i)
+      expect((await requester.request(topic, 1)).body).toBe(i)
     }
   })
 
@@ -53,11 +53,11 @@ describe('a request', () => {
     const second = await mesh.client('n3')
     await first.respond(topic, () => 'first')
     await second.respond(topic, () => 'second')
-    const asker = await mesh.client('n1')
+    const requester = await mesh.client('n1')
     await first.close()
-    for (let i = 0; i < 10; i++) expect((await asker.request(topic, 1)).body).toBe('second')
+    for (let i = 0; i < 10; i++) expect((await requester.request(topic, 1)).body).toBe('second')
     await second.close()
-    await expect(asker.request(topic, 1, { timeoutMs: 20_000 })).rejects.toMatchObject({ code: 'NoResponders' })
+    await expect(requester.request(topic, 1, { timeoutMs: 20_000 })).rejects.toMatchObject({ code: 'NoResponders' })
   })
 
   it("whose responder throws fails with Remote and the responder's text", async () => {
@@ -66,8 +66,8 @@ describe('a request', () => {
     await responder.respond(topic, () => {
       throw new Error('out of stock')
     })
-    const asker = await mesh.client('n1')
-    const error: unknown = await asker.request(topic, 1).catch((thrown) => thrown)
+    const requester = await mesh.client('n1')
+    const error: unknown = await requester.request(topic, 1).catch((thrown) => thrown)
     expect(error).toMatchObject({ code: 'Remote', outcome: 'applied' })
     expect(String((error as Error).message) + String((error as Error).cause)).toContain('out of stock')
   })
@@ -83,11 +83,11 @@ describe('a request', () => {
       if (body === 'slow') await released
       return body
     })
-    const asker = await mesh.client('n1')
-    const slow = asker.request(topic, 'slow', { timeoutMs: 200 })
+    const requester = await mesh.client('n1')
+    const slow = requester.request(topic, 'slow', { timeoutMs: 200 })
     await expect(slow).rejects.toMatchObject({ code: 'Timeout', outcome: 'unknown' })
     release()
-    expect((await asker.request(topic, 'quick')).body).toBe('quick')
+    expect((await requester.request(topic, 'quick')).body).toBe('quick')
   })
 
   it('is shared among responders', async () => {
@@ -99,13 +99,13 @@ describe('a request', () => {
         counts.set(id, (counts.get(id) ?? 0) + 1)
       })
     }
-    const asker = await mesh.client('n2')
-    await Promise.all(Array.from({ length: 90 }, (_, i) => asker.request(topic, i)))
+    const requester = await mesh.client('n2')
+    await Promise.all(Array.from({ length: 90 }, (_, i) => requester.request(topic, i)))
     expect([...counts.values()].reduce((sum, count) => sum + count, 0)).toBe(90)
     for (const count of counts.values()) expect(count).toBeGreaterThanOrEqual(15)
   })
 
-  it('gets its own reply and no other, with 3 askers, 3 responders and 3,000 requests under way', async () => {
+  it('gets its own reply and no other, with 3 requesters, 3 responders and 3,000 concurrent requests', async () => {
     const topic = fresh('echo')
     const answered = new Set<string>()
     for (const id of mesh.ids) {
@@ -117,16 +117,18 @@ describe('a request', () => {
         return { ...(body as object), asked, correlationId }
       })
     }
-    const askers = await Promise.all(mesh.ids.map((id) => mesh.client(id)))
+    const requesters = await Promise.all(mesh.ids.map((id) => mesh.client(id)))
     const wrong: unknown[] = []
-    const ask = async (asker: number, n: number) => {
-      const asked = `${topic}.${asker}-${n}`
-      const correlationId = `${asker}/${n}`
-      const reply = await askers[asker]!.request(asked, { asker, n }, { correlationId, timeoutMs: 20_000 })
-      const expected = { asker, n, asked, correlationId }
+    const send = async (requester: number, n: number) => {
+      const asked = `${topic}.${requester}-${n}`
+      const correlationId = `${requester}/${n}`
+      const reply = await requesters[requester]!.request(asked, { requester, n }, { correlationId, timeoutMs: 20_000 })
+      const expected = { requester, n, asked, correlationId }
       if (JSON.stringify(reply.body) !== JSON.stringify(expected)) wrong.push({ expected, got: reply.body })
     }
-    await Promise.all(askers.flatMap((_, asker) => Array.from({ length: 1_000 }, (__, n) => ask(asker, n))))
+    await Promise.all(
+      requesters.flatMap((_, requester) => Array.from({ length: 1_000 }, (__, n) => send(requester, n))),
+    )
     expect(wrong).toEqual([])
     expect([...answered].sort()).toEqual(['n1', 'n2', 'n3'])
   })
@@ -135,11 +137,11 @@ describe('a request', () => {
     const topic = fresh('light')
     const responder = await mesh.client('n2')
     await responder.respond(topic, () => 'pong')
-    const asker = await mesh.client('n1')
-    await asker.request(topic, 'ping')
+    const requester = await mesh.client('n1')
+    await requester.request(topic, 'ping')
     await mesh.agreedState()
     const before = mesh.node('n1').status().lastIndex
-    await Promise.all(Array.from({ length: 100 }, () => asker.request(topic, 'ping')))
+    await Promise.all(Array.from({ length: 100 }, () => requester.request(topic, 'ping')))
     await mesh.agreedState()
     expect(mesh.node('n1').status().lastIndex).toBe(before)
   })
@@ -150,11 +152,11 @@ describe('a responder', () => {
     const topic = fresh('service')
     const responder = await mesh.client('n3')
     const subscription = await responder.respond(topic, () => 'pong')
-    const asker = await mesh.client('n1')
-    expect((await asker.request(topic, 'ping')).body).toBe('pong')
+    const requester = await mesh.client('n1')
+    expect((await requester.request(topic, 'ping')).body).toBe('pong')
     await subscription.close()
     await eventually(async () => {
-      const error: unknown = await asker.request(topic, 'ping').catch((thrown) => thrown)
+      const error: unknown = await requester.request(topic, 'ping').catch((thrown) => thrown)
       return (error as { code?: string }).code === 'NoResponders'
     })
   })

@@ -39,7 +39,7 @@ class RawConsumer {
 
   static async open(url: string, hello: { session?: number; connection?: number; held?: HeldDeliveries[] } = {}) {
     const socket = new RawSocket(url, '/client')
-    return new RawConsumer(socket, await socket.greet(hello))
+    return new RawConsumer(socket, await socket.handshake(hello))
   }
 
   private constructor(socket: RawSocket, welcome: Welcome) {
@@ -81,7 +81,7 @@ class RawConsumer {
 }
 
 describe('a connection that dies', () => {
-  it('keeps its open deliveries for the grace, and then another consumer gets them in their old places', async () => {
+  it('keeps its deliveries for the grace period, and then they are redelivered at their old positions', async () => {
     const topic = fresh('work')
     const queue = fresh('queue')
     const other = await mesh.client('n2')
@@ -92,25 +92,25 @@ describe('a connection that dies', () => {
     await eventually(() => dying.delivered.length === 3)
     expect(dying.delivered).toEqual(['1 1', '2 1', '3 1'])
 
-    const received: { at: number; told: string }[] = []
+    const received: { at: number; seen: string }[] = []
     const note = ({ body, attempt }: Message) => {
-      received.push({ at: performance.now(), told: `${body} ${attempt}` })
+      received.push({ at: performance.now(), seen: `${body} ${attempt}` })
     }
     const diedMs = performance.now()
     dying.die()
     await other.subscribe(topic, note, { queue, prefetch: 1 })
     await eventually(() => received.length === 6)
-    const told = received.map((each) => each.told)
-    // 4, 5 and 6 were free. 1, 2 and 3 came back together and in order, while this consumer was at work or idle.
-    expect(told.filter((each) => each.endsWith(' 2'))).toEqual(['1 2', '2 2', '3 2'])
-    expect(told.filter((each) => each.endsWith(' 1'))).toEqual(['4 1', '5 1', '6 1'])
-    const firstBackMs = received.find((each) => each.told === '1 2')!.at
+    const seen = received.map((each) => each.seen)
+    // 4, 5 and 6 were ready. 1, 2 and 3 were requeued together and in order, while this consumer was busy or idle.
+    expect(seen.filter((each) => each.endsWith(' 2'))).toEqual(['1 2', '2 2', '3 2'])
+    expect(seen.filter((each) => each.endsWith(' 1'))).toEqual(['4 1', '5 1', '6 1'])
+    const firstBackMs = received.find((each) => each.seen === '1 2')!.at
     expect(firstBackMs - diedMs).toBeGreaterThanOrEqual(DETACH_GRACE_MS * 0.9)
   })
 
   it('keeps the deliveries that its client still holds when it is back in time, and returns the others', async () => {
-    // The grace is so long that it cannot end during this test, however slow the machine is. So messages that return do
-    // not return because of it.
+    // The grace period is so long that it cannot end during this test, however slow the machine is. So it is not the
+    // cause of any redelivery.
     const own = closeAfterTest(await TestMesh.start({ detachGraceMs: 60_000 }))
     const topic = fresh('work')
     const queue = fresh('queue')
@@ -130,7 +130,7 @@ describe('a connection that dies', () => {
     })
     expect(back.welcome).toMatchObject({ session, consumers: [consumer] })
     expect(back.welcome.epoch).toBeGreaterThan(first.welcome.epoch)
-    // Deliveries 3 and 4 were lost on the way, so their messages are delivered again. Those of 1 and 2 are not.
+    // Deliveries 3 and 4 were lost in transit, so their messages are redelivered. Those of 1 and 2 are not.
     await eventually(() => back.delivered.length === 2)
     expect(back.delivered).toEqual(['3 2', '4 2'])
     expect(await other.queue(queue).stats({ consistent: true })).toMatchObject({ ready: 0, unsettled: 4 })
@@ -150,7 +150,7 @@ describe('a connection that dies', () => {
 })
 
 describe('a client that closes', () => {
-  it('gives its open deliveries back at once', async () => {
+  it('requeues its in-flight messages at once', async () => {
     const topic = fresh('work')
     const queue = fresh('queue')
     const leaving = await mesh.client('n1')
@@ -164,7 +164,7 @@ describe('a client that closes', () => {
     expect(await other.queue(queue).stats({ consistent: true })).toMatchObject({ ready: 1, unsettled: 0, consumers: 0 })
   })
 
-  it('deletes its exclusive queue, which nobody else could use before', async () => {
+  it('deletes its exclusive queue, which no other client could use before', async () => {
     const topic = fresh('events')
     const listener = await mesh.client('n1')
     const other = await mesh.client('n2')
@@ -203,18 +203,18 @@ describe('a client that closes', () => {
 describe('a client that reads too slowly', () => {
   it('gets its messages when it reads again, and does not slow down others', async () => {
     const topic = fresh('bulk')
-    const lame = fresh('lame')
-    const brisk = fresh('brisk')
+    const slowQueue = fresh('lame')
+    const fastQueue = fresh('brisk')
     const count = 200
     const body = new Uint8Array(128 * 1024)
     const slow = await RawConsumer.open(mesh.url('n1'))
     const quick = await mesh.client('n1')
-    await declare(quick, lame, topic)
-    await declare(quick, brisk, topic)
-    await slow.consume(lame, count)
+    await declare(quick, slowQueue, topic)
+    await declare(quick, fastQueue, topic)
+    await slow.consume(slowQueue, count)
     slow.socket.socket.pause()
     let received = 0
-    await quick.subscribe(topic, () => void received++, { queue: brisk })
+    await quick.subscribe(topic, () => void received++, { queue: fastQueue })
     for (let i = 0; i < count; i += 10) {
       await Promise.all(Array.from({ length: 10 }, () => quick.publish(topic, body)))
     }
@@ -262,16 +262,16 @@ describe('when the node of a client stops', () => {
 })
 
 describe('a session', () => {
-  it('is lost when its lease has run out: its client is told, and its queue and consumers are gone', async () => {
+  it('is lost when its lease has expired: its client gets SessionLost, and its queue and consumers are gone', async () => {
     const own = closeAfterTest(await TestMesh.start({ sessionLeaseMs: 200, detachGraceMs: 50 }))
-    const asker = await own.client('n2')
+    const observer = await own.client('n2')
     const gone = await RawConsumer.open(own.url('n1'))
     await gone.command({ type: 'declareQueue', queue: 'mine', exclusive: true })
     const { session } = gone.welcome
     gone.die()
-    await eventually(async () => (await asker.admin.queues()).every(({ queue }) => queue !== 'mine'))
+    await eventually(async () => (await observer.admin.queues()).every(({ queue }) => queue !== 'mine'))
     const late = new RawSocket(own.url('n3'), '/client')
-    await late.greet({ session, connection: 2 }).catch(() => {})
+    await late.handshake({ session, connection: 2 }).catch(() => {})
     expect((await late.ended).fault?.code).toBe('SessionLost')
   })
 

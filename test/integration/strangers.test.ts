@@ -20,7 +20,7 @@ afterAll(() => mesh.close())
 
 const helloFrame = (hello: object) => Buffer.concat([Uint8Array.of(FrameKind.hello), encode(hello)])
 
-describe('a stranger', () => {
+describe('an unauthenticated caller', () => {
   it('that connects as a peer with text too long for a close frame is refused, and does no harm', async () => {
     const stranger = new RawSocket(url, '/peer')
     await stranger.opened
@@ -83,7 +83,7 @@ describe('a node that stops', () => {
     })
     await node.ready()
     const client = new RawSocket(node.url, '/client')
-    await client.greet()
+    await client.handshake()
     // The client does not answer the close of its socket. So the node needs a while to stop.
     client.socket.pause()
     const stopped = node.stop()

@@ -1,4 +1,4 @@
-/** Users that share one node: what each sees of the others, quotas, imports of definitions, and the audit log. */
+/** Users that share one node: their isolation from each other, quotas, imports of definitions, and the audit log. */
 import amqp from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type UserChanges } from '../../client/index.ts'
@@ -49,7 +49,7 @@ async function openAmqp(user: string, password = tokenOf(user)) {
 }
 
 /** Returns the id of the dead letter. */
-async function bury(queue: string, body: string): Promise<string> {
+async function deadLetter(queue: string, body: string): Promise<string> {
   await root.queue(queue).declare()
   const { id } = await root.queue(queue).send(body)
   const [message] = await root.queue(queue).receive()
@@ -89,9 +89,9 @@ it('Only its owner and admins read an exclusive queue, and only observers see it
   await expect((await openAmqp('other')).consume(name, () => {})).rejects.toMatchObject({ code: 405 })
 })
 
-it('A user finds, lists, peeks at, redrives and purges what is its own, and sees nothing of others', async () => {
+it('A user finds, lists, peeks at, redrives and purges its own messages, and sees none of other users', async () => {
   const ann = await tenant('ann')
-  const [foreign, own] = [await bury('bob.q', 'of bob'), await bury('ann.q', 'of ann')]
+  const [foreign, own] = [await deadLetter('bob.q', 'of bob'), await deadLetter('ann.q', 'of ann')]
   const dead = ann.queue(COMMON)
   expect(await dead.deadLetterCounts()).toEqual([{ queue: 'ann.q', reason: 'rejected', messages: 1 }])
   expect(await bodiesIn(ann, COMMON)).toEqual(['of ann'])
@@ -118,7 +118,7 @@ it("The same holds in an operator's dead-letter queue, but not in that of anothe
   await root.admin.setQueues('*.shared', { deadLetter: 'ops.dead' })
   await root.queue('dan.q').declare({ deadLetter: 'dan.dead' })
   await root.queue('ops.dead').send('no dead letter')
-  for (const queue of ['dan.shared', 'cat.shared', 'dan.q']) await bury(queue, queue)
+  for (const queue of ['dan.shared', 'cat.shared', 'dan.q']) await deadLetter(queue, queue)
   expect(await bodiesIn(cat, 'ops.dead')).toEqual(['cat.shared'])
   expect(await cat.queue('ops.dead').redrive()).toBe(1)
   await expect(bodiesIn(cat, 'dan.dead')).rejects.toMatchObject(forbidden)
@@ -187,7 +187,7 @@ describe('an import', () => {
     expect(await root.admin.exportDefinitions()).toEqual(before)
   })
 
-  it('beyond the rights or the quota of its user changes nothing', async () => {
+  it('beyond the permissions or the quota of its user changes nothing', async () => {
     const { admin } = await tenant('gus', { quotas: { queues: 2 } })
     const load = (...names: string[]) => admin.importDefinitions({ queues: names.map((queue) => ({ queue })) })
     await load('gus.a')
@@ -196,7 +196,7 @@ describe('an import', () => {
     expect((await admin.queues()).map(({ queue }) => queue)).toEqual(['gus.a'])
   })
 
-  it('changes only what it names', async () => {
+  it('changes only the definitions that it names', async () => {
     await tenant('hal', { password: 'kept', quotas: { queues: 5 } })
     await root.queue('hal.q').declare({ ttlMs: 9_000, deadLetter: false })
     const queues = [{ queue: 'hal.q', settings: { maxAttempts: 2, deadLetter: 'hal.dead' } }, { queue: 'hal.dead' }]
@@ -207,7 +207,7 @@ describe('an import', () => {
     expect(Object.keys(hal.rights)).toEqual(['subscribe', 'queues'])
   })
 
-  it('is whole even if it takes the rights of its own user away', async () => {
+  it('is applied completely even if it revokes the permissions of its own user', async () => {
     const { admin } = await tenant('ida', { rights: { admin: true } })
     await tenant('jon', { rights: { admin: true } })
     await admin.importDefinitions({ users: [{ user: 'ida', rights: { admin: false } }, { user: 'kim' }] })

@@ -4,7 +4,7 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestMesh } from './mesh.ts'
 
-it('A message with a delay comes later, behind those that came meanwhile, also if all nodes restart', async () => {
+it('A delayed message is delivered after those published meanwhile, also if all nodes restart', async () => {
   const mesh = closeAfterTest(await TestMesh.start())
   const client = await mesh.clientOf()
   const jobs = client.queue('jobs')
@@ -22,7 +22,7 @@ it('A message with a delay comes later, behind those that came meanwhile, also i
   await Promise.all(messages.map((message) => message.ack()))
 })
 
-it('A scheduled message comes at once when the whole cluster was down at its time', async () => {
+it('A scheduled message is delivered at once when the whole cluster was down at its time', async () => {
   const mesh = closeAfterTest(await TestMesh.start())
   const client = await mesh.clientOf()
   const jobs = client.queue('jobs')
@@ -43,7 +43,7 @@ it('A scheduled message comes at once when the whole cluster was down at its tim
   await expect(jobs.send('too late', tooLate)).rejects.toThrow('deliverAt is more than a year ahead')
 })
 
-it('A full queue refuses messages, and says so to the program that declares wrong limits', async () => {
+it('A full queue refuses messages, and a declaration with invalid limits is rejected', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf()
   const orders = client.queue('orders')
@@ -57,7 +57,7 @@ it('A full queue refuses messages, and says so to the program that declares wron
   expect((await orders.receive({ max: 2 })).map(({ body }) => body)).toEqual([3])
 })
 
-it('A message that nobody takes in time becomes a dead letter, by its own time or by that of the queue', async () => {
+it('A message that is not consumed in time becomes a dead letter, by its own TTL or by that of the queue', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf()
   const offers = client.queue('offers')
@@ -76,7 +76,7 @@ it('A message that nobody takes in time becomes a dead letter, by its own time o
   await eventually(async () => (await offers.stats({ consistent: true })).deadLettered === 2)
 })
 
-it('Times that make no sense are refused before anything is sent', async () => {
+it('Invalid times are refused before anything is sent', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf()
   await expect(client.publish('a', 1, { delayMs: -1 })).rejects.toThrow('delayMs must be from 0')

@@ -1,4 +1,4 @@
-/** What the option `ca` changes: who is asked for a certificate, and which CAs are trusted. */
+/** The effects of the option `ca`: which callers are asked for a certificate, and which CAs are trusted. */
 import { once } from 'node:events'
 import { connect as connectTcp } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -90,7 +90,7 @@ describe('a node with a CA', () => {
     }
   })
 
-  it('takes a hello that is cut short for one without ALPN', () => {
+  it('treats a truncated ClientHello as one without ALPN', () => {
     for (let length = 0; length < 80; length++) {
       expect(offersProtocols(Buffer.from([0x16, 3, 1, 0, length, ...Array(length).fill(1)]))).toBe(false)
     }

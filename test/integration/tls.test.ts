@@ -9,7 +9,7 @@ import { connect as connectTls } from 'node:tls'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type Message } from '../../client/index.ts'
 import { fetchAdmin } from '../../node/cli/connect/admin-client.ts'
-import { CallBook } from '../support/call-book.ts'
+import { CallTracker } from '../support/call-book.ts'
 import { type Certificate, TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -26,9 +26,9 @@ function recorder() {
   return { lines, logger: { debug() {}, info: note, warn: note, error: note } }
 }
 
-/** Publishes numbers without a pause until `stop`, and knows which of them have come back. */
+/** Publishes numbers continuously until `stop`, and records which of them have been delivered. */
 class Load {
-  readonly book = new CallBook()
+  readonly book = new CallTracker()
   readonly #client: Client
   readonly #received = new Set<number>()
   #published = 0
@@ -43,7 +43,7 @@ class Load {
     await this.#client.subscribe('load', take, { queue: 'load' })
     const tick = () => {
       if (this.#isOver) return
-      this.book.note('publish', this.#client.publish('load', this.#published++))
+      this.book.track('publish', this.#client.publish('load', this.#published++))
       setTimeout(tick, 2)
     }
     tick()
@@ -86,8 +86,8 @@ describe('a cluster with TLS', () => {
     })
   })
 
-  it('tells Prometheus when its certificate ends', async () => {
-    // The agent of `fetch` cannot be told of an authority, so Node's own client asks.
+  it('exports the expiry of its certificate to Prometheus', async () => {
+    // `fetch` has no option for a CA, so Node's own client is used.
     const options = { ca: readFileSync(tls.ca) }
     const [response] = await once(get(`${url.replace('wss', 'https')}/metrics`, options), 'response')
     const ends = Date.parse(new X509Certificate(readFileSync(tls.cert)).validTo) / 1_000
@@ -105,22 +105,22 @@ describe('a cluster with TLS', () => {
 
   it.each([
     ['without TLS', 'ws', {}, 'write wss://'],
-    ['that does not know the authority', 'wss', {}, 'no authority that this program trusts'],
+    ['that does not know the CA', 'wss', {}, 'no authority that this program trusts'],
     ['that looks for another host', 'wss', { servername: 'other.example' }, 'other.example'],
-  ])('tells a client %s what is wrong', async (_, scheme, { servername }: { servername?: string }, text) => {
+  ])('gives a client %s an error with the cause', async (_, scheme, { servername }: { servername?: string }, text) => {
     const options = servername === undefined ? {} : { tls: { ...trusting(tls.ca).tls, servername } }
     const servers = url.replace('wss', scheme)
     const connecting = connect({ servers, connectTimeoutMs: 1_000, logger: false, ...options })
     await expect(connecting).rejects.toMatchObject({ code: 'Connection', message: expect.stringContaining(text) })
   })
 
-  it('tells an HTTP caller without TLS what is wrong', async () => {
+  it('gives an HTTP caller without TLS an error with the cause', async () => {
     const response = await fetch(url.replace('wss', 'http'), { method: 'POST', body: 'x'.repeat(100_000) })
     expect(response.status).toBe(426)
     expect(await response.text()).toContain('https://')
   })
 
-  it('closes the connection of a caller that says nothing, or stops in the middle of the handshake', async () => {
+  it('closes the connection of a caller that sends nothing, or stops in the middle of the handshake', async () => {
     const node = closeAfterTest(await TestMesh.start({ tls, handshakeTimeoutMs: 100 }, 1))
     const { hostname: host, port } = new URL(node.url('n1'))
     for (const bytes of [[], [0x16], [0x16, 3, 1]]) {
@@ -131,13 +131,13 @@ describe('a cluster with TLS', () => {
   })
 })
 
-it('tells a client with TLS that a node has none', async () => {
+it('reports to a client with TLS that a node has none', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const connecting = connect({ servers: secured(mesh.url('n1')), connectTimeoutMs: 1_000, logger: false })
   await expect(connecting).rejects.toThrow('the server does not speak TLS')
 })
 
-it('tells a client that the certificate has expired, and warns the operator', async () => {
+it('reports to a client that the certificate has expired, and warns the operator', async () => {
   const tls = await authority.sign('expired', ['127.0.0.1'], 0)
   const mesh = closeAfterTest(await TestMesh.start({ tls }, 1))
   const connecting = mesh.clientOf([secured(mesh.url('n1'))], {
@@ -160,7 +160,7 @@ describe('a member', () => {
     return lines
   }
 
-  it('with a certificate of another authority is refused, though it knows the secret', async () => {
+  it('with a certificate of another CA is refused, though it knows the secret', async () => {
     const member = await authority.sign('good')
     const stranger = await new TestAuthority().sign()
     // The stranger trusts the cluster, but the cluster does not trust the stranger.
@@ -175,7 +175,7 @@ describe('a member', () => {
   })
 })
 
-it('goes over to TLS node by node, and loses no message', async () => {
+it('switches to TLS node by node, and loses no message', async () => {
   const tls = await authority.sign('later')
   const mesh = closeAfterTest(await TestMesh.start())
   const load = new Load(await mesh.clientOf([...mesh.urls, ...mesh.urls.map(secured)], trusting(tls.ca)))
@@ -208,7 +208,7 @@ describe('new files', () => {
     await load.stop()
   })
 
-  it('that do not fit are not used, and the operator hears why', async () => {
+  it('that do not match are not used, and a warning gives the reason', async () => {
     const tls = await authority.sign('broken')
     const { lines, logger } = recorder()
     const mesh = closeAfterTest(await TestMesh.start({ tls, logger }, 1))
@@ -228,7 +228,7 @@ describe('new files', () => {
   })
 })
 
-/** The fingerprint of the certificate that a node shows. */
+/** The fingerprint of the certificate that a node presents. */
 async function shownAt(url: string): Promise<string> {
   const { hostname: host, port } = new URL(url)
   const socket = connectTls({ host, port: Number(port), rejectUnauthorized: false })

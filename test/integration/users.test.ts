@@ -1,4 +1,4 @@
-/** Users of a cluster of three nodes, as programs and operators meet them. The tests build on each other. */
+/** Users of a cluster of three nodes, as applications and operators see them. The tests build on each other. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect, type MeshError } from '../../client/index.ts'
 import { get } from '../support/admin.ts'
@@ -12,7 +12,7 @@ const ROOT = { user: 'root', password: 'pässword: with a colon' }
 let mesh: TestMesh
 /** May change users. */
 let root: Client
-/** A program with a token. */
+/** An application with a token. */
 let app: Client
 
 beforeAll(async () => {
@@ -28,14 +28,14 @@ function open(node: string, options: object): Promise<Client> {
   return connect({ servers: [mesh.url(node), ...mesh.urls], serverOrder: 'listed', logger: false, ...options })
 }
 
-/** Resolves when the client has lost its connection and does not get in again. */
+/** Resolves when the client has lost its connection and its reconnect is refused. */
 async function ended(client: Client): Promise<void> {
   for await (const { type, error } of client.status() as AsyncIterable<{ type: string; error?: MeshError }>) {
     if (type === 'reconnecting' && error?.code === 'Unauthorized') return
   }
 }
 
-it('The first user ends the access for everybody, and has to be an admin', async () => {
+it('The first user ends anonymous access, and has to be an admin', async () => {
   const anybody = await open('n3', {})
   await expect(anybody.admin.setUser('app', { password: 'x' })).rejects.toMatchObject({ code: 'Precondition' })
   await anybody.publish('still.open', 1)
@@ -49,7 +49,7 @@ it('The first user ends the access for everybody, and has to be an admin', async
   expect(await root.admin.users()).toEqual([{ user: 'root', hasPassword: true, tokens: [], rights }])
 })
 
-it('A program may do what its rights say, and errors name the right that it lacks', async () => {
+it('An application may do what its permissions allow, and errors name the missing permission', async () => {
   await root.queue('jobs').declare()
   await root.queue('others').declare()
   await root.admin.setUser('app', {
@@ -84,7 +84,7 @@ it('A program may do what its rights say, and errors name the right that it lack
   }
 })
 
-it('A change of rights takes effect at once for a program that is connected', async () => {
+it('A change of permissions takes effect at once for a connected application', async () => {
   const taken: unknown[] = []
   const subscription = await app.subscribe('jobs.b', (body) => void taken.push(body))
   await app.publish('jobs.b', 'seen')
@@ -95,7 +95,7 @@ it('A change of rights takes effect at once for a program that is connected', as
   await app.publish('bills.a', 1)
 })
 
-it('HTTP takes a password or a token, and asks for the same rights', async () => {
+it('HTTP accepts a password or a token, and requires the same permissions', async () => {
   const basic = { authorization: `Basic ${Buffer.from(`${ROOT.user}:${ROOT.password}`).toString('base64')}` }
   const bearer = { authorization: `Bearer ${FIRST}` }
   expect((await get(mesh.url('n1'), '/status', basic)).status).toBe(200)
@@ -138,7 +138,7 @@ it('Users outlive the leader and a restart, and clients come back without a chec
   await ended(app)
 })
 
-it('A cluster that follows older rules has no users yet, and says so', async () => {
+it('A cluster at machine version 3 has no users yet, and rejects with Unsupported', async () => {
   const old = await TestMesh.start({ machineVersionMax: 3 }, 1)
   try {
     const client = await old.client('n1', { publishTimeoutMs: 100 })

@@ -11,7 +11,7 @@ it('the counters of a node begin at 0 when it starts, and those of the cluster g
   await client.queue('jobs').send('dies')
   const [message] = await client.queue('jobs').receive()
   await message!.reject()
-  const figures = async () => {
+  const counters = async () => {
     const text = await (await get(mesh.url('n1'), '/metrics')).text()
     const value = (series: string) =>
       Number(
@@ -29,10 +29,10 @@ it('the counters of a node begin at 0 when it starts, and those of the cluster g
       published: value('meshmq_messages_published_total'),
     }
   }
-  expect(await figures()).toEqual({ dead: 1, received: 2, confirmed: 2, publishes: 2, deliveries: 0, published: 2 })
+  expect(await counters()).toEqual({ dead: 1, received: 2, confirmed: 2, publishes: 2, deliveries: 0, published: 2 })
   await client.close()
   await mesh.stopNode('n1')
   await mesh.startNode('n1')
   await mesh.ready()
-  expect(await figures()).toEqual({ dead: 0, received: 0, confirmed: 0, publishes: 0, deliveries: 0, published: 2 })
+  expect(await counters()).toEqual({ dead: 0, received: 0, confirmed: 0, publishes: 0, deliveries: 0, published: 2 })
 })

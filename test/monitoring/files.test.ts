@@ -47,6 +47,6 @@ it('the dashboard has only fields and options that Grafana knows, with values of
 it('the page about monitoring says what to do about each alert, and about no other', () => {
   const page = readFileSync(new URL('../../docs/MONITORING.md', import.meta.url), 'utf8')
   const alerts = [...monitoringFiles['alerts.yml']!.matchAll(/- alert: (\w+)/g)].map(([, name]) => name)
-  const told = [...page.matchAll(/`(Meshmq\w+)`/g)].map(([, name]) => name)
-  expect(told.sort()).toEqual(alerts.sort())
+  const documented = [...page.matchAll(/`(Meshmq\w+)`/g)].map(([, name]) => name)
+  expect(documented.sort()).toEqual(alerts.sort())
 })

@@ -1,4 +1,4 @@
-/** The rules and dashboards of the package, and what a node tells Prometheus. */
+/** The alert rules and dashboards of the package, and a scrape of a node's metrics. */
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect } from 'vitest'

@@ -1,4 +1,4 @@
-# Tests of monitoring/alerts.yml, for `promtool test rules`. Each alert fires for one thing, and for nothing beside it.
+# Tests of monitoring/alerts.yml, for `promtool test rules`. Each alert fires for its own condition only.
 rule_files: [../../monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
@@ -53,7 +53,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, job: orders }
-            exp_annotations: { summary: 'The cluster orders has no leader, so it confirms nothing.' }
+            exp_annotations: { summary: 'The cluster orders has no leader, so it confirms no publishes.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_raft_in_doubt{job="orders",instance="n1"}', values: '1x40' }
@@ -62,7 +62,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: warning, instance: n1, job: orders }
-            exp_annotations: { summary: 'The node n1 may have forgotten promises, and the others cannot clear the doubt.' }
+            exp_annotations: { summary: 'The node n1 may have lost votes or log entries, and the other nodes cannot clear the doubt.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_raft_peer_lag_entries{job="orders",instance="n1",peer="n3"}', values: '12000x40' }
@@ -92,7 +92,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: warning, instance: n1, job: orders }
-            exp_annotations: { summary: 'The process of n1 stands still for 500ms at a time.' }
+            exp_annotations: { summary: 'The event loop of n1 is blocked for 500ms at a time.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_clock_ahead_seconds{job="orders",instance="n1"}', values: '-5x40' }
@@ -141,7 +141,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: n1, job: orders }
-            exp_annotations: { summary: 'The node n1 lacks messages of 2 log entries, and no other node gives them.' }
+            exp_annotations: { summary: 'The node n1 lacks messages of 2 log entries, and no other node has sent them.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_bodies_repaired_total{job="orders",instance="n1"}', values: '0x10 1x40' }
@@ -151,7 +151,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: warning, instance: n1, job: orders }
-            exp_annotations: { summary: 'The node n1 had to get damaged messages from another node: look at its disk.' }
+            exp_annotations: { summary: 'The node n1 had to fetch damaged messages from another node: check its disk.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_messages_refused_total{job="orders",instance="n1",code="QueueFull"}', values: '0+5x80' }
@@ -195,7 +195,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: warning, job: orders }
-            exp_annotations: { summary: 'Messages of the cluster orders fail again and again: set maxAttempts of their queue.' }
+            exp_annotations: { summary: 'Messages of the cluster orders fail repeatedly: set maxAttempts of their queue.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_dead_letters{job="orders",instance="n1"}', values: '3x40' }
@@ -205,7 +205,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: warning, job: orders }
-            exp_annotations: { summary: '3 messages of the cluster orders have failed for good.' }
+            exp_annotations: { summary: '3 messages of the cluster orders are dead letters.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_queue_messages_ready{job="orders",instance="n1",queue="mails"}', values: '20000x40' }
@@ -216,7 +216,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: warning, job: orders, queue: mails }
-            exp_annotations: { summary: '20k messages wait in the queue mails.' }
+            exp_annotations: { summary: '20k messages are ready in the queue mails.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_queue_oldest_message_age_seconds{job="orders",instance="n1",queue="mails"}', values: '3600x40' }
@@ -238,7 +238,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: warning, job: orders, queue: mails }
-            exp_annotations: { summary: 'Nobody takes the 7 messages of the queue mails.' }
+            exp_annotations: { summary: 'No consumer is attached for the 7 messages of the queue mails.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_queue_paused{job="orders",instance="n1",queue="mails"}', values: '1x300' }
@@ -248,7 +248,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: { severity: warning, job: orders, queue: mails }
-            exp_annotations: { summary: 'The queue mails is paused since more than an hour.' }
+            exp_annotations: { summary: 'The queue mails has been paused for more than an hour.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_warnings{job="orders",instance="n1"}', values: '1x80' }
@@ -258,7 +258,7 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: { severity: warning, instance: n1, job: orders }
-            exp_annotations: { summary: 'The node n1 has 1 warnings, which /readyz tells.' }
+            exp_annotations: { summary: 'The node n1 has 1 warnings: see /readyz.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_failed_logins_total{job="orders",instance="n1"}', values: '0+2x80' }

@@ -1,4 +1,4 @@
-/** Programs of RabbitMQ's users, with Debian's clients, on a cluster that they take for RabbitMQ. */
+/** RabbitMQ applications, with Debian's clients, running unchanged against a cluster. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import path from 'node:path'

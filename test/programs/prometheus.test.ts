@@ -1,4 +1,4 @@
-/** Asks a real Prometheus, which scrapes two nodes at work, what the panels of the dashboard ask. */
+/** Runs the queries of the dashboard's panels on a real Prometheus, which scrapes two busy nodes. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -59,7 +59,7 @@ function keepBusy(client: Client): () => Promise<void> {
   }
 }
 
-it('every question of the dashboard has an answer while a cluster works', async () => {
+it('every query of the dashboard has a result while a cluster is busy', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 2))
   const prometheus = await startPrometheus(mesh.urls.map((url) => new URL(url).host))
   const stop = keepBusy(await mesh.clientOf())
@@ -70,14 +70,14 @@ it('every question of the dashboard has an answer while a cluster works', async 
     return data.result.some(({ value }) => value[1] !== 'NaN')
   }
   const { panels } = JSON.parse(monitoringFiles['grafana-dashboard.json']!) as { panels: Panel[] }
-  const questions = panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => `${title}: ${expr}`))
-  expect(questions.length).toBeGreaterThan(30)
-  let silent = questions
-  const look = async () => {
-    const answered = await Promise.all(silent.map((each) => hasAnswer(each.slice(each.indexOf(': ') + 2))))
-    silent = silent.filter((_, i) => !answered[i])
-    expect(silent).toEqual([])
+  const queries = panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => `${title}: ${expr}`))
+  expect(queries.length).toBeGreaterThan(30)
+  let unanswered = queries
+  const check = async () => {
+    const answered = await Promise.all(unanswered.map((each) => hasAnswer(each.slice(each.indexOf(': ') + 2))))
+    unanswered = unanswered.filter((_, i) => !answered[i])
+    expect(unanswered).toEqual([])
     return true
   }
-  await eventually(look, { withinMs: 60_000, what: 'all questions have answers' }).finally(stop)
+  await eventually(check, { withinMs: 60_000, what: 'all queries have results' }).finally(stop)
 }, 90_000)

@@ -26,7 +26,7 @@ describe('promtool', () => {
     ])
   })
 
-  it('can read every question of the dashboard', () => {
+  it('can parse every query of the dashboard', () => {
     const expressions: string[] = []
     JSON.parse(monitoringFiles['grafana-dashboard.json']!, (key, value) => {
       if (key === 'expr') expressions.push(value.replaceAll('$__rate_interval', '5m'))

@@ -27,7 +27,7 @@ it('systemd accepts the unit', () => {
   expect(verify(here.replace('TimeoutStopSec', 'TimeoutStopSecs'))[1]).toContain('TimeoutStopSecs')
 })
 
-it('a node that is process 1 of its namespace stops in good order', async () => {
+it('a node that is process 1 of its namespace stops gracefully', async () => {
   const [port] = await freePorts(1)
   const url = `ws://127.0.0.1:${port}`
   const place = ['--listen', `127.0.0.1:${port}`, '--data', path.join(folder, 'n1')]
@@ -48,7 +48,7 @@ it('a node that is process 1 of its namespace stops in good order', async () => 
   })
   const ended = once(namespace, 'close')
   await eventually(() => isReady(url))
-  // Outside of its namespace the node has another number, under which it can get signals.
+  // Outside of its namespace the node has another process id, to which signals can be sent.
   const node = Number(readFileSync(`/proc/${namespace.pid}/task/${namespace.pid}/children`, 'utf8'))
   expect(readFileSync(`/proc/${node}/status`, 'utf8')).toMatch(/^NSpid:.*\t1$/m)
   process.kill(node, 'SIGTERM')

@@ -23,8 +23,8 @@ let url: string
 let pids: number[]
 /** A well-behaved client on the node that gets bad input from all other clients. It must never notice. */
 let bystander: Client
-let heard = 0
-let told = 0
+let received = 0
+let published = 0
 
 beforeAll(async () => {
   await packMeshmq()
@@ -32,7 +32,7 @@ beforeAll(async () => {
   url = cluster.urls[0]!
   pids = cluster.nodes.map(({ pid }) => pid)
   bystander = await connect({ servers: url, reconnect: false })
-  await bystander.subscribe('calm.#', () => void heard++, { queue: 'calm' })
+  await bystander.subscribe('calm.#', () => void received++, { queue: 'calm' })
 }, 260_000)
 
 afterAll(async () => {
@@ -42,16 +42,16 @@ afterAll(async () => {
 
 /** Checks that all processes live, no peer link broke, and the well-behaved client still has the same connection. */
 async function nobodyElseIsHarmed(): Promise<void> {
-  await bystander.publish('calm.message', ++told)
-  await eventually(() => heard === told)
+  await bystander.publish('calm.message', ++published)
+  await eventually(() => received === published)
   await cluster.ready()
   expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids)
 }
 
-/** Random bytes, but the same each time. One random frame in 256 would begin like a heartbeat, which nobody refuses. */
+/** Random bytes, but the same each time. One random frame in 256 would begin like a heartbeat, which is valid. */
 function noise(length: number): Uint8Array {
-  const dice = new Random(1)
-  return Uint8Array.from({ length }, () => dice.below(256))
+  const random = new Random(1)
+  return Uint8Array.from({ length }, () => random.below(256))
 }
 
 /** Arrays within arrays. A recursive decoder would run out of stack. */
@@ -61,7 +61,7 @@ function nested(depth: number): Uint8Array {
 
 async function session(): Promise<{ socket: RawSocket; welcome: Welcome }> {
   const socket = new RawSocket(url, '/client')
-  return { socket, welcome: await socket.greet() }
+  return { socket, welcome: await socket.handshake() }
 }
 
 function publishFrame({ session, epoch, lastSequence }: Welcome, sequence = lastSequence + 1): Uint8Array {
@@ -77,8 +77,8 @@ function changed(frame: Uint8Array, change: (view: DataView) => void): Uint8Arra
   return copy
 }
 
-describe('a client that does not greet properly', () => {
-  const greetings: [string, () => Uint8Array | string, string][] = [
+describe('a client with an invalid handshake', () => {
+  const hellos: [string, () => Uint8Array | string, string][] = [
     ['random bytes', () => noise(256), 'Protocol'],
     ['an empty frame', () => new Uint8Array(0), 'Protocol'],
     ['a text frame', () => 'GET / HTTP/1.1', 'Protocol'],
@@ -95,10 +95,10 @@ describe('a client that does not greet properly', () => {
     ['a session that does not exist', () => hello({ session: 4_711, connection: 1 }), 'SessionLost'],
   ]
 
-  it.each(greetings)('gets a fault and is disconnected: %s', async (_, greeting, code) => {
+  it.each(hellos)('gets a fault and is disconnected: %s', async (_, makeHello, code) => {
     const socket = new RawSocket(url, '/client')
     await socket.opened
-    socket.send(greeting())
+    socket.send(makeHello())
     expect((await socket.ended).fault?.code).toBe(code)
     await nobodyElseIsHarmed()
   })
@@ -130,7 +130,7 @@ describe('a client that does not greet properly', () => {
   }
 })
 
-describe('a session that sends nonsense', () => {
+describe('a session that sends invalid frames', () => {
   const frames: [string, (welcome: Welcome) => Uint8Array | string][] = [
     ['random bytes', () => noise(1_024)],
     ['an empty frame', () => new Uint8Array(0)],
@@ -190,7 +190,7 @@ describe('a session that sends nonsense', () => {
     await nobodyElseIsHarmed()
   })
 
-  /** Frames that only the queue machine of a replica can refuse. All replicas must do so alike. */
+  /** Frames that only the state machine of a replica can reject. All replicas must do so alike. */
   const unreadable: [string, (welcome: Welcome) => Uint8Array][] = [
     [
       'a publish with wrong columns',
@@ -265,7 +265,7 @@ describe('a session that sends nonsense', () => {
   }
 })
 
-describe('a stranger that connects as a peer', () => {
+describe('an unauthenticated caller that connects as a peer', () => {
   const answers: [string, () => Uint8Array | string][] = [
     ['random bytes', () => noise(256)],
     ['an empty frame', () => new Uint8Array(0)],
@@ -279,7 +279,7 @@ describe('a stranger that connects as a peer', () => {
     ['a peer message before the handshake', () => Uint8Array.of(1, 16, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0)],
   ]
 
-  it.each(answers)('is turned away: %s', async (_, make) => {
+  it.each(answers)('is disconnected: %s', async (_, make) => {
     const socket = new RawSocket(url, '/peer')
     await socket.opened
     socket.send(make())
@@ -287,7 +287,7 @@ describe('a stranger that connects as a peer', () => {
     await nobodyElseIsHarmed()
   })
 
-  it('is turned away when it sends more than a peer may', async () => {
+  it('is disconnected when it sends more than a peer may', async () => {
     const socket = new RawSocket(url, '/peer')
     await socket.opened
     socket.send(new Uint8Array(8 * 1024 * 1024))
@@ -295,7 +295,7 @@ describe('a stranger that connects as a peer', () => {
     await nobodyElseIsHarmed()
   })
 
-  it('is turned away when it says nothing in time', async () => {
+  it('is disconnected when it sends nothing in time', async () => {
     const socket = new RawSocket(url, '/peer')
     await socket.ended
     await nobodyElseIsHarmed()
@@ -306,7 +306,7 @@ describe('a stranger that connects as a peer', () => {
   }
 })
 
-describe('a crowd', () => {
+describe('a burst', () => {
   it('of 1,000 connections that open and drop leaves nothing behind', async () => {
     const before = await metricOf(url, 'meshmq_connections')
     const next = numbers(1_000)

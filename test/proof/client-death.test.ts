@@ -35,15 +35,15 @@ console.log('ready')
 beforeAll(packMeshmq, 200_000)
 
 /** Runs a user's program with the installed package, and collects the lines that it prints. */
-function run(program: string, server: string): { child: ChildProcess; told: string[] } {
+function run(program: string, server: string): { child: ChildProcess; printed: string[] } {
   const child = spawn(process.execPath, ['--input-type=module', '--eval', program, server], {
     cwd: packedProject(),
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   onTestFinished(() => void child.kill('SIGKILL'))
-  const told: string[] = []
-  createInterface(child.stdout!).on('line', (line) => told.push(line))
-  return { child, told }
+  const printed: string[] = []
+  createInterface(child.stdout!).on('line', (line) => printed.push(line))
+  return { child, printed }
 }
 
 async function kill(child: ChildProcess): Promise<void> {
@@ -52,16 +52,16 @@ async function kill(child: ChildProcess): Promise<void> {
   await gone
 }
 
-it('gives the deliveries of a killed consumer to another one, each in its old place', async () => {
+it('redelivers the messages of a killed consumer to another one, each at its old position', async () => {
   const { urls } = await startCluster()
   const other = closeAfterTest(await connect({ servers: urls[1]! }))
   await declareBound(other, 'work', 'work.#')
   for (let n = 1; n <= 20; n++) await other.publish('work.item', n)
 
-  const { child, told } = run(consumer, urls[0]!)
+  const { child, printed } = run(consumer, urls[0]!)
   // Messages 1 and 2 are acknowledged. The prefetch lets it hold 3 to 7.
-  await eventually(() => told.length === 7)
-  expect(told).toEqual(['1 1', '2 1', '3 1', '4 1', '5 1', '6 1', '7 1'])
+  await eventually(() => printed.length === 7)
+  expect(printed).toEqual(['1 1', '2 1', '3 1', '4 1', '5 1', '6 1', '7 1'])
 
   const held = new Held()
   await other.subscribe('work.#', held.handler, { queue: 'work', prefetch: 3 })
@@ -84,31 +84,31 @@ it('gives the deliveries of a killed consumer to another one, each in its old pl
   })
 }, 120_000)
 
-it('gives them to another consumer after the grace if the node of the killed one died too', async () => {
+it('redelivers them after the grace period if the node of the killed consumer died too', async () => {
   const { urls, nodes } = await startCluster({ nodeGraceMs: 1_500 })
   const other = closeAfterTest(await connect({ servers: [urls[1]!, urls[2]!] }))
   await declareBound(other, 'work', 'work.#')
   for (let n = 1; n <= 10; n++) await other.publish('work.item', n)
-  const { child, told } = run(consumer, urls[0]!)
-  await eventually(() => told.length === 7)
+  const { child, printed } = run(consumer, urls[0]!)
+  await eventually(() => printed.length === 7)
 
   await Promise.all([nodes[0]!.kill(), kill(child)])
   const held = new Held()
   await other.subscribe('work.#', held.handler, { queue: 'work' })
   await eventually(() => held.messages.length === 8)
-  // The free messages came at once. Those of the dead consumer came when the others gave up its node.
+  // The ready messages came at once. Those of the dead consumer came when its node was declared lost.
   expect(held.told.slice(0, 3)).toEqual(['8 1', '9 1', '10 1'])
   expect(held.told.slice(3)).toEqual(['3 2', '4 2', '5 2', '6 2', '7 2'])
   for (let i = 0; i < 8; i++) held.finish(i)
 }, 120_000)
 
-it('gives them back at once when the dead node is back, since its sockets are gone', async () => {
+it('requeues them at once when the dead node is back, since its sockets are gone', async () => {
   const { urls, nodes } = await startCluster({ nodeGraceMs: 600_000, detachGraceMs: 0 })
   const other = closeAfterTest(await connect({ servers: [urls[1]!, urls[2]!] }))
   await declareBound(other, 'work', 'work.#')
   for (let n = 1; n <= 7; n++) await other.publish('work.item', n)
-  const { child, told } = run(consumer, urls[0]!)
-  await eventually(() => told.length === 7)
+  const { child, printed } = run(consumer, urls[0]!)
+  await eventually(() => printed.length === 7)
 
   await Promise.all([nodes[0]!.kill(), kill(child)])
   expect(await other.queue('work').stats({ consistent: true })).toMatchObject({ ready: 0, unsettled: 5 })
@@ -120,17 +120,19 @@ it('gives them back at once when the dead node is back, since its sockets are go
 
 it('reports soon that the node of a responder died, and finds the next responder', async () => {
   const { urls, nodes } = await startCluster()
-  const asker = closeAfterTest(await connect({ servers: [urls[1]!, urls[2]!] }))
-  const { child, told } = run(silentResponder, urls[0]!)
-  await eventually(() => told.includes('ready'))
-  const asked = asker.request('ask.price', 'a question', { timeoutMs: 60_000 })
-  // The loss of the links says so, and not the end of the node's grace, which has another text.
+  const requester = closeAfterTest(await connect({ servers: [urls[1]!, urls[2]!] }))
+  const { child, printed } = run(silentResponder, urls[0]!)
+  await eventually(() => printed.includes('ready'))
+  const asked = requester.request('ask.price', 'a question', { timeoutMs: 60_000 })
+  // This text shows that the lost links ended the request. The end of the node's grace period has another text.
   const message = expect.stringContaining('cannot be reached')
   const failed = expect(asked).rejects.toMatchObject({ code: 'Connection', outcome: 'unknown', message })
-  await eventually(() => told.includes('a question'))
+  await eventually(() => printed.includes('a question'))
 
   await Promise.all([nodes[0]!.kill(), kill(child)])
   await failed
-  await asker.respond('ask.#', () => 'an answer')
-  await eventually(async () => (await asker.request('ask.price', 'again', { timeoutMs: 1_000 })).body === 'an answer')
+  await requester.respond('ask.#', () => 'an answer')
+  await eventually(
+    async () => (await requester.request('ask.price', 'again', { timeoutMs: 1_000 })).body === 'an answer',
+  )
 }, 120_000)

@@ -4,17 +4,17 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { Random } from '../support/random.ts'
 import { startCluster } from './for-test.ts'
-import { flawless, Ledger, Receipts } from './ledger.ts'
+import { Ledger, noViolations, Receipts } from './ledger.ts'
 import { consumeLoad, declareBound, publishLoad } from './load.ts'
 import { packMeshmq } from './packed.ts'
 
 const MESSAGES = 20_000
 const KILLS = 5
 /**
- * Confirmations that were under way when the leader was killed may still arrive. They do not show that the cluster goes
- * on.
+ * Confirmations that were in transit when the leader was killed may still arrive for this long. They do not show that
+ * the cluster has recovered.
  */
-const AFTERGLOW_MS = 50
+const LATE_CONFIRMS_MS = 50
 const seed = Number(process.env.MESHMQ_PROOF_SEED ?? Date.now() % 2 ** 31)
 
 async function client(servers: string[], name: string): Promise<Client> {
@@ -23,7 +23,7 @@ async function client(servers: string[], name: string): Promise<Client> {
 
 beforeAll(packMeshmq, 200_000)
 
-it('loses, doubles and reorders no message, and no publisher gets an error, while the leader is killed five times', async () => {
+it('loses, duplicates and reorders no message, and no publisher gets an error, while the leader is killed five times', async () => {
   const running = await startCluster()
   onTestFailed(() => console.info(`MESHMQ_PROOF_SEED=${seed}`))
   const random = new Random(seed)
@@ -61,7 +61,7 @@ it('loses, doubles and reorders no message, and no publisher gets an error, whil
     const killedMs = performance.now()
     await leader.kill()
     const absent = random.between(50, 1_000)
-    await eventually(() => ledger.ackedSince(killedMs + AFTERGLOW_MS) >= absent, {
+    await eventually(() => ledger.ackedSince(killedMs + LATE_CONFIRMS_MS) >= absent, {
       withinMs: 30_000,
       what: `kill ${kill}: confirms without ${leader.id}`,
     })
@@ -76,14 +76,14 @@ it('loses, doubles and reorders no message, and no publisher gets an error, whil
   await eventually(() => audit.count >= ledger.acked && live.count >= ledger.acked, {
     withinMs: 60_000,
     what: `both queues are consumed: ${ledger.acked} confirmed`,
-  }).catch(() => {}) // The verdict below shows which messages are missing.
+  }).catch(() => {}) // The checks below show which messages are missing.
   console.info(`seed ${seed}: ${ledger.acked} confirmed, stalls after kill -9 of the leader: ${stalls.join(', ')} ms`)
   console.info(`${live.redeliveries} redelivered to the consumer that lived through it`)
 
   expect(ledger.errors).toEqual([])
   expect(ledger.acked).toBeGreaterThanOrEqual(MESSAGES)
-  expect(audit.judge(ledger)).toEqual(flawless)
+  expect(audit.check(ledger)).toEqual(noViolations)
   expect(audit.redeliveries).toBe(0)
-  expect(live.judge(ledger)).toEqual(flawless)
+  expect(live.check(ledger)).toEqual(noViolations)
   await running.agreedState()
 }, 180_000)

@@ -63,8 +63,8 @@ export class Ledger {
   }
 }
 
-/** All lists are empty if every promise was kept. Otherwise they describe each violation in a few words. */
-export interface Verdict {
+/** All lists are empty if every guarantee held. Otherwise they describe each violation in a few words. */
+export interface Violations {
   /** Messages that were confirmed and not received. */
   readonly lost: readonly string[]
   /** Messages that were received but never sent, or with another id than the confirmed one. */
@@ -73,11 +73,11 @@ export interface Verdict {
   readonly storedTwice: readonly string[]
   /** Messages whose first delivery came after a later one of the same publisher. */
   readonly outOfOrder: readonly string[]
-  /** Messages that were delivered again after their ack was confirmed. */
+  /** Messages that were redelivered after their ack was confirmed. */
   readonly afterAck: readonly string[]
 }
 
-export const flawless: Verdict = { lost: [], unexpected: [], storedTwice: [], outOfOrder: [], afterAck: [] }
+export const noViolations: Violations = { lost: [], unexpected: [], storedTwice: [], outOfOrder: [], afterAck: [] }
 
 /** The messages received from one queue. */
 export class Receipts {
@@ -127,7 +127,7 @@ export class Receipts {
     this.#settled.add(id)
   }
 
-  judge(ledger: Ledger): Verdict {
+  check(ledger: Ledger): Violations {
     const lost: string[] = []
     const unexpected: string[] = []
     for (const [publisher, { acked }] of ledger.sent) {

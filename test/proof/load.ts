@@ -44,7 +44,7 @@ export async function publishLoad({ client, publisher, topic, ledger, isEnough }
   await Promise.all(inFlight)
 }
 
-/** Declares a durable queue that collects the matching messages. Nobody consumes from it yet. */
+/** Declares a durable queue that collects the matching messages. It has no consumer yet. */
 export async function declareBound(client: Client, name: string, pattern: string): Promise<void> {
   const queue = client.queue(name)
   await queue.declare()
@@ -62,7 +62,7 @@ async function receiveOne(message: Message, receipts: Receipts): Promise<void> {
     await message.ack()
     receipts.settle(message.id)
   } catch (error) {
-    // The delivery went back to its queue before the ack arrived, so the message will come again.
+    // The lease expired before the ack arrived, so the message will be redelivered.
     if (!(error instanceof MeshError) || error.code !== 'LeaseLost') throw error
   }
 }

@@ -1,4 +1,4 @@
-/** Loaded into a node's process before its program: the wall clock is as far ahead as the parent process says. */
+/** Loaded into a node's process before its program. The parent process sets the offset of the wall clock over IPC. */
 import process from 'node:process'
 
 const trueNow = Date.now

@@ -4,7 +4,7 @@ import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { startCluster } from './for-test.ts'
-import { flawless, Ledger, Receipts } from './ledger.ts'
+import { Ledger, noViolations, Receipts } from './ledger.ts'
 import { consumeLoad, declareBound, publishLoad } from './load.ts'
 import { packMeshmq } from './packed.ts'
 
@@ -50,8 +50,8 @@ it('keeps every confirmed message, in order, after kill -9 of all three nodes at
   await eventually(() => audit.count >= ledger.acked && before.count >= ledger.acked, { withinMs: 30_000 }).catch(
     () => {},
   )
-  expect(audit.judge(ledger)).toEqual(flawless)
-  expect(before.judge(ledger)).toEqual(flawless)
+  expect(audit.check(ledger)).toEqual(noViolations)
+  expect(before.check(ledger)).toEqual(noViolations)
   await cluster.agreedState()
 }, 120_000)
 
@@ -61,13 +61,13 @@ it('waits without a majority, then fails with NoQuorum and the right outcome, an
   const { nodes } = cluster
   const survivor = await cluster.leader()
   const others = nodes.filter((node) => node !== survivor)
-  const patient = await client([survivor.url], 60_000)
+  const persistent = await client([survivor.url], 60_000)
   const brief = await client([survivor.url], 1_500)
-  await declareBound(patient, 'all', 'outage.#')
+  await declareBound(persistent, 'all', 'outage.#')
   await brief.publish('outage.before', 'before')
 
   await Promise.all(others.map((node) => node.kill()))
-  const waiting = patient.publish('outage.waiting', 'waiting')
+  const waiting = persistent.publish('outage.waiting', 'waiting')
   let settled = false
   const settle = () => {
     settled = true
@@ -86,11 +86,11 @@ it('waits without a majority, then fails with NoQuorum and the right outcome, an
 
   others[0]!.start()
   await waiting
-  // The longer timeout covers the pause between two attempts to connect.
+  // The longer timeout covers the backoff between two attempts to connect.
   await brief.publish('outage.after', 'after', { timeoutMs: 30_000 })
 
   const bodies: unknown[] = []
-  await patient.subscribe('outage.#', ({ body }) => void bodies.push(body), { queue: 'all' })
+  await persistent.subscribe('outage.#', ({ body }) => void bodies.push(body), { queue: 'all' })
   await eventually(() => bodies.includes('after') && bodies.includes('waiting'))
   // The client must finish a publish with an unknown outcome: it sends the message again, and the message is stored
   // once.
@@ -100,7 +100,7 @@ it('waits without a majority, then fails with NoQuorum and the right outcome, an
   await cluster.agreedState()
 }, 120_000)
 
-it('confirms no message that only the leader has: frozen followers continue without it, and no message is lost or doubled', async () => {
+it('confirms no message that only the leader has: frozen followers continue without it, and no message is lost or duplicated', async () => {
   const cluster = await startCluster({ leaderlessCloseMs: 60_000 })
   const { nodes } = cluster
   const leader = await cluster.leader()
@@ -115,12 +115,12 @@ it('confirms no message that only the leader has: frozen followers continue with
   const numbers = Array.from({ length: count }, (_, i) => i + 1)
   const published = Promise.all(numbers.map((n) => publisher.publish('frozen.during', n).then(() => void confirmed++)))
   published.catch(() => {}) // Awaited below, unless the test has failed before.
-  // The leader has synced the messages but hears from nobody, so in the end it steps down.
+  // The leader has synced the messages but gets no responses, so in the end it steps down.
   await eventually(async () => (await statusOf(leader.url)).role !== 'leader')
   const { lastIndex, commitIndex } = await statusOf(leader.url)
   expect(lastIndex).toBeGreaterThan(commitIndex)
   expect(confirmed).toBe(0)
-  // The node does not answer for the cluster alone. It reports its own state only if that was asked for.
+  // Without a quorum the node serves only reads that are not consistent.
   const stats = (consistent: boolean) => publisher.queue('all').stats({ consistent })
   expect(await stats(false)).toMatchObject({ ready: 1 })
   await Promise.all([
@@ -161,5 +161,5 @@ it('continues after kill -9 of a follower, and the follower catches up', async (
   await consumeLoad(publisher, 'all', 'load.#', all)
   await eventually(() => all.count >= ledger.acked, { withinMs: 30_000 }).catch(() => {})
   expect(ledger.errors).toEqual([])
-  expect(all.judge(ledger)).toEqual(flawless)
+  expect(all.check(ledger)).toEqual(noViolations)
 }, 120_000)

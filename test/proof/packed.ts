@@ -66,7 +66,7 @@ export async function packedTarball(): Promise<string> {
 }
 
 async function projectAt(folder = path.join(os.tmpdir(), `meshmq-packed-${hashOfInputs()}`)): Promise<string> {
-  if (!existsSync(folder)) await inTurn(folder, () => install(folder))
+  if (!existsSync(folder)) await withLock(folder, () => install(folder))
   return folder
 }
 
@@ -99,7 +99,7 @@ function hashOfInputs(): string {
 }
 
 /** Test files run in separate processes. The first one makes the project, and the others wait for it. */
-async function inTurn(made: string, make: () => Promise<void>): Promise<void> {
+async function withLock(made: string, make: () => Promise<void>): Promise<void> {
   const lock = `${made}.lock`
   rmIfStale(lock)
   try {

@@ -31,8 +31,8 @@ export class NodeProcess {
   bin: string | undefined
   #child: ChildProcess | undefined
   #output = ''
-  /** An end of the process that no test caused. */
-  #surprise: string | undefined
+  /** Describes an exit of the process that no test caused. */
+  #unexpectedExit: string | undefined
 
   constructor(id: string, url: string, config: string) {
     this.id = id
@@ -44,8 +44,8 @@ export class NodeProcess {
     return this.#output
   }
 
-  get surprise(): string | undefined {
-    return this.#surprise
+  get unexpectedExit(): string | undefined {
+    return this.#unexpectedExit
   }
 
   get running(): boolean {
@@ -60,7 +60,7 @@ export class NodeProcess {
   start(): void {
     if (this.#child !== undefined) throw new Error(`${this.id} runs already`)
     const args = ['--import', movableClock, this.bin ?? packedBin(), 'start', '--config', this.#config]
-    // The channel tells the node that its parent is gone, so an aborted test leaves no node behind.
+    // The IPC channel closes when the parent is gone, so an aborted test leaves no node behind.
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     this.#child = child
     for (const stream of [child.stdout, child.stderr]) {
@@ -70,7 +70,7 @@ export class NodeProcess {
     }
     child.once('exit', (code, signal) => {
       // `kill` and `stop` clear `#child` before they end the process.
-      if (this.#child === child) this.#surprise = `${this.id} ended by itself: ${signal ?? `exit code ${code}`}`
+      if (this.#child === child) this.#unexpectedExit = `${this.id} ended by itself: ${signal ?? `exit code ${code}`}`
     })
   }
 
@@ -174,11 +174,11 @@ export class ProcessCluster {
   async ready(): Promise<void> {
     const what = `${this.running.map(({ id }) => id).join(', ')} are ready`
     const isSettled = async () => {
-      if (this.nodes.some(({ surprise }) => surprise !== undefined)) return true
+      if (this.nodes.some(({ unexpectedExit }) => unexpectedExit !== undefined)) return true
       return (await Promise.all(this.running.map(({ url }) => isReady(url)))).every(Boolean)
     }
     await eventually(isSettled, { withinMs: READY_MS, what })
-    this.#throwSurprise()
+    this.#throwUnexpectedExit()
   }
 
   /** The node that all running nodes follow. */
@@ -195,23 +195,23 @@ export class ProcessCluster {
     return this.nodes.map(({ id, output }) => `--- ${id}\n${output}`).join('\n')
   }
 
-  /** Ends all nodes and removes their data. Rejects if a node ended by itself before, or does not stop in order. */
+  /** Ends all nodes and removes their data. Rejects if a node ended by itself before, or does not stop gracefully. */
   async stop(): Promise<void> {
     try {
       // A failed test may have left frozen nodes. The others ignore SIGCONT.
       for (const node of this.running) node.thaw()
       const codes = await Promise.all(this.nodes.map((node) => (node.running ? node.stop() : 0)))
-      this.#throwSurprise()
+      this.#throwUnexpectedExit()
       const bad = this.nodes.filter((_, i) => codes[i] !== 0).map(({ id }) => id)
-      if (bad.length > 0) throw new Error(`${bad.join(', ')} did not stop in good order (${codes})\n${this.report()}`)
+      if (bad.length > 0) throw new Error(`${bad.join(', ')} did not stop gracefully (${codes})\n${this.report()}`)
     } finally {
       for (const node of this.nodes) await node.kill()
       rmSync(this.#folder, { recursive: true, force: true })
     }
   }
 
-  #throwSurprise(): void {
-    const surprises = this.nodes.map(({ surprise }) => surprise).filter((each) => each !== undefined)
-    if (surprises.length > 0) throw new Error(`${surprises.join('; ')}\n${this.report()}`)
+  #throwUnexpectedExit(): void {
+    const exits = this.nodes.map(({ unexpectedExit }) => unexpectedExit).filter((each) => each !== undefined)
+    if (exits.length > 0) throw new Error(`${exits.join('; ')}\n${this.report()}`)
   }
 }

@@ -46,14 +46,14 @@ it('keeps keys, priorities, rates and the active consumer after kill -9 of all t
   await standby!.queue('ledger').consume(waiting.handler)
   await publisher!.queue('ledger').send('opened')
   const before = () => keyed.messages.length + others.messages.length + active.messages.length + rated.length
-  await eventually(() => before() === 4, { what: 'the first messages are in hand' })
+  await eventually(() => before() === 4, { what: 'the first messages are in flight' })
 
   await killAndStartAll(running)
 
   await publisher!.queue('keys').send('another key', { key: 'other' })
   await publisher!.queue('ledger').send('closed')
   await eventually(() => [...keyed.bodies, ...others.bodies].includes('another key'), { what: 'other keys go on' })
-  // A client that found no node comes back after a pause, which grows while the nodes start.
+  // A client that found no node reconnects after a backoff, which grows while the nodes start.
   const back = { withinMs: 30_000, what: 'the consumer is still the active one' }
   await eventually(() => active.bodies.includes('closed') || waiting.messages.length > 0, back)
   expect([...keyed.bodies, ...others.bodies]).not.toContain('second')

@@ -10,7 +10,7 @@ import { type Client, connect } from '../../client/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
 import { askToUpgrade, get, statusOf, trusted } from '../support/admin.ts'
-import { CallBook } from '../support/call-book.ts'
+import { CallTracker } from '../support/call-book.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -18,10 +18,10 @@ import { startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 
-/** `refusal`: what the release says about a directory of the present machine version. */
+/** `rejection`: the error of the release for a directory of the present machine version. */
 const releases = [
-  { release: 'dd7a707', refusal: /membership: format 2 is unknown to this program/ },
-  { release: 'a87c527', refusal: /version \d+ of the machine is unknown|install a newer release/ },
+  { release: 'dd7a707', rejection: /membership: format 2 is unknown to this program/ },
+  { release: 'a87c527', rejection: /version \d+ of the machine is unknown|install a newer release/ },
 ]
 const authority = new TestAuthority()
 
@@ -51,11 +51,11 @@ it.each([
   async ({ release, hasTls }) => {
     const released = releasedBin(release)
     const sdk = await import(pathToFileURL(path.join(releasedPackage(release), 'dist/client/index.js')).href)
-    // With an authority and no secret, nodes know each other by their certificates alone.
+    // With a CA and no secret, nodes authenticate each other by their certificates alone.
     const tls = hasTls ? await authority.sign() : undefined
     if (tls !== undefined) trusted.push(readFileSync(tls.ca, 'utf8'))
     const running = await startCluster({ ...(tls && { tls }) }, 3, released)
-    const book = new CallBook()
+    const book = new CallTracker()
     const old = await clientOf(sdk, running.urls)
     const present = await clientOf({ connect }, running.urls)
     const got: { old: number[]; present: number[] } = { old: [], present: [] }
@@ -69,11 +69,11 @@ it.each([
     const tick = () => {
       if (isOver) return
       const number = sent++
-      book.note('publish', (number % 2 === 0 ? old : present).publish('load', number))
-      book.note('request to the present client', old.request('echo.present', number), ({ body }) =>
+      book.track('publish', (number % 2 === 0 ? old : present).publish('load', number))
+      book.track('request to the present client', old.request('echo.present', number), ({ body }) =>
         expect(body).toBe(number),
       )
-      book.note('request to the old client', present.request('echo.old', number), ({ body }) =>
+      book.track('request to the old client', present.request('echo.old', number), ({ body }) =>
         expect(body).toBe(number),
       )
       setTimeout(tick, 10)
@@ -110,7 +110,7 @@ it.each([
 
 it.each(releases)(
   'compares states with $release, and refuses it once the cluster has been upgraded',
-  async ({ release, refusal }) => {
+  async ({ release, rejection }) => {
     const released = releasedBin(release)
     const running = await startCluster({}, 3, released)
     const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
@@ -126,7 +126,7 @@ it.each(releases)(
       for (const message of await client.queue('jobs').receive({ max: 50 })) await message.ack()
       await running.agreedState()
     }
-    // The present build must lead here: the first release does not know the route. The answer names the node that prevents the
+    // The present build must lead here: 0.1.0 does not have the route. The response names the node that prevents the
     // upgrade.
     if ((await running.leader()) === n3) await n3.stop().then(() => n3.start())
     await running.ready()
@@ -144,7 +144,7 @@ it.each(releases)(
     n3.bin = released
     n3.start()
     await n3.gone()
-    expect(n3.output).toMatch(refusal)
+    expect(n3.output).toMatch(rejection)
     expect((await get(n1.url, '/readyz')).ok).toBe(true)
     const { ready } = await client.queue('jobs').stats({ consistent: true })
     expect(ready).toBe(100)

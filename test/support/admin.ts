@@ -1,39 +1,39 @@
-/** Reads a node's HTTP side for tests. */
+/** Reads a node's HTTP API for tests. */
 import { request } from 'node:https'
 import { buffer } from 'node:stream/consumers'
 import type { NodeStatus } from '../../node/admin/source.ts'
 import { eventually } from './eventually.ts'
 
-/** Certificates of the authorities that requests to `wss://` nodes trust, in PEM. */
+/** The CA certificates that requests to `wss://` nodes trust, in PEM. */
 export const trusted: string[] = []
 
 /** `url` is the node's WebSocket URL. */
 export function get(url: string, path: string, headers: Record<string, string> = {}): Promise<Response> {
-  return ask(url, path, { headers: { connection: 'close', ...headers }, signal: AbortSignal.timeout(5_000) })
+  return send(url, path, { headers: { connection: 'close', ...headers }, signal: AbortSignal.timeout(5_000) })
 }
 
-/** Asks the leader at `url` to go on to the newest machine version. */
+/** Requests the upgrade to the newest machine version from the leader at `url`. */
 export function askToUpgrade(url: string, headers: Record<string, string> = {}): Promise<Response> {
-  return ask(url, '/cluster/upgrade', {
+  return send(url, '/cluster/upgrade', {
     method: 'POST',
     headers: { 'content-type': 'application/json', ...headers },
     body: '{}',
   })
 }
 
-function ask(
+function send(
   url: string,
   path: string,
   init: { headers: Record<string, string>; signal?: AbortSignal; method?: string; body?: string },
 ): Promise<Response> {
   const target = new URL(path, url.replace(/^ws/, 'http'))
   if (target.protocol === 'http:' || trusted.length === 0) return fetch(target, init)
-  // `fetch` takes no authorities.
+  // `fetch` has no option for CAs.
   return new Promise((resolve, reject) => {
-    const asking = request(target, { ...init, ca: trusted, agent: false }, (answer) => {
+    const outgoing = request(target, { ...init, ca: trusted, agent: false }, (answer) => {
       buffer(answer).then((body) => resolve(new Response(body, { status: answer.statusCode! })), reject)
     })
-    asking.on('error', reject).end(init.body)
+    outgoing.on('error', reject).end(init.body)
   })
 }
 
@@ -68,7 +68,7 @@ export function agreedLeader(urls: readonly string[]): Promise<string> {
 
 /**
  * Resolves with the state hash that all of these nodes share once their applied indexes are equal. Throws at once if
- * the hashes differ at the same index, since such replicas have diverged and no waiting can mend that.
+ * the hashes differ at the same index, since such replicas have diverged permanently.
  */
 export async function agreedState(urls: readonly string[]): Promise<string> {
   const agreed = await eventually(
@@ -82,8 +82,8 @@ export async function agreedState(urls: readonly string[]): Promise<string> {
   const hashes = new Set(agreed.map(({ stateHash }) => stateHash))
   const [hash] = hashes
   if (hashes.size !== 1 || hash === undefined) {
-    const told = agreed.map(({ node, stateHash }) => `${node} ${stateHash}`).join(', ')
-    throw new Error(`replicas differ at index ${agreed[0]!.appliedIndex}: ${told}`)
+    const details = agreed.map(({ node, stateHash }) => `${node} ${stateHash}`).join(', ')
+    throw new Error(`replicas differ at index ${agreed[0]!.appliedIndex}: ${details}`)
   }
   return hash
 }

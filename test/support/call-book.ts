@@ -1,5 +1,5 @@
 /** Tracks calls: the errors of all calls, and the longest time for each kind. */
-export class CallBook {
+export class CallTracker {
   readonly failures: string[] = []
   /** The slowest successful call of each kind, in milliseconds. */
   readonly slowestMs: Record<string, number> = {}
@@ -8,7 +8,7 @@ export class CallBook {
   readonly #open = new Set<Promise<unknown>>()
 
   /** Adds a call. `check` throws if the call's value is wrong. */
-  note<T>(what: string, promise: Promise<T>, check: (value: T) => unknown = () => {}): void {
+  track<T>(what: string, promise: Promise<T>, check: (value: T) => unknown = () => {}): void {
     const sinceMs = performance.now()
     const noted = promise.then(check).then(
       () => {

@@ -11,7 +11,7 @@ export interface Certificate {
   readonly ca: string
 }
 
-/** A folder with an authority of its own, which goes when the test file ends. */
+/** A folder with its own CA. It is removed when the test file ends. */
 export class TestAuthority {
   readonly folder = realDiskFolder()
   readonly ca = path.join(this.folder, 'ca.pem')

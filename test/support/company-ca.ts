@@ -28,9 +28,9 @@ export interface Wishes {
   readonly keys?: webcrypto.CryptoKeyPair
 }
 
-export async function issue(name: string, wishes: Wishes = {}): Promise<Issued> {
-  const { by, isCa = !by, days = [-30, 365], host = '127.0.0.1', usages = ['serverAuth', 'clientAuth'] } = wishes
-  const keys = wishes.keys ?? (await webcrypto.subtle.generateKey(ecdsa, true, ['sign', 'verify']))
+export async function issue(name: string, options: Wishes = {}): Promise<Issued> {
+  const { by, isCa = !by, days = [-30, 365], host = '127.0.0.1', usages = ['serverAuth', 'clientAuth'] } = options
+  const keys = options.keys ?? (await webcrypto.subtle.generateKey(ecdsa, true, ['sign', 'verify']))
   const ofLeaf = [
     new x509.ExtendedKeyUsageExtension(usages.map((usage) => x509.ExtendedKeyUsage[usage])),
     new x509.SubjectAlternativeNameExtension([{ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }]),
@@ -52,7 +52,7 @@ export function keyOf({ keys }: Issued): string {
   return String(KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' }))
 }
 
-/** A folder for the files of nodes, which goes when the test file ends. */
+/** A folder for the TLS files of nodes. It is removed when the test file ends. */
 export class TlsFiles {
   readonly #folder = realDiskFolder()
 

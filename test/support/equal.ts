@@ -1,4 +1,4 @@
-/** Comparisons that run thousands of times in a test. `expect` costs far more than they do, so it only words a difference. */
+/** Comparisons that run thousands of times in a test. `expect` is far slower, so it is used only to report a difference. */
 import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
 

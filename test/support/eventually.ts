@@ -11,21 +11,21 @@ export interface EventuallyOptions {
 }
 
 /** Milliseconds between two checks. */
-const PAUSE_MS = 10
+const POLL_MS = 10
 
 /**
- * Resolves with the first value of `look` that is neither undefined, null nor false. A throw counts as "not yet". The
+ * Resolves with the first value of `check` that is neither undefined, null nor false. A throw counts as "not yet". The
  * last error thrown is the cause of the error at the deadline.
  */
 export async function eventually<T>(
-  look: () => T | Promise<T>,
-  { withinMs = 60_000, what = look.toString() }: EventuallyOptions = {},
+  check: () => T | Promise<T>,
+  { withinMs = 60_000, what = check.toString() }: EventuallyOptions = {},
 ): Promise<Exclude<T, undefined | null | false>> {
   const deadline = performance.now() + withinMs
   let cause: unknown
   for (;;) {
     try {
-      const value = await look()
+      const value = await check()
       if (value !== undefined && value !== null && value !== false) {
         return value as Exclude<T, undefined | null | false>
       }
@@ -34,6 +34,6 @@ export async function eventually<T>(
       cause = error
     }
     if (performance.now() >= deadline) throw new Error(`not within ${withinMs} ms: ${what}`, { cause })
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }

@@ -1,4 +1,4 @@
-/** Opens a port on loopback that has doors but no node behind them. */
+/** Opens a port on loopback that has listeners but no node behind them. */
 
 import { HttpPort } from '../../node/listeners/http-port.ts'
 import type { Listener } from '../../node/listeners/listener.ts'
@@ -10,9 +10,9 @@ export interface OpenDoors {
 }
 
 /** `port` may be 0 for any free port. */
-export async function openDoors(port: number, ...doors: readonly Listener[]): Promise<OpenDoors> {
+export async function openDoors(port: number, ...listeners: readonly Listener[]): Promise<OpenDoors> {
   const http = new HttpPort({ headersTimeoutMs: 5_000, logger: silentLogger })
-  for (const door of doors) await door.start(http)
+  for (const listener of listeners) await listener.start(http)
   await http.listen({ host: '127.0.0.1', port })
   return {
     url: `ws://127.0.0.1:${http.address.port}`,

@@ -12,7 +12,7 @@ const { MESHMQ_PROPERTY_SEED: wanted, MESHMQ_RUNS: share } = process.env
 
 if (share !== undefined && share !== 'all') throw new Error(`MESHMQ_RUNS is \`all\` or not set, not: ${share}`)
 
-/** For coverage floors that only hold over all runs. */
+/** For minimum coverage that is only reached over all runs. */
 export const hasAllRuns = share === 'all'
 
 /** How many runs or seeds a random test takes now, if it takes `all` of them in `npm run check:full`. At least one. */

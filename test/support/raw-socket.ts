@@ -71,7 +71,7 @@ export class RawSocket {
     }
   }
 
-  async greet(hello: Partial<Hello> = {}): Promise<Welcome> {
+  async handshake(hello: Partial<Hello> = {}): Promise<Welcome> {
     await this.opened
     this.send(encodeSessionFrame(FrameKind.hello, { version: PROTOCOL_VERSION, connection: 1, ...hello }))
     return decodeSessionFrame(await this.frame(FrameKind.welcome)) as Welcome

@@ -10,7 +10,7 @@ export interface WebSocketEnd {
   readonly isAccepted: boolean
 }
 
-/** Returns the end that has dialed, and the other one. `wrap` gets each end in the turn in which it opens. */
+/** Returns the end that has dialed, and the other one. `wrap` gets each end in the event-loop turn in which it opens. */
 export async function webSocketPair<T>(wrap: (end: WebSocketEnd) => T): Promise<[T, T]> {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')

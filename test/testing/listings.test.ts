@@ -39,7 +39,7 @@ it('queuePage searches, sorts and cuts the list of queues', async () => {
   expect(await client.admin.queuePage({ search: 'nothing' })).toEqual({ total: 0, queues: [] })
 })
 
-it('queuePage tells how long the oldest message has waited, and sorts by that', async () => {
+it('queuePage reports the age of the oldest message, and sorts by that', async () => {
   await queuesWith({ old: 1 })
   await mesh.advance(60_000)
   await queuesWith({ young: 1, empty: 0 })
@@ -52,7 +52,7 @@ it('queuePage tells how long the oldest message has waited, and sorts by that', 
   expect((await client.admin.queuePage({ search: 'empty' })).queues[0]).not.toHaveProperty('oldestAgeMs')
 })
 
-it('A dead letter waits since its death', async () => {
+it('The age of a dead letter counts from the time it was dead-lettered', async () => {
   await queuesWith({ work: 1 })
   await mesh.advance(60_000)
   const [message] = await client.queue('work').receive()
@@ -62,7 +62,7 @@ it('A dead letter waits since its death', async () => {
   expect(queues).toMatchObject([{ ready: 1, oldestAgeMs: 2_000 }])
 })
 
-it('Rates and the history show what went through in the last seconds', async () => {
+it('Rates and the history show the throughput of the last seconds', async () => {
   await queuesWith({ idle: 0, busy: 0 })
   expect((await client.admin.queuePage()).queues[0]).not.toHaveProperty('rates')
   await mesh.advance(5_000)
@@ -78,7 +78,7 @@ it('Rates and the history show what went through in the last seconds', async () 
   await mesh.advance(5_000)
   expect((await client.admin.history()).at(-1)).toMatchObject({ published: 0, ready: 10 })
   expect((await client.admin.queuePage({ search: 'busy' })).queues).toMatchObject([{ rates: { published: 0 } }])
-  // The node does not look while nothing happens. What happens after that counts from then on.
+  // The node takes no samples while it is idle. Later rates do not include the idle time.
   await mesh.advance(3_600_000)
   for (let i = 0; i < 10; i++) await client.queue('busy').send(i)
   await mesh.advance(5_000)
@@ -111,7 +111,7 @@ it('consumers lists the subscriptions and receives of a queue', async () => {
   await expect(client.queue('gone').consumers()).rejects.toMatchObject({ code: 'NotFound' })
 })
 
-it('Options that make no sense are refused by name', async () => {
+it('Invalid options are refused by name', async () => {
   await expect(client.admin.queuePage({ sort: 'size' as 'name' })).rejects.toThrow('sort must be one of name, ready')
   await expect(client.admin.queuePage({ limit: 501 })).rejects.toThrow('limit must be a whole number from 0 to 500')
   await expect(client.admin.connections({ page: 1 } as object)).rejects.toThrow("connections has no option 'page'")

@@ -37,7 +37,7 @@ describe('time', () => {
     expect(mesh.now).toEqual(later)
   })
 
-  it('brings a message back after the delay of its nack, and no earlier', async () => {
+  it('redelivers a message after the delay of its nack, and no earlier', async () => {
     const attempts: number[] = []
     const later = (message: Message) => {
       attempts.push(message.attempt)
@@ -53,7 +53,7 @@ describe('time', () => {
     expect(await client.queue('invoices').stats()).toMatchObject({ ready: 0, unsettled: 0, delayed: 0 })
   })
 
-  it('brings a scheduled message at its time, and no earlier', async () => {
+  it('delivers a scheduled message at its time, and no earlier', async () => {
     const minutes = clockFrom(mesh.now)
     const seen: string[] = []
     await client.subscribe('reminders', ({ body }) => void seen.push(`${body} at ${minutes()}`), { queue: 'reminders' })
@@ -122,7 +122,7 @@ describe('time', () => {
     expect(attempts).toEqual([1, 2])
   })
 
-  it('ends requests that nobody answers, and receives that find nothing', async () => {
+  it('ends requests without a reply, and receives that find nothing', async () => {
     await client.respond('price.quote', () => new Promise(() => {}))
     await client.queue('empty').declare()
     const request = client.request('price.quote', 1, { timeoutMs: 10_000 }).catch(({ code }) => code)
@@ -200,12 +200,12 @@ describe('settled', () => {
       await client.publish('parcels.sent', body)
       done.push(`sent ${body}`)
     }
-    const tell = async ({ body }: Message) => {
+    const notify = async ({ body }: Message) => {
       await realPause(20)
       done.push(`told ${body}`)
     }
     await client.subscribe('orders.*', ship, { queue: 'orders' })
-    await client.subscribe('parcels.*', tell, { queue: 'parcels' })
+    await client.subscribe('parcels.*', notify, { queue: 'parcels' })
     await client.publish('orders.created', 1)
     await mesh.settled()
     expect(done).toEqual(['sent 1', 'told 1'])
@@ -233,7 +233,7 @@ describe('settled', () => {
     expect(done.sort()).toEqual(['answered', 'worked'])
   })
 
-  it('does not wait for messages that the test has taken itself, or that are delayed', async () => {
+  it('does not wait for messages that the test has received itself, or that are delayed', async () => {
     const parcels = client.subscribe('parcels.*')
     await client.publish('parcels.sent', 1)
     expect((await parcels.next()).value.body).toBe(1)
@@ -261,13 +261,13 @@ describe('settled', () => {
     expect(done).toEqual(['worked', 'checked'])
   })
 
-  it('says which handlers take too long', async () => {
+  it('names the handlers that take too long', async () => {
     await client.subscribe('orders.*', () => new Promise(() => {}), { queue: 'orders' })
     await client.publish('orders.created', 1)
     await client.publish('orders.created', 2)
     await expect(mesh.settled({ timeoutMs: 20 })).rejects.toMatchObject({
       code: 'Timeout',
-      message: `not settled after 20 ms: handlers are still at work: the subscription to 'orders.*' on the queue 'orders' (2)`,
+      message: `not settled after 20 ms: handlers are still running: the subscription to 'orders.*' on the queue 'orders' (2)`,
     })
   })
 })

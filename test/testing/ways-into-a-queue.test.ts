@@ -176,7 +176,7 @@ describe.each(Object.entries(ways))('%s', (name, way) => {
     expect(await drain()).toEqual([1])
   })
 
-  it('tells where the message has died, and reaches a subscription', async () => {
+  it('records the origin of a dead letter, and reaches a subscription', async () => {
     await queue().declare()
     await way.enter([['body']])
     expect(await queue().deadLetterCounts()).toHaveLength(way.isDeadLetter ? 1 : 0)
@@ -214,7 +214,7 @@ it.each(['move', 'redrive', 'dead letter'])(
 )
 
 describe('a move', () => {
-  it('tells the true number when its target is deleted', async () => {
+  it('reports the exact number when its target is deleted', async () => {
     await Promise.all([queue().declare(), queue('to').declare()])
     await send(
       'q',
@@ -249,7 +249,7 @@ describe('a move', () => {
     },
   )
 
-  it('goes on while consumers of the target make room', async () => {
+  it('continues while consumers of the target free capacity', async () => {
     await Promise.all([queue().declare(), queue('to').declare({ maxLength: 2, overflow: 'reject' })])
     await send(
       'q',
@@ -281,7 +281,7 @@ describe('a move', () => {
 })
 
 describe('a redrive', () => {
-  it('takes a message back step by step, however often it has died', async () => {
+  it('returns a message queue by queue, however often it was dead-lettered', async () => {
     await queue('third').declare()
     await queue('second').declare({ deadLetter: 'third' })
     await queue().declare({ deadLetter: 'second' })

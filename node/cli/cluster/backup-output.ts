@@ -8,17 +8,17 @@ import { MeshError } from '../../../wire/errors.ts'
 import { printBytes } from '../io/output.ts'
 
 const STDOUT = 1
-/** A backup that is under way writes at least once a minute. An unfinished file that is this old has no writer. */
+/** A running backup writes at least once a minute. An unfinished file of this age has no writer. */
 const ABANDONED_MS = 3_600_000
 const UNFINISHED = /^\.[0-9a-f]{12}\.unfinished$/
 
 export interface BackupOutput {
-  /** The command must print nothing else there. */
+  /** True if the backup goes to standard output. The command must then print nothing else there. */
   readonly isStdout: boolean
   write(bytes: Uint8Array): Promise<void>
-  /** Resolves when the backup is durable and has its name. */
+  /** Resolves when the backup is durable and has its final name. */
   commit(): Promise<void>
-  /** Removes what was written, if that is possible. */
+  /** Removes the partial output, if that is possible. */
   abandon(): Promise<void>
 }
 
@@ -43,13 +43,13 @@ function standardOutput(): BackupOutput {
   if (process.stdout.isTTY) {
     throw new MeshError('Validation', 'a backup is not written to a terminal: name a file, or redirect the output')
   }
-  // process.stdout does not notice when a file takes only a part of a write, as on a full disk.
+  // process.stdout does not report a partial write to a file, as on a full disk.
   const isFile = fstatSync(STDOUT).isFile()
   return {
     isStdout: true,
     write: (bytes) =>
       (isFile ? promisify(writeFile)(STDOUT, bytes) : printBytes(bytes)).catch((cause: unknown) => {
-        // For other commands a reader that closes the pipe is a normal end.
+        // A closed pipe is a normal end for other commands, but a failure for a backup.
         throw new MeshError('Precondition', 'the backup is incomplete', { cause })
       }),
     commit: async () => (isFile ? promisify(fsync)(STDOUT) : undefined),
@@ -63,12 +63,12 @@ async function pipe(file: string): Promise<BackupOutput> {
     isStdout: false,
     write: (bytes) => out.writeFile(bytes),
     commit: () => out.close(),
-    // Closing waits for a write that is under way, and a reader that hangs may never take it.
+    // Not awaited: closing waits for the pending write, which never ends if the reader hangs.
     abandon: async () => void out.close().catch(() => {}),
   }
 }
 
-/** Each backup writes to a name of its own, so that backups which overlap do not mix. */
+/** Each backup writes to its own temporary file, so that concurrent backups do not mix. */
 async function newFile(file: string, force: boolean): Promise<BackupOutput> {
   await removeAbandoned(file)
   const unfinished = `${file}.${randomBytes(6).toString('hex')}.unfinished`
@@ -91,7 +91,7 @@ async function newFile(file: string, force: boolean): Promise<BackupOutput> {
   }
 }
 
-/** Another process may have made a file of this name meanwhile, and that file stays. */
+/** Gives the temporary file its final name. Fails if another process has created a file of that name meanwhile. */
 async function renameUnlessTaken(unfinished: string, file: string): Promise<void> {
   try {
     await link(unfinished, file)
@@ -102,7 +102,7 @@ async function renameUnlessTaken(unfinished: string, file: string): Promise<void
   }
 }
 
-/** Removes the files that killed backups of this name have left. */
+/** Removes the temporary files that killed backups to this file have left. */
 async function removeAbandoned(file: string): Promise<void> {
   const [folder, own] = [dirname(file), basename(file)]
   for (const name of await readdir(folder).catch(() => [])) {

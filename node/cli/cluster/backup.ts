@@ -1,4 +1,4 @@
-/** `meshmq backup` writes a whole cluster to one file, and `meshmq restore` makes the members of a new one from it. */
+/** `meshmq backup` writes a whole cluster to one file. `meshmq restore` creates a member of a new cluster from it. */
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import type { BackupVerification } from '../../index.ts'
@@ -26,16 +26,16 @@ interface RestoreOptions {
 export function addBackupCommands(program: Command): void {
   const backup = program
     .command('backup')
-    .description('write the whole cluster to one file, while it works')
-    .argument('<file>', 'the file that is made, a named pipe, or - for standard output')
+    .description('back up the running cluster to one file')
+    .argument('<file>', 'the file to create, a named pipe, or - for standard output')
     .option('-f, --force', 'replace the file if there is one')
     .addOption(
-      new Option('--data <dir>', 'read the data directory of a stopped node, in place of the cluster').conflicts([
+      new Option('--data <dir>', 'read the data directory of a stopped node instead of the cluster').conflicts([
         'server',
         'context',
       ]),
     )
-    .option('--accept-loss', 'back up what is left if messages are damaged on the disk')
+    .option('--accept-loss', 'back up the remaining messages if some are damaged on disk')
     .option('--json', 'print a JSON object: file, bytes')
     .addHelpText(
       'after',
@@ -51,8 +51,8 @@ verifies it, and fails if it could not be restored. With --data the newest confi
   addSessionOptions(backup).action(makeBackup)
   program
     .command('restore')
-    .description('make the data directory of a member of a new cluster from a backup')
-    .argument('<file>', 'the file that meshmq backup has made, a named pipe, or - for standard input')
+    .description('create the data directory of a member of a new cluster from a backup')
+    .argument('<file>', 'the file that meshmq backup has written, a named pipe, or - for standard input')
     .requiredOption('--id <id>', 'name of the member, one of --cluster')
     .requiredOption('--cluster <members>', 'all members of the new cluster: n1=ws://host:port,n2=…', collectMembers)
     .requiredOption('--data <dir>', 'data directory of the member; must be missing or empty')
@@ -89,7 +89,7 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
   }
   if (data !== undefined) {
     printNote(
-      `the backup has what ${data} has: the newest confirmed messages may be missing, if only other nodes had them`,
+      `the backup is a copy of ${data}: the newest confirmed messages may be missing, if only other nodes had them`,
     )
   }
   if (!out.isStdout) await (json ? printJson({ file, bytes }) : printLine(`${file}: ${bytes} bytes`))
@@ -141,7 +141,7 @@ function checkVerification(
   if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
   if (missingEntries === 0) return
   if (acceptLoss) return printNote(lacks(missingEntries))
-  const advice = `${data === undefined ? 'try again, ask another node, or ' : ''}back up the rest with --accept-loss`
+  const advice = `${data === undefined ? 'try again, use another node, or ' : ''}back up the rest with --accept-loss`
   throw new MeshError('Precondition', `${lacks(missingEntries)}: ${advice}`)
 }
 

@@ -1,9 +1,9 @@
 /**
- * `meshmq check`: one line and an exit code for scripts and monitoring systems, as the plugins of Nagios have them:
+ * `meshmq check`: one line and an exit code for scripts and monitoring systems, in the format of Nagios plugins:
  *
- *     0 all is well   1 warning   2 critical   3 unknown: the check itself did not work
+ *     0 ok   1 warning   2 critical   3 unknown: the check itself failed
  *
- * The line ends with figures behind a `|`, which such systems draw.
+ * The line ends with performance data after a `|`, which such systems graph.
  */
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, QueueRow } from '../../../client/index.ts'
@@ -26,11 +26,11 @@ const states = ['OK', 'WARNING', 'CRITICAL', 'UNKNOWN'] as const
 type State = 0 | 1 | 2 | 3
 export const UNKNOWN = 3
 
-interface Finding {
+interface CheckResult {
   readonly state: State
   readonly text: string
-  /** Name → value, with the thresholds of a warning and of the critical state. */
-  readonly figures?: Readonly<Record<string, readonly (number | string)[]>>
+  /** Performance data: name → the value, then its warning and critical thresholds. */
+  readonly perfData?: Readonly<Record<string, readonly (number | string)[]>>
 }
 
 interface Thresholds extends SessionOptions {
@@ -38,39 +38,39 @@ interface Thresholds extends SessionOptions {
   readonly critical: number
 }
 
-/** Dead letters wait for people, so they may be old and many. */
+/** `check lag` skips this queue unless it is named: dead letters stay until an operator handles them. */
 const DEAD_LETTERS = 'meshmq.dead-letters'
 const PAGE = 500
 
 export function addCheckCommands(program: Command): void {
   const check = program.command('check').description('check the cluster for scripts: one line, and an exit code')
-  const health = check.command('health').description('all members serve, and none of them has a warning')
+  const health = check.command('health').description('check that all members are ready, and that none has a warning')
   health.addHelpText('after', example('meshmq check health'))
   addSessionOptions(health).action((options: SessionOptions) => report(() => checkHealth(options)))
   const quorum = check
     .command('quorum')
-    .description('enough members run, so that one more may fail')
+    .description('check that the cluster keeps its quorum if one more member fails')
     .option(
       '--spare <n>',
-      'how many may fail from now on; fewer are a warning (default: 1 if possible)',
+      'warn if fewer than this many further members may fail (default: 1 if possible)',
       parseInteger(0),
     )
     .addHelpText('after', example('meshmq check quorum', 'Without a majority the state is critical.'))
   addSessionOptions(quorum).action((options: SessionOptions & { spare?: number }) => report(() => checkQuorum(options)))
   const queue = check
     .command('queue')
-    .description('not too many messages wait in a queue, and somebody takes them')
+    .description('check the numbers of ready messages and of consumers of a queue')
     .argument('<name>', 'name of the queue')
-    .option('--consumers <n>', 'fewer consumers are critical', parseInteger(0), 0)
-  addThresholds(queue, 'waiting messages', 10_000, 100_000)
+    .option('--consumers <n>', 'critical with fewer consumers than this', parseInteger(0), 0)
+  addThresholds(queue, 'ready messages', 10_000, 100_000)
   queue.addHelpText('after', example('meshmq check queue billing --warning 500 --critical 5000 --consumers 1'))
   addSessionOptions(queue).action((name: string, options: Thresholds & { consumers: number }) =>
     report(() => checkQueue(name, options)),
   )
   const lag = check
     .command('lag')
-    .description('no message has waited for too long')
-    .argument('[queue]', 'name of the queue; without it: all queues except the one with the dead letters')
+    .description('check the age of the oldest ready message')
+    .argument('[queue]', `name of the queue (default: all queues except ${DEAD_LETTERS})`)
   addThresholds(lag, 'seconds', 1_800, 3_600)
   lag.addHelpText('after', example('meshmq check lag billing --warning 60 --critical 600'))
   addSessionOptions(lag).action((name: string | undefined, options: Thresholds) =>
@@ -80,16 +80,16 @@ export function addCheckCommands(program: Command): void {
     'after',
     `
 Examples:
-  $ meshmq check health || page-somebody
+  $ meshmq check health || page-on-call
   $ meshmq check lag --warning 60
 
-Exit codes: 0 ok, 1 warning, 2 critical, 3 unknown, as Nagios has them.`,
+Exit codes are those of Nagios: 0 ok, 1 warning, 2 critical, 3 unknown.`,
   )
 }
 
-function addThresholds(command: Command, what: string, warning: number, critical: number): void {
-  command.option('-w, --warning <n>', `a warning from this many ${what} on`, parseThreshold, warning)
-  command.option('-c, --critical <n>', `critical from this many ${what} on`, parseThreshold, critical)
+function addThresholds(command: Command, unit: string, warning: number, critical: number): void {
+  command.option('-w, --warning <n>', `warning at this many ${unit} or more`, parseThreshold, warning)
+  command.option('-c, --critical <n>', `critical at this many ${unit} or more`, parseThreshold, critical)
 }
 
 function parseThreshold(text: string): number {
@@ -98,19 +98,19 @@ function parseThreshold(text: string): number {
   throw new InvalidArgumentError('It must be a number, and not below 0.')
 }
 
-/** Prints what the check has found. A check that fails is unknown, so that nobody takes it for good news or for bad. */
-async function report(check: () => Promise<Finding>): Promise<void> {
-  const finding = await check().catch((error: unknown): Finding => {
+/** Prints the result. A check that throws is UNKNOWN, since its failure says nothing about the state of the cluster. */
+async function report(check: () => Promise<CheckResult>): Promise<void> {
+  const result = await check().catch((error: unknown): CheckResult => {
     if (error instanceof Interruption) throw error
     return { state: UNKNOWN, text: `${codeOf(error)}: ${explain(error).replace(/\s*\n\s*/g, ' ')}` }
   })
-  const figures = Object.entries(finding.figures ?? {}).map(([name, values]) => `${name}=${values.join(';')}`)
-  process.exitCode = finding.state
-  await printLine(`${states[finding.state]}: ${finding.text}${figures.length > 0 ? ` | ${figures.join(' ')}` : ''}`)
+  const perfData = Object.entries(result.perfData ?? {}).map(([name, values]) => `${name}=${values.join(';')}`)
+  process.exitCode = result.state
+  await printLine(`${states[result.state]}: ${result.text}${perfData.length > 0 ? ` | ${perfData.join(' ')}` : ''}`)
 }
 
-/** If no node answers, this is what the check has found. */
-async function viewOf(options: SessionOptions): Promise<ClusterView | Finding> {
+/** Returns the view of the cluster, or a critical result if no node answers. */
+async function viewOf(options: SessionOptions): Promise<ClusterView | CheckResult> {
   try {
     return await viewCluster(serversOf(options), await callerOf(options))
   } catch (error) {
@@ -119,7 +119,7 @@ async function viewOf(options: SessionOptions): Promise<ClusterView | Finding> {
   }
 }
 
-async function checkHealth(options: SessionOptions): Promise<Finding> {
+async function checkHealth(options: SessionOptions): Promise<CheckResult> {
   const view = await viewOf(options)
   if ('state' in view) return view
   const { seen, members } = view
@@ -133,12 +133,12 @@ async function checkHealth(options: SessionOptions): Promise<Finding> {
     return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarmsOf(id, status)]
   })
   const isFull = members.some(({ status }) => status?.role === 'leader' && status.diskFull)
-  const figures = { members: [members.length], silent: [members.filter(({ status }) => !status).length] }
-  if (problems.length === 0) return { state: 0, text: `${seen.leader} leads, and every member serves`, figures }
-  return { state: isFull ? 2 : 1, text: problems.join(', '), figures }
+  const perfData = { members: [members.length], silent: [members.filter(({ status }) => !status).length] }
+  if (problems.length === 0) return { state: 0, text: `${seen.leader} leads, and every member serves`, perfData }
+  return { state: isFull ? 2 : 1, text: problems.join(', '), perfData }
 }
 
-/** Nodes of 0.1.0 report no alarms. A `|` would start the performance data. */
+/** Nodes of 0.1.0 report no `alarms`. A `|` is removed, since it would start the performance data. */
 function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
   return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }
@@ -147,13 +147,13 @@ function problemsOf({ diskFull, doubt, installing, leader, missingBodies }: Node
   return [
     ...(diskFull ? ['has a full disk'] : []),
     ...(doubt === 0 ? [] : ['is in doubt']),
-    ...(installing === undefined ? [] : ['gets a checkpoint']),
+    ...(installing === undefined ? [] : ['is installing a checkpoint']),
     ...(leader === undefined ? ['knows no leader'] : []),
     ...(missingBodies === 0 ? [] : [`lacks messages of ${missingBodies} log entries`]),
   ]
 }
 
-async function checkQuorum(options: SessionOptions & { readonly spare?: number }): Promise<Finding> {
+async function checkQuorum(options: SessionOptions & { readonly spare?: number }): Promise<CheckResult> {
   const view = await viewOf(options)
   if ('state' in view) return view
   const voters = view.members.filter(({ role }) => role === 'voter')
@@ -161,31 +161,31 @@ async function checkQuorum(options: SessionOptions & { readonly spare?: number }
   const majority = Math.floor(voters.length / 2) + 1
   const spare = running - majority
   const wanted = options.spare ?? Math.min(1, voters.length - majority)
-  const figures = { voters: [running, '', majority] }
+  const perfData = { voters: [running, '', majority] }
   const text = `${running} of ${voters.length} voters run`
   if (view.seen.leader === undefined || spare < 0)
-    return { state: 2, text: `${text}, and no leader can be relied on`, figures }
-  return { state: spare < wanted ? 1 : 0, text: `${text}, ${spare} more may fail`, figures }
+    return { state: 2, text: `${text}, and no leader can be relied on`, perfData }
+  return { state: spare < wanted ? 1 : 0, text: `${text}, ${spare} more may fail`, perfData }
 }
 
-async function checkQueue(name: string, options: Thresholds & { readonly consumers: number }): Promise<Finding> {
+async function checkQueue(name: string, options: Thresholds & { readonly consumers: number }): Promise<CheckResult> {
   const { ready, consumers, paused } = await withClient(options, (client) => client.queue(name).stats())
-  const isLeft = consumers < options.consumers
-  const state = isLeft ? 2 : Math.max(stateOf(ready, options), Number(paused))
+  const hasTooFewConsumers = consumers < options.consumers
+  const state = hasTooFewConsumers ? 2 : Math.max(stateOf(ready, options), Number(paused))
   const text = `${ready} messages wait in '${name}', which has ${consumers} consumers${paused ? ' and is paused' : ''}`
   const { warning, critical } = options
-  return { state: state as State, text, figures: { ready: [ready, warning, critical], consumers: [consumers] } }
+  return { state: state as State, text, perfData: { ready: [ready, warning, critical], consumers: [consumers] } }
 }
 
-async function checkLag(name: string | undefined, options: Thresholds): Promise<Finding> {
+async function checkLag(name: string | undefined, options: Thresholds): Promise<CheckResult> {
   const row = await withClient(options, (client) => (name === undefined ? oldest(client) : queueNamed(client, name)))
   const seconds = Math.floor((row?.oldestAgeMs ?? 0) / 1_000)
   const { warning, critical } = options
-  const figures = { age: [`${seconds}s`, warning, critical] }
-  const place = name ?? row?.queue
+  const perfData = { age: [`${seconds}s`, warning, critical] }
+  const queueName = name ?? row?.queue
   if (row?.oldestAgeMs === undefined)
-    return { state: 0, text: `no message waits${name ? ` in '${name}'` : ''}`, figures }
-  return { state: stateOf(seconds, options), text: `a message has waited in '${place}' for ${seconds} s`, figures }
+    return { state: 0, text: `no message waits${name ? ` in '${name}'` : ''}`, perfData }
+  return { state: stateOf(seconds, options), text: `a message has waited in '${queueName}' for ${seconds} s`, perfData }
 }
 
 function stateOf(value: number, { warning, critical }: Thresholds): State {
@@ -197,7 +197,7 @@ async function oldest(client: Client): Promise<QueueRow | undefined> {
   return queues.find(({ queue }) => queue !== DEAD_LETTERS)
 }
 
-/** Looks through the queues whose names contain this one. */
+/** Finds the row of a queue by paging through the queues whose names contain its name. */
 async function queueNamed(client: Client, name: string): Promise<QueueRow> {
   for (let offset = 0; ; offset += PAGE) {
     const { total, queues } = await client.admin.queuePage({ search: name, offset, limit: PAGE })

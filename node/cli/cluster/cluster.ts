@@ -1,7 +1,7 @@
 /**
- * `meshmq cluster status`, and the commands that change the cluster (membership.ts). It shows the members, and the
- * status that each member gives of itself where it can be reached. A dead member is a row, not an error. A cluster
- * without a leader is shown too, but then the command fails.
+ * `meshmq cluster status`; membership.ts has the other `cluster` commands. It lists the members, each with its own
+ * status if it is reachable. A dead member is a row, not an error. A cluster without a leader is shown too, but then
+ * the command fails.
  */
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
@@ -16,7 +16,7 @@ interface ClusterCommandOptions extends SessionOptions {
 }
 
 export function addClusterCommands(program: Command): void {
-  const cluster = program.command('cluster').description('look at the cluster, change its members')
+  const cluster = program.command('cluster').description('show the cluster, and change its members')
   const status = cluster
     .command('status')
     .description('show members, leader, log and checkpoints')
@@ -50,15 +50,15 @@ async function showStatus(options: ClusterCommandOptions): Promise<void> {
   else await printStatus(view)
   // The view is printed before the error, because it shows why there is no leader.
   if (seen.leader === undefined) {
-    throw new MeshError('NoQuorum', `no leader is known: ${whatItTakes(view)}`, { outcome: 'not-applied' })
+    throw new MeshError('NoQuorum', `no leader is known: ${explainNoLeader(view)}`, { outcome: 'not-applied' })
   }
 }
 
 /**
- * What the cluster needs to have a leader. A new cluster needs all of its members, and they must agree on who they are.
- * After that a majority is enough.
+ * Explains why there is no leader. To bootstrap, a cluster needs all of its members, with the same member list. After
+ * that a majority is enough.
  */
-function whatItTakes({ seen, members }: ClusterView): string {
+function explainNoLeader({ seen, members }: ClusterView): string {
   if (seen.clusterId !== undefined) return 'nothing is confirmed until a majority elects one'
   const all = idsOf(members)
   const reasons = [`the cluster is not founded yet: that needs all of ${all}`]
@@ -77,7 +77,7 @@ function idsOf(members: readonly MemberStatus[]): string {
     .join(', ')
 }
 
-const heads = [
+const headers = [
   'NODE',
   'STATE',
   'ROLE',
@@ -97,25 +97,25 @@ async function printStatus({ seen, members, unanswered }: ClusterView): Promise<
   await printLine(
     `cluster ${seen.clusterName} (${seen.clusterId ?? 'not founded yet'}), ${leader}, term ${seen.term}\n`,
   )
-  // Only the leader knows what a follower lacks.
-  const leads = members.find(({ status }) => status?.role === 'leader')?.status
+  // Only the leader tracks the lag of followers.
+  const leaderStatus = members.find(({ status }) => status?.role === 'leader')?.status
   const rows = members.map((member) => {
-    const known = leads?.members.find(({ id }) => id === member.id) ?? member
+    const known = leaderStatus?.members.find(({ id }) => id === member.id) ?? member
     const { term = '-' } = member.status ?? {}
-    const place = [member.id, stateOf(member), roleOf(known, member.status), term, lagOf(known, leads)]
-    return [...place, ...logOf(member), member.url ?? '-']
+    const cells = [member.id, stateOf(member), roleOf(known, member.status), term, lagOf(known, leaderStatus)]
+    return [...cells, ...logOf(member), member.url ?? '-']
   })
-  await printTable(heads, rows)
+  await printTable(headers, rows)
   const upgrade = upgradeOf(seen)
   if (upgrade !== undefined) await printLine(`\n${upgrade}`)
-  const strangers = unanswered.filter(({ server }) => !members.some(({ url }) => url === server))
-  if (strangers.length > 0) await printLine('')
-  for (const { server, why } of strangers) await printLine(`${server}: ${why}`)
+  const nonMembers = unanswered.filter(({ server }) => !members.some(({ url }) => url === server))
+  if (nonMembers.length > 0) await printLine('')
+  for (const { server, why } of nonMembers) await printLine(`${server}: ${why}`)
 }
 
 /**
- * A line about rules of a new release that the cluster does not use yet. A node of an earlier release does not report
- * them. A new cluster goes over to them by itself.
+ * Returns a line about a newer machine version that is not in force yet. Undefined for a node of 0.1.0, which reports
+ * no version, and before the bootstrap, which chooses the newest version automatically.
  */
 function upgradeOf({ clusterId, machine }: Partial<NodeStatus>): string | undefined {
   if (clusterId === undefined || machine === undefined || machine.known <= machine.version) return undefined
@@ -134,8 +134,8 @@ function roleOf({ role, progress }: MemberStatus, status: NodeStatus | undefined
   return isInDoubt ? `${role}, in doubt` : role
 }
 
-function lagOf({ id, progress }: MemberStatus, leads: NodeStatus | undefined): string | number {
-  return id === leads?.node ? 0 : (progress?.lagEntries ?? '-')
+function lagOf({ id, progress }: MemberStatus, leaderStatus: NodeStatus | undefined): string | number {
+  return id === leaderStatus?.node ? 0 : (progress?.lagEntries ?? '-')
 }
 
 function logOf({ status }: MemberView): (string | number)[] {

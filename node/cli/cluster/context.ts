@@ -1,4 +1,4 @@
-/** `meshmq context`: saves where clusters are and how to log in there, and chooses the one that commands talk to. */
+/** `meshmq context`: saves the addresses and credentials of clusters, and selects the one that commands connect to. */
 import path from 'node:path'
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
@@ -11,18 +11,18 @@ import { expandHome } from '../io/text-file.ts'
 const NAME = /^[\w.-]{1,63}$/
 
 export function addContextCommands(program: Command): void {
-  const context = program.command('context').description('save clusters by name, and choose the one to talk to')
+  const context = program.command('context').description('save clusters by name, and select the one to connect to')
   const save = context
     .command('save')
-    .description('save servers and login under a name, or replace what the name has')
+    .description('save servers and credentials under a name, replacing an existing context')
     .argument('<name>', 'letters, digits, dots, - and _')
-    .option('--use', 'talk to this cluster from now on')
+    .option('--use', 'connect to this cluster from now on')
     .addHelpText('after', example('meshmq context save shop --server wss://10.0.0.1:7101 --token-file ~/shop --use'))
   addSessionOptions(save).action(saveContext)
   context
     .command('use')
-    .description('talk to this cluster, if no flag or variable names another one')
-    .argument('[name]', 'without it: to none of the saved ones')
+    .description('connect to this cluster unless a flag or variable names another one')
+    .argument('[name]', 'name of the context; without it, no saved cluster is used')
     .addHelpText('after', example('meshmq context use shop'))
     .action(useContext)
   context
@@ -34,7 +34,7 @@ export function addContextCommands(program: Command): void {
     .action(listContexts)
   context
     .command('show')
-    .description('show what is saved under a name')
+    .description('show a saved cluster')
     .argument('[name]', 'default: the one in use')
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq context show shop'))
@@ -42,7 +42,7 @@ export function addContextCommands(program: Command): void {
   context
     .command('rm')
     .alias('remove')
-    .description('forget a saved cluster')
+    .description('remove a saved cluster')
     .argument('<name>', 'name of the context')
     .addHelpText('after', example('meshmq context rm shop'))
     .action(removeContext)
@@ -57,7 +57,9 @@ Examples:
 }
 
 function saveContext(name: string, options: SessionOptions & { readonly use?: boolean }): void {
-  if (!NAME.test(name)) throw new MeshError('Validation', `'${name}' is no name: take letters, digits, dots, - and _`)
+  if (!NAME.test(name)) {
+    throw new MeshError('Validation', `'${name}' is not a valid name: use letters, digits, dots, - and _`)
+  }
   const { server, user, tlsServername } = options
   const token = readToken('--token', options.token)
   const files = { ...pathOf('tokenFile', options), ...pathOf('passwordFile', options), ...tlsPaths(options) }
@@ -72,14 +74,14 @@ function saveContext(name: string, options: SessionOptions & { readonly use?: bo
   const { current, contexts } = readContexts()
   const next = options.use ? name : current
   writeContexts({ ...(next !== undefined && { current: next }), contexts: { ...contexts, [name]: saved } })
-  if (options.use) tellVariable()
+  if (options.use) warnOfVariable()
 }
 
 function tlsPaths(options: SessionOptions) {
   return { ...pathOf('tlsCa', options), ...pathOf('tlsCert', options), ...pathOf('tlsKey', options) }
 }
 
-/** Commands run in other directories later. */
+/** Makes the path absolute, because later commands run in other directories. */
 function pathOf(name: 'tokenFile' | 'passwordFile' | 'tlsCa' | 'tlsCert' | 'tlsKey', options: SessionOptions) {
   const file = options[name]
   return file && { [name]: path.resolve(expandHome(file)) }
@@ -89,13 +91,13 @@ function useContext(name: string | undefined): void {
   const saved = readContexts()
   if (name !== undefined) contextNamed(saved, name)
   writeContexts({ ...(name !== undefined && { current: name }), contexts: saved.contexts })
-  tellVariable()
+  warnOfVariable()
 }
 
-/** Otherwise somebody would believe that the next command goes to the cluster just chosen. */
-function tellVariable(): void {
+/** Warns if an environment variable overrides the selected context, so the next command would go to another cluster. */
+function warnOfVariable(): void {
   const variable = ['MESHMQ_SERVERS', 'MESHMQ_CONTEXT'].find((name) => process.env[name])
-  if (variable !== undefined) printNote(`${variable} is set, and wins over the saved cluster in use`)
+  if (variable !== undefined) printNote(`${variable} is set, and overrides the saved cluster in use`)
 }
 
 async function listContexts({ json }: { readonly json?: boolean }): Promise<void> {
@@ -116,7 +118,7 @@ async function showContext(given: string | undefined, { json }: { readonly json?
   const name = given ?? saved.current
   if (name === undefined) throw new MeshError('NotFound', 'no context is in use: name one')
   const { token, ...context } = contextNamed(saved, name)
-  // Somebody may look over the shoulder.
+  // The token is a secret, so it is never printed.
   const shown = { ...context, ...(token !== undefined && { token: '(saved)' }) }
   if (json) return printJson({ name, ...shown })
   const rows = Object.entries(shown).map(([field, value]) => [field, Array.isArray(value) ? value.join(' ') : value])

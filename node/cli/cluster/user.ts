@@ -1,4 +1,4 @@
-/** `meshmq user`: shows who may log in, and makes, changes and removes users. */
+/** `meshmq user`: lists, creates, changes and removes users. */
 import { randomBytes } from 'node:crypto'
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
@@ -21,7 +21,7 @@ const TOKEN_BYTES = 32
 
 type RightOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
 
-/** Commander takes no null from a parser. */
+/** `none` stands for null, which commander does not accept from a parser. */
 type QuotaOptions = { readonly [Q in Quota as `max${Capitalize<Q>}`]?: number | 'none' }
 
 const quotaFlags = {
@@ -39,15 +39,15 @@ const texts: Readonly<Record<PatternRight, string>> = {
   publish: 'publish, and send requests, on topics that match; repeatable',
   subscribe: 'bind queues to topics that match; repeatable',
   respond: 'respond to requests on topics that match; repeatable',
-  queues: 'declare, fill, consume and read queues whose names match; repeatable',
+  queues: 'declare, send to, consume and read queues whose names match; repeatable',
 }
 
 export function addUserCommands(program: Command): void {
-  const user = program.command('user').description('show who may log in, and make, change and remove users')
+  const user = program.command('user').description('list, create, change and remove users')
   const list = user.command('ls').alias('list').description('list all users').option('--json', 'print a JSON array')
   list.addHelpText('after', example('meshmq user ls'))
   addSessionOptions(list).action(listUsers)
-  const add = user.command('add').description('make a user').argument('<name>', 'name of the user')
+  const add = user.command('add').description('create a user').argument('<name>', 'name of the user')
   add.addHelpText(
     'after',
     example("meshmq user add billing --new-token main --queues 'billing.#' --subscribe 'orders.#'"),
@@ -56,33 +56,36 @@ export function addUserCommands(program: Command): void {
   const passwd = user
     .command('passwd')
     .description("change a user's password or tokens, or your own password")
-    .argument('<name>', 'name')
+    .argument('<name>', 'name of the user')
   passwd
-    .option('--drop-token <name>', 'take a token away; its connections end')
-    .option('--no-password', 'take the password away')
+    .option('--drop-token <name>', 'revoke a token, and close its connections')
+    .option('--no-password', 'remove the password')
     .addHelpText('after', example('meshmq user passwd ann'))
   addSessionOptions(addSecretOptions(passwd)).action(changeSecrets)
-  for (const [name, text] of Object.entries({ allow: 'give a user more rights', deny: 'take rights of a user away' })) {
+  for (const [name, text] of Object.entries({ allow: 'grant permissions', deny: 'revoke permissions' })) {
     const change = user.command(name).description(text).argument('<name>', 'name of the user')
     change.addHelpText('after', example(`meshmq user ${name} billing --publish 'invoices.*'`))
-    addSessionOptions(addRightOptions(change)).action((who: string, options: RightOptions & SessionOptions) =>
-      changeRights(who, options, name === 'allow'),
+    addSessionOptions(addRightOptions(change)).action((userName: string, options: RightOptions & SessionOptions) =>
+      changeRights(userName, options, name === 'allow'),
     )
   }
   const quota = user.command('quota').description('limit the queues, dedup ids and connections of a user')
   quota.argument('<name>', 'name of the user')
   quota.addHelpText('after', example('meshmq user quota billing --max-queues 100 --max-connections none'))
   addSessionOptions(addQuotaOptions(quota)).action(changeQuotas)
-  const remove = user.command('rm').aliases(['remove', 'delete']).description('remove a user, whose connections end')
-  remove.argument('<name>', 'name of the user').option('-y, --yes', 'do not ask')
+  const remove = user
+    .command('rm')
+    .aliases(['remove', 'delete'])
+    .description('remove a user, and close its connections')
+  remove.argument('<name>', 'name of the user').option('-y, --yes', 'do not ask for confirmation')
   remove.addHelpText('after', example('meshmq user rm billing'))
   addSessionOptions(remove).action(removeUser)
 }
 
 function addSecretOptions(command: Command): Command {
   return command
-    .option('--new-password-file <file>', 'file with the new password (MESHMQ_NEW_PASSWORD; else the command asks)')
-    .option('--new-token <name>', 'make a token of this name, and print it')
+    .option('--new-password-file <file>', 'file with the new password (MESHMQ_NEW_PASSWORD; default: a prompt)')
+    .option('--new-token <name>', 'generate a token with this name, and print it')
 }
 
 function addRightOptions(command: Command): Command {
@@ -96,7 +99,7 @@ function addRightOptions(command: Command): Command {
 
 function addQuotaOptions(command: Command): Command {
   for (const quota of QUOTAS) {
-    command.option(`${quotaFlags[quota][0]} <n>`, `the most ${quotaNouns[quota]} of the user, or none`, parseQuota)
+    command.option(`${quotaFlags[quota][0]} <n>`, `maximum number of ${quotaNouns[quota]}, or none`, parseQuota)
   }
   return command
 }
@@ -104,7 +107,7 @@ function addQuotaOptions(command: Command): Command {
 function parseQuota(text: string): number | 'none' {
   if (text === 'none') return text
   if (/^\d{1,15}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError("It must be a whole number from 0 on, or 'none'.")
+  throw new InvalidArgumentError("It must be a whole number of at least 0, or 'none'.")
 }
 
 function quotasOf(options: QuotaOptions): QuotaChanges {
@@ -168,9 +171,9 @@ async function changeSecrets(
   options: SecretOptions & SessionOptions & { readonly dropToken?: string; readonly password: boolean },
 ): Promise<void> {
   const { dropToken, password } = options
-  const isOnlyLess = dropToken !== undefined || !password
+  const isRevoking = dropToken !== undefined || !password
   const secrets: UserChanges =
-    isOnlyLess && !options.newToken && !options.newPasswordFile ? {} : await secretsOf(options)
+    isRevoking && !options.newToken && !options.newPasswordFile ? {} : await secretsOf(options)
   const changes: UserChanges = {
     ...secrets,
     ...(!password && { password: null }),
@@ -186,25 +189,25 @@ async function changeSecrets(
   await printToken(changes)
 }
 
-async function changeRights(name: string, options: RightOptions & SessionOptions, isMore: boolean): Promise<void> {
-  const asked = rightsOf(options)
-  if (Object.keys(asked).length === 0) {
+async function changeRights(name: string, options: RightOptions & SessionOptions, isGrant: boolean): Promise<void> {
+  const requested = rightsOf(options)
+  if (Object.keys(requested).length === 0) {
     const all = [...Object.keys(patternRights), ...Object.keys(plainRights)].map((right) => `--${right}`)
-    throw new MeshError('Validation', `name a right: ${all.join(', ')}`)
+    throw new MeshError('Validation', `name a permission: ${all.join(', ')}`)
   }
-  for (const [right, value] of Object.entries(asked)) {
+  for (const [right, value] of Object.entries(requested)) {
     const problem = rightProblem(right, value)
     if (problem !== undefined) throw new MeshError('Validation', problem)
   }
   await withClient(options, async (client) => {
-    const { changes, notes } = (isMore ? allow : deny)(await userNamed(client, name), asked)
+    const { changes, notes } = (isGrant ? allow : deny)(await userNamed(client, name), requested)
     await client.admin.setUser(name, changes)
     for (const note of notes) printNote(note)
   })
 }
 
 async function removeUser(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
-  if (!options.yes) await confirm(`Remove the user '${name}' and end all connections of it?`)
+  if (!options.yes) await confirm(`Remove the user '${name}' and close all its connections?`)
   await withClient(options, (client) => client.admin.removeUser(name))
 }
 
@@ -214,7 +217,7 @@ async function userNamed(client: Client, name: string): Promise<UserInfo> {
   return known
 }
 
-/** With a new token alone, the command does not ask for a password. */
+/** Reads the new password and generates the new token. With `--new-token` alone, no password is prompted for. */
 async function secretsOf({
   newPasswordFile,
   newToken,
@@ -229,7 +232,7 @@ function rightsOf(options: RightOptions): UserRights {
   return Object.fromEntries(Object.entries(options).filter(([name]) => names.includes(name)))
 }
 
-/** Nobody can read a token later, since the cluster stores only its digest. */
+/** Prints the new token. It cannot be shown later, since the cluster stores only its digest. */
 async function printToken({ tokens = {} }: UserChanges): Promise<void> {
   for (const token of Object.values(tokens)) if (token !== null) await printLine(token)
 }

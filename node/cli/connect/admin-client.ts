@@ -1,6 +1,6 @@
 /**
- * Asks a node's HTTP side. A node that does not answer is an expected case here, not an error. `refusalOf` reads why a
- * node refused.
+ * A client of a node's HTTP API. An unreachable node is an expected case here, not an error. `rejectionOf` reads the
+ * error in a response.
  *
  * This uses Node's own HTTP client. `fetch` gives up after five minutes, while a change of the members may take an
  * hour. It also refuses ports on which browsers suspect other protocols (6000, 10080).
@@ -18,17 +18,17 @@ export interface AdminAnswer {
 }
 
 const ANSWER_TIMEOUT_MS = 1_000
-/** The same while the node has to check a password, which takes long. */
+/** The timeout of requests with a password, since password hashing is slow. */
 const PASSWORD_TIMEOUT_MS = 10_000
-/** How often an idle connection is probed, so that firewalls on the way do not forget it during a long change. */
+/** Interval of TCP keep-alive probes, so that firewalls do not drop the idle connection during a long change. */
 const KEEP_ALIVE_MS = 30_000
 
-/** The answer to a change. If the node does not lead, `location` says where the leader is. */
+/** The response to a change. A node that is not the leader puts the leader's address in `location`. */
 export interface ChangeAnswer extends AdminAnswer {
   readonly location: string | undefined
 }
 
-/** What a caller shows, and whom it trusts. */
+/** The credentials and TLS settings of a request. */
 export interface AdminCaller {
   readonly token?: string | undefined
   readonly user?: string | undefined
@@ -36,13 +36,13 @@ export interface AdminCaller {
   readonly tls?: ClientTlsOptions | undefined
 }
 
-/** `url` is the node's WebSocket URL. Undefined when no JSON comes from there in time. */
+/** Sends a GET. `url` is the node's WebSocket URL. Resolves with undefined if no JSON response arrives in time. */
 export function fetchAdmin(url: string, path: string, caller: AdminCaller = {}): Promise<AdminAnswer | undefined> {
   const timeoutMs = caller.password === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS
-  return ask(url, path, { method: 'GET', timeoutMs, caller })
+  return exchange(url, path, { method: 'GET', timeoutMs, caller })
 }
 
-/** The caller follows redirections. */
+/** Sends a POST. Redirects are returned to the caller, not followed. */
 export function postAdmin(
   url: string,
   path: string,
@@ -50,35 +50,35 @@ export function postAdmin(
   timeoutMs: number,
   caller: AdminCaller = {},
 ): Promise<ChangeAnswer | undefined> {
-  return ask(url, path, { method: 'POST', timeoutMs, caller, body: JSON.stringify(body) })
+  return exchange(url, path, { method: 'POST', timeoutMs, caller, body: JSON.stringify(body) })
 }
 
-interface Question {
+interface AdminRequest {
   readonly method: string
-  /** Limit for the whole answer. */
+  /** Timeout for the whole response. */
   readonly timeoutMs: number
   readonly caller: AdminCaller
   /** In JSON. */
   readonly body?: string
 }
 
-async function ask(url: string, path: string, question: Question): Promise<ChangeAnswer | undefined> {
+async function exchange(url: string, path: string, adminRequest: AdminRequest): Promise<ChangeAnswer | undefined> {
   try {
-    const response = await send(new URL(path, url.replace(/^ws/, 'http')), question)
+    const response = await send(new URL(path, url.replace(/^ws/, 'http')), adminRequest)
     const chunks: Buffer[] = []
     for await (const chunk of response as AsyncIterable<Buffer>) chunks.push(chunk)
     const { statusCode = 0, headers } = response
     const value: unknown = JSON.parse(Buffer.concat(chunks).toString())
     return { ok: statusCode >= 200 && statusCode < 300, value, location: headers.location }
   } catch (error) {
-    // A node lives there, and an operator has to know why it cannot be asked.
+    // A TLS failure is reported: the node is up, and the operator needs the reason.
     const problem = tlsProblem(error as Error)
     if (problem === undefined) return undefined
     return { ok: false, value: { error: { code: 'Connection', message: problem } }, location: undefined }
   }
 }
 
-function send(target: URL, { method, timeoutMs, caller, body }: Question): Promise<IncomingMessage> {
+function send(target: URL, { method, timeoutMs, caller, body }: AdminRequest): Promise<IncomingMessage> {
   const { token, user, password, tls } = caller
   const basic = Buffer.from(`${user}:${password}`).toString('base64')
   const headers = {
@@ -91,14 +91,14 @@ function send(target: URL, { method, timeoutMs, caller, body }: Question): Promi
     const signal = AbortSignal.timeout(timeoutMs)
     // An intermediate CA in `ca` is trusted without its root, as in the SDK.
     const trust = { allowPartialTrustChain: tls?.ca !== undefined, ...(tls as SecureContextOptions | undefined) }
-    const asked = request(target, { ...trust, method, headers, signal, agent: false }, resolve)
-    asked.on('socket', (socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS))
-    asked.on('error', reject).end(body)
+    const outgoing = request(target, { ...trust, method, headers, signal, agent: false }, resolve)
+    outgoing.on('socket', (socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS))
+    outgoing.on('error', reject).end(body)
   })
 }
 
-/** The error in an answer that is not ok. */
-export function refusalOf({ value }: AdminAnswer): MeshError {
+/** Returns the error in a response that is not ok. */
+export function rejectionOf({ value }: AdminAnswer): MeshError {
   const { code, message, outcome } =
     (value as { error?: { code?: unknown; message?: unknown; outcome?: unknown } }).error ?? {}
   const known: ErrorCode = isErrorCode(code) ? code : 'Remote'

@@ -1,15 +1,14 @@
 /**
- * The view that the nodes themselves have of their cluster, asked over HTTP. A client's session would need a leader,
- * and this view is needed most when there is none.
+ * Collects the status of a cluster over HTTP. A client session would need a leader, and the status matters most when
+ * there is none.
  *
- * The picture is never put together from several nodes. It shows the view of one node, the best that there is, and
- * beside it the status that each member gives of itself.
+ * Statuses are never merged. The view is that of the most up-to-date node, with each member's own status beside it.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
-import { type AdminCaller, fetchAdmin, refusalOf } from './admin-client.ts'
+import { type AdminCaller, fetchAdmin, rejectionOf } from './admin-client.ts'
 
-/** A member as the view has it, and the status that it gives of itself; undefined if it did not answer. */
+/** A member of the view, with its own status; `status` is undefined if the member did not answer. */
 export type MemberView = MemberStatus & { readonly status: NodeStatus | undefined }
 
 export interface Unanswered {
@@ -20,46 +19,46 @@ export interface Unanswered {
 export interface ClusterView {
   readonly seen: NodeStatus
   readonly members: readonly MemberView[]
-  /** Servers that were named and gave no status. */
+  /** The given servers that returned no status. */
   readonly unanswered: readonly Unanswered[]
 }
 
 /** Rejects with MeshError: Validation, Connection (no server answered), or the error of a server when all refused. */
 export async function viewCluster(servers: readonly string[], caller: AdminCaller): Promise<ClusterView> {
-  const answers = await Promise.all(servers.map((server) => askStatus(server, caller)))
-  const heard = new Map<string, NodeStatus>()
-  for (const answer of answers) if (!(answer instanceof MeshError)) heard.set(answer.node, answer)
+  const answers = await Promise.all(servers.map((server) => fetchStatus(server, caller)))
+  const statuses = new Map<string, NodeStatus>()
+  for (const answer of answers) if (!(answer instanceof MeshError)) statuses.set(answer.node, answer)
   const unanswered = servers.flatMap((server, i) => {
     const answer = answers[i]
     return answer instanceof MeshError ? [{ server, why: answer.message }] : []
   })
-  if (heard.size === 0) throw noneHeard(answers, unanswered)
-  await askMembers(heard, caller)
-  const seen = [...heard.values()].reduce((best, other) => (isBetter(other, best) ? other : best))
-  const members = seen.members.map((member) => ({ ...member, status: heard.get(member.id) }))
+  if (statuses.size === 0) throw noStatusError(answers, unanswered)
+  await addMemberStatuses(statuses, caller)
+  const seen = [...statuses.values()].reduce((best, other) => (isBetter(other, best) ? other : best))
+  const members = seen.members.map((member) => ({ ...member, status: statuses.get(member.id) }))
   return { seen, members, unanswered }
 }
 
-/** Asks the members that the servers know and that were not named. */
-async function askMembers(heard: Map<string, NodeStatus>, caller: AdminCaller): Promise<void> {
+/** Adds the statuses of the members that the given servers list but that were not given themselves. */
+async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: AdminCaller): Promise<void> {
   const others = new Map<string, string>()
-  for (const { id, url } of [...heard.values()].flatMap(({ members }) => members)) {
+  for (const { id, url } of [...statuses.values()].flatMap(({ members }) => members)) {
     // One node may lack an address that another has.
-    if (url !== undefined && !heard.has(id)) others.set(id, url)
+    if (url !== undefined && !statuses.has(id)) others.set(id, url)
   }
-  const answers = await Promise.all([...others.values()].map((url) => askStatus(url, caller)))
-  for (const answer of answers) if (!(answer instanceof MeshError)) heard.set(answer.node, answer)
+  const answers = await Promise.all([...others.values()].map((url) => fetchStatus(url, caller)))
+  for (const answer of answers) if (!(answer instanceof MeshError)) statuses.set(answer.node, answer)
 }
 
-async function askStatus(url: string, caller: AdminCaller): Promise<NodeStatus | MeshError> {
+async function fetchStatus(url: string, caller: AdminCaller): Promise<NodeStatus | MeshError> {
   const answer = await fetchAdmin(url, '/status?stateHash=0', caller)
   if (answer === undefined) return new MeshError('Connection', 'no answer')
-  return answer.ok ? (answer.value as NodeStatus) : refusalOf(answer)
+  return answer.ok ? (answer.value as NodeStatus) : rejectionOf(answer)
 }
 
 /**
- * Whether `one` knows more than `other`. A node that names a leader knows more than one that does not. After that the
- * later term decides. In the same term the leader knows more, because it knows how far the others are.
+ * Whether `one` is more up to date than `other`. A status that names a leader comes first, then the later term, and in
+ * the same term the status of the leader, which tracks the progress of the followers.
  */
 function isBetter(one: NodeStatus, other: NodeStatus): boolean {
   const leads = ({ leader }: NodeStatus) => Number(leader !== undefined)
@@ -68,11 +67,11 @@ function isBetter(one: NodeStatus, other: NodeStatus): boolean {
 }
 
 /**
- * The error when no node gave a status. If one of them refused, its code is used, since that says more than a node that
- * is not there.
+ * Returns the error for the case that no node returned a status. The code of a rejection, such as Unauthorized, takes
+ * precedence over Connection, since it is more specific.
  */
-function noneHeard(answers: readonly (NodeStatus | MeshError)[], unanswered: readonly Unanswered[]): MeshError {
-  const refusal = answers.find((answer) => answer instanceof MeshError && answer.code !== 'Connection')
+function noStatusError(answers: readonly (NodeStatus | MeshError)[], unanswered: readonly Unanswered[]): MeshError {
+  const rejection = answers.find((answer) => answer instanceof MeshError && answer.code !== 'Connection')
   const all = unanswered.map(({ server, why }) => `${server}: ${why}`).join('; ')
-  return new MeshError(refusal instanceof MeshError ? refusal.code : 'Connection', `no node gave a status; ${all}`)
+  return new MeshError(rejection instanceof MeshError ? rejection.code : 'Connection', `no node gave a status; ${all}`)
 }

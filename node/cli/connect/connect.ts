@@ -1,6 +1,4 @@
-/**
- * Shared by all commands that talk to a running cluster: where the cluster is, how to connect, and how a command ends.
- */
+/** Shared by all commands that use a running cluster: its addresses, credentials, connecting, and stop signals. */
 import { constants } from 'node:os'
 import type { Command } from 'commander'
 import { checkClientTls } from '../../../client/base/tls-options.ts'
@@ -9,7 +7,7 @@ import type { Client, ClientTlsOptions, Logger } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { hintWhile, printNote } from '../io/output.ts'
 import { collectServers, readToken, splitServers } from '../io/parse.ts'
-import { askHidden } from '../io/password-prompt.ts'
+import { promptHidden } from '../io/password-prompt.ts'
 import { readTextFile } from '../io/text-file.ts'
 import { stopRequest } from '../process/signals.ts'
 import type { AdminCaller } from './admin-client.ts'
@@ -21,12 +19,12 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
   readonly server?: readonly string[]
 }
 
-/** Where `meshmq dev` listens unless told otherwise. */
+/** The default addresses of `meshmq dev`. */
 const defaultServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.0.0.1:7103']
 
-/** Kept short, because a person is waiting. */
+/** Short, because commands are run interactively. */
 const CONNECT_TIMEOUT_MS = 3_000
-/** The same while the node has to check a password, which takes long. */
+/** The timeout of logins with a password, since password hashing is slow. */
 const PASSWORD_TIMEOUT_MS = 15_000
 
 export function addSessionOptions(command: Command): Command {
@@ -36,15 +34,15 @@ export function addSessionOptions(command: Command): Command {
       'ws:// or wss:// URL of a node, repeatable (MESHMQ_SERVERS; default: ws://127.0.0.1:7101 to :7103)',
       collectServers,
     )
-    .option('--context <name>', "saved cluster to talk to ('meshmq context', MESHMQ_CONTEXT)")
-    .option('--token <token>', 'token that the cluster asks its clients for (MESHMQ_TOKEN)')
+    .option('--context <name>', "saved cluster to connect to ('meshmq context', MESHMQ_CONTEXT)")
+    .option('--token <token>', 'token to log in with (MESHMQ_TOKEN)')
     .option('--token-file <file>', 'file with the token')
-    .option('--user <name>', 'user to log in as, in place of a token (MESHMQ_USER)')
+    .option('--user <name>', 'user to log in as, instead of a token (MESHMQ_USER)')
     .option('--password-file <file>', 'file with the password of the user (else MESHMQ_PASSWORD)')
-    .option('--tls-ca <file>', 'authority that has signed the certificates of the nodes, for wss:// (MESHMQ_TLS_CA)')
-    .option('--tls-cert <file>', 'certificate of this client, for a proxy that asks for one')
+    .option('--tls-ca <file>', 'CA that has signed the certificates of the nodes, for wss:// (MESHMQ_TLS_CA)')
+    .option('--tls-cert <file>', 'client certificate, for a proxy that requires one')
     .option('--tls-key <file>', 'private key of that certificate')
-    .option('--tls-servername <host>', 'host that the certificates of the nodes must name, if a tunnel leads to them')
+    .option('--tls-servername <host>', 'host name to verify the certificates of the nodes against, as behind a tunnel')
 }
 
 /** A signal ended a command before its work was done. */
@@ -69,8 +67,8 @@ export class Interruption extends Error {
 }
 
 /**
- * Runs `use` with a connected client. The client is closed whatever happens, so that no message stays with a session
- * that nobody uses. Ctrl-C, SIGTERM and SIGHUP end `use` with an Interruption.
+ * Runs `use` with a connected client. The client is always closed, so that no message stays in flight in an abandoned
+ * session. Ctrl-C, SIGTERM and SIGHUP end `use` with an Interruption.
  */
 export function withClient<T>(options: SessionOptions, use: (client: Client) => Promise<T>): Promise<T> {
   return withStoppableClient(options, (client, stop) => Promise.race([use(client), interrupted(stop)]))
@@ -93,10 +91,10 @@ export async function withStoppableClient<T>(
 async function openClient(options: SessionOptions, stop: AbortSignal): Promise<Client> {
   const servers = serversOf(options)
   const { token, user, password, tls } = await callerOf(options)
-  // The client is loaded only when it is needed. Help and wrong arguments are answered without it.
+  // The SDK is loaded lazily, so that help and usage errors are printed without it.
   const { connect } = await import('../../../client/index.ts')
   let isConnected = false
-  // Until there is a connection, the error below says everything.
+  // Warnings during the connect are dropped, since the error of a failed connect repeats them.
   const warn: Logger['warn'] = (message, fields) => {
     if (isConnected) printWarning(message, fields)
   }
@@ -120,8 +118,8 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
 }
 
 /**
- * Adds advice to the error when no node answered. A newcomer has no cluster yet; anybody else may have named the wrong
- * place.
+ * Adds advice to a Connection error: to start a cluster if the default addresses were tried, and otherwise to check the
+ * flag, variable or context that named the servers.
  */
 export function withAdvice(error: unknown, options: SessionOptions): unknown {
   if (!(error instanceof MeshError) || error.code !== 'Connection') return error
@@ -165,8 +163,8 @@ function namedServers({ server }: SessionOptions): readonly string[] | undefined
 }
 
 /**
- * The saved context that applies. Undefined if other servers are named, since they must not get the token of the context,
- * unless a flag names the context, too. Throws MeshError.
+ * Returns the saved context that applies. Undefined if a flag or variable names servers and `--context` is not given:
+ * those servers must not get the credentials of the context. Throws MeshError.
  */
 function contextFor(options: SessionOptions): (SavedContext & { readonly name: string }) | undefined {
   if (options.context === undefined && namedServers(options) !== undefined) return undefined
@@ -176,7 +174,7 @@ function contextFor(options: SessionOptions): (SavedContext & { readonly name: s
   return name === undefined ? undefined : { name, ...contextNamed(saved, name) }
 }
 
-/** What the command shows to nodes, and which nodes it trusts. Throws MeshError Validation. */
+/** Returns the credentials and TLS settings of the command. Throws MeshError Validation. */
 export async function callerOf(options: SessionOptions): Promise<AdminCaller> {
   const context = contextFor(options)
   const { MESHMQ_TOKEN: token, MESHMQ_USER: user, MESHMQ_TLS_CA: tlsCa } = process.env
@@ -188,8 +186,8 @@ export async function callerOf(options: SessionOptions): Promise<AdminCaller> {
 }
 
 /**
- * Resolves with undefined if the place names no login. An empty token means none, even if another place has one. Asks
- * for a password that no file and no variable has.
+ * Reads the credentials of one source: flags, variables or a context. Undefined if the source has none. An empty token
+ * means no token, even if another source has one. Prompts for a password that no file or variable provides.
  */
 async function loginOf(
   { token, tokenFile, user, passwordFile }: SessionOptions,
@@ -203,7 +201,7 @@ async function loginOf(
   if (given === undefined && !process.stdin.isTTY) {
     throw new MeshError('Validation', `the user '${user}' needs a password: --password-file or MESHMQ_PASSWORD`)
   }
-  const password = given?.replace(/\r?\n$/, '') ?? (await askHidden(`Password of ${user}: `))
+  const password = given?.replace(/\r?\n$/, '') ?? (await promptHidden(`Password of ${user}: `))
   return { user, password }
 }
 
@@ -216,7 +214,7 @@ function readOptionFile(option: string, file: string): string {
   }
 }
 
-/** An empty --tls-ca means the authorities that Node trusts, even if MESHMQ_TLS_CA is set. */
+/** An empty --tls-ca selects Node's default CAs, even if MESHMQ_TLS_CA is set. */
 function tlsOf(options: SessionOptions): ClientTlsOptions | undefined {
   const { tlsCa, tlsCert, tlsKey, tlsServername } = options
   const tls = {

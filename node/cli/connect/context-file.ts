@@ -1,6 +1,6 @@
 /**
- * Saved contexts: where a cluster is, and how to log in there. They are in one file, which only its owner may read. A
- * context applies as a whole: if a flag or variable names other servers, they get none of its tokens and passwords.
+ * The file of saved contexts: addresses and credentials of clusters, readable only by its owner. A context applies as a
+ * whole: if a flag or variable names other servers, they get none of its tokens and passwords.
  */
 import { chmodSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
@@ -22,7 +22,7 @@ export interface SavedContext {
 }
 
 export interface Contexts {
-  /** The one that applies if nobody names another one. */
+  /** The context that applies unless a flag or variable names another one. */
   readonly current?: string
   readonly contexts: Readonly<Record<string, SavedContext>>
 }
@@ -49,18 +49,18 @@ export function readContexts(): Contexts {
     const read = JSON.parse(text) as Partial<Contexts> | null
     if (typeof read?.contexts === 'object' && read.contexts !== null) return read as Contexts
   } catch {
-    // The error below names the file, and says what to do.
+    // Reported below, with the name of the file.
   }
   throw new MeshError('Validation', `${file} is damaged: repair or delete it`)
 }
 
-/** Replaces the file as a whole, so that another command never reads half of it. */
+/** Replaces the file atomically, so that a concurrent command never reads a partial file. */
 export function writeContexts(contexts: Contexts): void {
   const file = contextsFile()
   const fresh = `${file}.${process.pid}`
   mkdirSync(path.dirname(file), { recursive: true, mode: 0o700 })
   writeFileSync(fresh, `${JSON.stringify(contexts, undefined, 2)}\n`, { mode: 0o600 })
-  // A file of this name may have been left behind with other rights.
+  // A leftover temporary file of this name may have another mode.
   chmodSync(fresh, 0o600)
   renameSync(fresh, file)
 }

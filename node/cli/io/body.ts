@@ -1,10 +1,10 @@
 /**
  * Reads the body of a message for the command line: from an argument, from standard input or from a file.
  *
- *     an argument                          is text
- *     input that is valid UTF-8            is text; --bytes makes it bytes
- *     any other input                      is bytes, as they are: an image, an archive, text in another code page or in UTF-16
- *     anything with --json-body            is the value that the JSON stands for
+ *     an argument                 is a string
+ *     input that is valid UTF-8   is a string; --bytes makes it bytes
+ *     any other input             is bytes, unchanged: an image, an archive, text in another code page or in UTF-16
+ *     anything with --json-body   is the parsed JSON value
  */
 import { isUtf8 } from 'node:buffer'
 import { createReadStream } from 'node:fs'
@@ -23,7 +23,7 @@ export interface BodyOptions {
 
 export interface Content {
   readonly body: unknown
-  /** About as many bytes as the body takes on its way. */
+  /** Approximate encoded size of the body, bytes. */
   readonly size: number
 }
 
@@ -73,7 +73,7 @@ export async function readContent(argument: string | undefined, options: BodyOpt
 /** Opens the file, or standard input when there is no file. */
 export function openInput(file: string | undefined): Input {
   if (file !== undefined) return { name: file, stream: createReadStream(expandHome(file)) }
-  if (process.stdin.isTTY) printHint('type here what to send; Ctrl-D on an empty line ends it')
+  if (process.stdin.isTTY) printHint('type the body here; Ctrl-D on an empty line ends it')
   return { name: 'standard input', stream: process.stdin }
 }
 

@@ -1,19 +1,19 @@
-/** Lets several promises run at once, since each waits for a majority, but never more than there is room for. */
-export class UnderWay {
-  readonly #room: number
-  readonly #open = new Set<Promise<void>>()
-  #taken = 0
+/** Bounds the total size of concurrent operations, such as publishes, each of which waits for a commit. */
+export class ConcurrencyLimit {
+  readonly #capacity: number
+  readonly #pending = new Set<Promise<void>>()
+  #used = 0
   #failure: { readonly error: unknown } | undefined
   #wake = () => {}
 
-  /** `room` is counted in the same unit as the sizes that `add` gets. */
-  constructor(room: number) {
-    this.#room = room
+  /** `capacity` is in the same unit as the sizes passed to `add`. */
+  constructor(capacity: number) {
+    this.#capacity = capacity
   }
 
-  /** Adds `work`, then waits until there is room for more. Throws the first failure of all added work. */
+  /** Adds `work`, then waits until there is capacity for more. Throws the first failure of all added work. */
   async add(work: Promise<unknown>, size = 1): Promise<void> {
-    this.#taken += size
+    this.#used += size
     const tracked: Promise<void> = work
       .then(
         () => {},
@@ -22,12 +22,12 @@ export class UnderWay {
         },
       )
       .finally(() => {
-        this.#open.delete(tracked)
-        this.#taken -= size
+        this.#pending.delete(tracked)
+        this.#used -= size
         this.#wake()
       })
-    this.#open.add(tracked)
-    while (this.#taken >= this.#room) {
+    this.#pending.add(tracked)
+    while (this.#used >= this.#capacity) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
@@ -37,7 +37,7 @@ export class UnderWay {
 
   /** Resolves when all work is done. Throws the first failure. */
   async settled(): Promise<void> {
-    await Promise.all(this.#open)
+    await Promise.all(this.#pending)
     this.#throwFailure()
   }
 

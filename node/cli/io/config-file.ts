@@ -1,9 +1,8 @@
 /**
- * Reads the file of `--config`: JSON with the options of startNode, as people write it by hand. It may have comments,
- * commas after the last entry, numbers in quotation marks, and lists written as on the command line. For any other
- * fault the error names the line.
+ * Reads the file of `--config`: hand-written JSON with the options of startNode. It may have comments, trailing commas,
+ * quoted numbers, and lists written as on the command line. For any other syntax error the message names the line.
  *
- * node/config/config.ts checks whether the values make sense.
+ * node/config/config.ts validates the values.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import { collectList, collectMembers, collectTokens } from './parse.ts'
@@ -23,7 +22,7 @@ export function readConfigFile(file: string): Record<string, unknown> {
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, readValue(file, name, each)]))
 }
 
-/** Options that the command line takes as a single text. */
+/** Options that the command line takes as a single string. */
 const lists: Readonly<Record<string, (text: string) => unknown>> = {
   cluster: (text) => collectMembers(text),
   tokens: (text) => collectTokens(text),
@@ -52,8 +51,8 @@ function parseJson(file: string, text: string): unknown {
 }
 
 /**
- * Replaces comments, and commas after the last entry, by spaces, so that every other character keeps its place. Text in
- * quotation marks stays as it is.
+ * Replaces comments and trailing commas by spaces, so that every other character keeps its position. String literals
+ * are not changed.
  */
 function withoutExtras(text: string): string {
   const string = /"(?:\\.|[^"\\\n])*"/.source
@@ -63,9 +62,9 @@ function withoutExtras(text: string): string {
 }
 
 /**
- * Finds the line of a fault, and says what is wrong. Not every error of JSON.parse has a position. So ever shorter
- * beginnings of the file are parsed: a beginning that lacks the fault fails only at its end, and one that contains the
- * fault fails before that.
+ * Finds the line of a syntax error, and its description. Not every error of JSON.parse has a position, so this is a
+ * binary search over prefixes of the file: a prefix without the error fails only at its end, and one with the error
+ * fails earlier.
  */
 function locate(json: string, whole: Error): { line: number; why: string } {
   const lines = json.split(/\r\n|[\r\n]/)

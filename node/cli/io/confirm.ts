@@ -1,12 +1,11 @@
-/** Asks the user before a command deletes or moves messages. */
+/** The confirmation prompt of commands that delete or move data. */
 import { once } from 'node:events'
 import { createInterface } from 'node:readline/promises'
 import { MeshError } from '../../../wire/errors.ts'
 
-/** Resolves if the user agrees. Rejects if not, and if there is nobody to ask. */
+/** Resolves if the user agrees. Rejects if the user declines, or if standard input is not a terminal. */
 export async function confirm(question: string): Promise<void> {
-  if (!process.stdin.isTTY)
-    throw new MeshError('Validation', 'there is nobody to ask: --yes goes on without a question')
+  if (!process.stdin.isTTY) throw new MeshError('Validation', 'standard input is not a terminal: confirm with --yes')
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
   try {
     // Ctrl-C and Ctrl-D close the terminal. Depending on the version of Node, the question then rejects or never ends.

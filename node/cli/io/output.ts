@@ -1,14 +1,13 @@
 /**
  * Standard output of the commands: lines, tables, JSON.
  *
- * A command learns from `printLine` whether its line was written, because a message counts as printed only then. When
- * standard output takes nothing more, `printLine` rejects, the command ends in good order, and the program says why
- * (program.ts). If the reader has closed the pipe because it has seen enough (`meshmq sub … | head -1`), this is a
- * normal end and not an error.
+ * `printLine` resolves only when its line was written, because a message counts as printed only then. When standard
+ * output fails, `printLine` rejects, the command ends gracefully, and program.ts reports the cause. A reader that closes
+ * the pipe (`meshmq sub … | head -1`) is a normal end and not an error.
  */
 import { jsonForm } from '../../../wire/values/json-replacer.ts'
 
-/** Standard output takes nothing more. */
+/** A write to standard output has failed. */
 export class OutputError extends Error {
   readonly code: string | undefined
 
@@ -27,23 +26,23 @@ let failure: OutputError | undefined
 const failed = new AbortController()
 
 /**
- * From now on an error of standard output is kept, and does not end the process. If standard error fails, a command
- * goes on without its notes.
+ * From this call on, an error of standard output is recorded and does not end the process. Errors of standard error are
+ * ignored.
  */
 export function watchOutput(): void {
   process.stdout.on('error', keepFailure)
   process.stderr.on('error', () => {})
 }
 
-/** Why standard output takes nothing more; undefined as long as it works. */
+/** The first error of standard output; undefined if there was none. */
 export function outputFailure(): OutputError | undefined {
   return failure
 }
 
-/** Aborted when standard output takes nothing more. This is for commands that go on without printing. */
+/** Aborted by the first error of standard output. For commands that do not await their writes. */
 export const outputFailed: AbortSignal = failed.signal
 
-/** For a command that does more than print: no error of standard output ends its process. */
+/** Ignores all errors of standard output from now on. For commands such as `start`, whose job is not to print. */
 export function outliveOutput(): void {
   process.stdout.removeAllListeners('error').on('error', () => {})
 }
@@ -70,22 +69,22 @@ function keepFailure(error: NodeJS.ErrnoException): OutputError {
   return failure
 }
 
-/** Prints a text that is no result of the command, on standard error. */
+/** Prints a diagnostic on standard error. */
 export function printNote(text: string): void {
   process.stderr.write(`meshmq: ${text}\n`)
 }
 
-/** Like `printNote`, but only for a person at a terminal. A script neither needs hints nor expects them. */
+/** Like `printNote`, but only if standard error is a terminal: scripts do not expect hints. */
 export function printHint(text: string): void {
   if (process.stderr.isTTY) printNote(text)
 }
 
-/** After this time a person may wonder what a command waits for, milliseconds. */
-const PATIENCE_MS = 1_000
+/** How long a command waits before it prints a hint, milliseconds. */
+const HINT_DELAY_MS = 1_000
 
-/** Returns the outcome of `work`. If that takes long, a person is told what the command waits for. */
+/** Returns the result of `work`. Prints `text` as a hint if the result takes longer than `HINT_DELAY_MS`. */
 export async function hintWhile<T>(text: string, work: Promise<T>): Promise<T> {
-  const timer = setTimeout(() => printHint(text), PATIENCE_MS)
+  const timer = setTimeout(() => printHint(text), HINT_DELAY_MS)
   try {
     return await work
   } finally {
@@ -104,19 +103,19 @@ export function printJson(value: unknown): Promise<void> {
 }
 
 /** Prints columns that are as wide as their widest cell. The last one is not padded. */
-export function printTable(heads: readonly string[], rows: readonly (readonly (string | number)[])[]): Promise<void> {
-  return printLine(tableLines(heads, rows).join('\n'))
+export function printTable(headers: readonly string[], rows: readonly (readonly (string | number)[])[]): Promise<void> {
+  return printLine(tableLines(headers, rows).join('\n'))
 }
 
 /** The lines that `printTable` prints. */
-export function tableLines(heads: readonly string[], rows: readonly (readonly (string | number)[])[]): string[] {
-  const lines = [heads, ...rows.map((row) => row.map(String))]
-  const widths = heads.map((_, column) => Math.max(...lines.map((line) => line[column]!.length)))
+export function tableLines(headers: readonly string[], rows: readonly (readonly (string | number)[])[]): string[] {
+  const lines = [headers, ...rows.map((row) => row.map(String))]
+  const widths = headers.map((_, column) => Math.max(...lines.map((line) => line[column]!.length)))
   const format = (line: readonly string[]) => line.map((cell, column) => cell.padEnd(widths[column]!)).join('  ')
   return lines.map((line) => format(line).trimEnd())
 }
 
-/** A message's body as people read it: text as it is, anything else as JSON. */
+/** Formats a body: a string as it is, anything else as JSON. */
 export function formatBody(body: unknown): string {
   return typeof body === 'string' ? body : (JSON.stringify(body, jsonForm) ?? 'undefined')
 }

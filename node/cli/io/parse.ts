@@ -1,4 +1,4 @@
-/** Turns arguments into values, for commander. If an argument is wrong, the error says why in a sentence. */
+/** Argument parsers for commander. Their errors are whole sentences, which commander appends to its own message. */
 import { InvalidArgumentError, Option } from 'commander'
 import { shownServer } from '../../../client/connection/server-url.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -19,18 +19,18 @@ export function parseTime(text: string): Date {
   const parts = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:?\d\d)?)?$/.exec(text)
   const [, day = '', time = '00:00', zone = ''] = parts ?? []
   const date = new Date(`${day}T${time}${zone}`)
-  // A day that its month does not have would become one of the next month.
+  // Date would roll a day such as February 30 over into the next month.
   const isDay = new Date(`${day}T00:00Z`).getUTCDate() === Number(day.slice(8))
   if (parts !== null && isDay && !Number.isNaN(date.getTime())) return date
   throw new InvalidArgumentError('It must be a date, or a date and a time, such as 2027-01-31T09:00.')
 }
 
-/** The option `--log-level`, which accepts the levels that a logger knows. */
+/** The option `--log-level`, which accepts the levels of the logger. */
 export function logLevelOption(text: string): Option {
   return new Option('--log-level <level>', text).choices(logLevels)
 }
 
-/** Reads an option that may be given several times, each time with several values between commas. */
+/** Reads a repeatable option whose value is a comma-separated list. */
 export function collectList(text: string, previous: readonly string[] = []): string[] {
   const values = text.split(',').map((value) => value.trim())
   if (values.includes('')) throw new InvalidArgumentError('An entry is empty.')
@@ -38,8 +38,8 @@ export function collectList(text: string, previous: readonly string[] = []): str
 }
 
 /**
- * Reads tokens with commas between them. A text with a comma may also be a single token, so the whole text is accepted
- * too. That is safe: a client that sends the whole text knows all of its parts.
+ * Reads comma-separated tokens. A single token may contain a comma, so the whole string is accepted as a token too.
+ * That is safe: a client that sends the whole string knows all of its parts.
  */
 export function collectTokens(text: string, previous: readonly string[] = []): string[] {
   const whole = text.trim()
@@ -78,7 +78,7 @@ function problemOfServers(servers: readonly string[]): string | undefined {
  */
 export function readToken(source: string, text = ''): string | undefined {
   const token = text.trim()
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are looked for
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters
   if (/[\x00-\x1f\x7f]/.test(token)) {
     throw new MeshError('Validation', `${source} holds a line feed or another control character: it must be one token`)
   }

@@ -1,4 +1,4 @@
-/** Gets passwords without their standing on the command line, where other users of the machine could read them. */
+/** Reads passwords. They are never arguments, since other users of the machine can read the command line. */
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { MeshError } from '../../../wire/errors.ts'
@@ -10,31 +10,32 @@ const VARIABLE = 'MESHMQ_NEW_PASSWORD'
 export async function readNewPassword(file: string | undefined): Promise<string> {
   const given = file === undefined ? process.env[VARIABLE] : readTextFile(file)
   // Editors and `echo` end a file with a line feed.
-  const password = given?.replace(/\r?\n$/, '') ?? (await askTwice())
+  const password = given?.replace(/\r?\n$/, '') ?? (await promptTwice())
   if (password === '') throw new MeshError('Validation', 'the password is empty')
   return password
 }
 
-async function askTwice(): Promise<string> {
+async function promptTwice(): Promise<string> {
   if (!process.stdin.isTTY) {
-    throw new MeshError('Validation', `there is nobody to ask: give the password by --new-password-file or ${VARIABLE}`)
+    const advice = `give the password by --new-password-file or ${VARIABLE}`
+    throw new MeshError('Validation', `standard input is not a terminal: ${advice}`)
   }
-  const password = await askHidden('New password: ')
-  if ((await askHidden('The same again: ')) !== password) {
+  const password = await promptHidden('New password: ')
+  if ((await promptHidden('Repeat the password: ')) !== password) {
     throw new MeshError('Validation', 'the two passwords differ')
   }
   return password
 }
 
-/** Asks without showing what is typed. */
-export async function askHidden(question: string): Promise<string> {
-  // The terminal's own echo is off while readline reads key by key, and readline writes into the void.
+/** Prompts without echoing the input. */
+export async function promptHidden(prompt: string): Promise<string> {
+  // The terminal's echo is off while readline reads key by key, and readline's own echo is discarded.
   const output = new Writable({ write: (_chunk, _encoding, done) => done() })
   const terminal = createInterface({ input: process.stdin, output, terminal: true })
   const interrupted = new Promise<never>((_, reject) => {
     terminal.once('SIGINT', () => reject(new MeshError('Aborted', 'nothing was changed', { outcome: 'not-applied' })))
   })
-  process.stderr.write(question)
+  process.stderr.write(prompt)
   try {
     return await Promise.race([terminal.question(''), interrupted])
   } finally {

@@ -1,7 +1,7 @@
 /**
  * Messages as `meshmq sub` and `meshmq queue receive` print them:
  *
- *     for people      topic and body on a line
+ *     by default      topic and body on a line
  *     --json          one JSON object a line
  *     --raw           the body alone, byte by byte
  */
@@ -14,7 +14,7 @@ export interface PrintOptions {
   readonly raw?: boolean
 }
 
-/** Prints a message, whether somebody holds it or not. */
+/** Prints a delivered or a peeked message. */
 export type PrintMessage = (message: StoredMessage) => Promise<void>
 
 export function addPrintOptions(command: Command): Command {
@@ -48,9 +48,9 @@ function printAsText(message: StoredMessage): Promise<void> {
 function printAsJson(message: StoredMessage): Promise<void> {
   const { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority } = message
   const body = bodyOf(message)
-  const history = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
+  const deadLetters = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
   const fields = { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority, body }
-  return printJson({ ...fields, ...history })
+  return printJson({ ...fields, ...deadLetters })
 }
 
 /** Prints bytes as they are, also those with a content type, text in UTF-8, and any other value as JSON. */
@@ -60,7 +60,7 @@ export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | '
   return printBytes(body instanceof Uint8Array ? body : formatBody(body))
 }
 
-/** Returns the bytes of a body that cannot be decoded, such as bad JSON. Operators look for such messages. */
+/** Returns the body, or its raw bytes if it cannot be decoded (bad JSON), so that operators can inspect the message. */
 function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
   try {
     return message.body
@@ -70,11 +70,11 @@ function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
 }
 
 /**
- * On a terminal the text shows what kind of value the body is. Scripts get what they have always got: text as it is,
- * and everything else as JSON.
+ * Formats a body. On a terminal the format shows the type of the value. In a pipe the format is stable for scripts: a
+ * string as it is, and everything else as JSON.
  */
-export function describeBody(body: unknown, isForPeople = process.stdout.isTTY === true): string {
-  if (!isForPeople) return formatBody(body)
+export function describeBody(body: unknown, isTerminal = process.stdout.isTTY === true): string {
+  if (!isTerminal) return formatBody(body)
   if (typeof body === 'string') return readsAsJson(body) ? JSON.stringify(body) : body
   if (!(body instanceof Uint8Array)) return formatBody(body)
   return `<${body.length} ${body.length === 1 ? 'byte' : 'bytes'}> ${Buffer.from(body).toString('base64')}`

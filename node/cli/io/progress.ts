@@ -1,9 +1,7 @@
-/**
- * Shows how far long work is, in one line of standard error that is written anew. Only a person at a terminal sees it.
- */
+/** A progress line on standard error that is redrawn in place. It is shown only on a terminal. */
 
-/** Between two updates, milliseconds. */
-const PAUSE_MS = 200
+/** Minimum interval between two updates, milliseconds. */
+const INTERVAL_MS = 200
 
 export class Progress {
   readonly #format: (done: number, perSecond: number) => string
@@ -17,14 +15,14 @@ export class Progress {
 
   update(done: number): void {
     const nowMs = performance.now()
-    if (!process.stderr.isTTY || nowMs - this.#shownMs < PAUSE_MS) return
+    if (!process.stderr.isTTY || nowMs - this.#shownMs < INTERVAL_MS) return
     this.#shownMs = nowMs
     const seconds = (nowMs - this.#startedMs) / 1_000
     const line = this.#format(done, seconds > 0 ? Math.round(done / seconds) : 0)
     process.stderr.write(`\r\x1b[K${line.slice(0, process.stderr.columns - 1)}`)
   }
 
-  /** Removes the line, so that the result of the command stands alone. */
+  /** Erases the line before the command prints its result. */
   end(): void {
     if (this.#shownMs > 0) process.stderr.write('\r\x1b[K')
   }

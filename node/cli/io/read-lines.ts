@@ -44,7 +44,7 @@ async function* withoutMark(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffe
     let bytes = chunk
     if (head !== undefined) {
       bytes = Buffer.concat([head, chunk])
-      // It waits for more bytes only while they may complete a mark.
+      // More bytes are awaited only while the first ones could begin a byte-order mark.
       head = bytes.length < 3 && [0xef, 0xfe, 0xff].includes(bytes[0]!) ? bytes : undefined
       if (head !== undefined) continue
       const encoding = markedEncoding(bytes)

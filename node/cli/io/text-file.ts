@@ -1,6 +1,6 @@
 /**
- * Reads small text files as people save them: UTF-8 with or without a byte-order mark, or UTF-16 as Notepad and
- * PowerShell on Windows write it.
+ * Reads small text files in the encodings that editors write: UTF-8 with or without a byte-order mark, or UTF-16 from
+ * Notepad and PowerShell on Windows.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
@@ -12,7 +12,7 @@ export function readTextFile(file: string): string {
   return new TextDecoder(encodingOf(bytes)).decode(bytes)
 }
 
-/** The order of the bytes shows in the mark or, without one, in the zero bytes of ASCII characters. */
+/** Detects the encoding by the byte-order mark or, without one, by the zero bytes of ASCII characters. */
 export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be'
@@ -20,9 +20,8 @@ export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 
 }
 
 /**
- * Puts the home directory in the place of a leading `~`. Shells do that in most places, but not in `--data=~/meshmq`
- * and not in files. If there is a directory that is really called `~`, something took the path literally before. It
- * stays in use.
+ * Replaces a leading `~` by the home directory. Shells do that in most positions, but not in `--data=~/meshmq` and not
+ * in files. A path that exists literally, in a directory named `~`, is left alone, so that its data stays in use.
  */
 export function expandHome(file: string): string {
   if (!/^~(?=[/\\]|$)/.test(file) || existsSync(file)) return file

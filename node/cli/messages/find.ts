@@ -1,4 +1,4 @@
-/** `meshmq find`: says in which queues a message is, and who works on it. */
+/** `meshmq find`: shows the queues that have a message, and the consumers that hold it. */
 import type { Command } from 'commander'
 import type { MessageCopy, MessageWhereabouts } from '../../../client/index.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
@@ -13,7 +13,7 @@ const nowhere = {
 export function addFindCommand(program: Command): void {
   const find = program
     .command('find')
-    .description('show in which queues a message is, and who works on it')
+    .description('show which queues have a message, and which consumers hold it')
     .argument('<id>', 'id of the message, as publishers and consumers get it')
     .option('--json', 'print a JSON object: state, topic, timestamp, copies')
     .addHelpText('after', example('meshmq find qm2x9k4c-0-40960-17'))
@@ -37,15 +37,15 @@ async function showMessage(id: string, { json, ...options }: SessionOptions & { 
 }
 
 function about({ state, client, node, since, isDeadLetter, deadLetters }: MessageCopy): string {
-  const facts: string[] = []
+  const details: string[] = []
   if (state === 'held') {
-    facts.push(`client ${client || '(no name)'} ${node === undefined ? 'is not connected' : `on ${node}`}`)
-    if (since !== undefined) facts.push(`since ${since.toISOString()}`)
+    details.push(`client ${client || '(no name)'} ${node === undefined ? 'is not connected' : `on ${node}`}`)
+    if (since !== undefined) details.push(`since ${since.toISOString()}`)
   }
-  const [death] = deadLetters
-  if (isDeadLetter && death !== undefined) {
-    const why = death.error === undefined ? '' : `: ${death.error.replace(/\s*\n\s*/g, ' ')}`
-    facts.push(`dead letter of '${death.queue}', ${death.reason}${why}`)
+  const [record] = deadLetters
+  if (isDeadLetter && record !== undefined) {
+    const why = record.error === undefined ? '' : `: ${record.error.replace(/\s*\n\s*/g, ' ')}`
+    details.push(`dead letter of '${record.queue}', ${record.reason}${why}`)
   }
-  return facts.join(', ')
+  return details.join(', ')
 }

@@ -1,11 +1,11 @@
-/** `meshmq queue peek`: prints the first messages of a queue without taking them. */
+/** `meshmq queue peek`: prints the first ready messages of a queue without consuming them. */
 import type { Command } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printNote } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 import { aboutPrinting, addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
 
-/** The most messages that a node shows at once. */
+/** The most messages that one peek returns. */
 export const PEEKED_MAX = 100
 
 interface PeekCommandOptions extends SessionOptions, PrintOptions {
@@ -15,9 +15,9 @@ interface PeekCommandOptions extends SessionOptions, PrintOptions {
 export function addPeekCommand(queue: Command): void {
   const command = queue
     .command('peek')
-    .description('print the first waiting messages of a queue, and leave them untouched')
+    .description('print the first ready messages of a queue without consuming them')
     .argument('<name>', 'name of the queue')
-    .option('--max <n>', 'how many messages at most', parseInteger(1, PEEKED_MAX), 1)
+    .option('--max <n>', 'maximum number of messages', parseInteger(1, PEEKED_MAX), 1)
     .addHelpText('after', example('meshmq queue peek billing --max 10', aboutPrinting.trim()))
   addSessionOptions(addPrintOptions(command)).action(peek)
 }
@@ -30,7 +30,7 @@ function peek(name: string, options: PeekCommandOptions): Promise<void> {
     for (const message of messages) await print(message)
     if (messages.length > 0 || options.json) return
     const { unsettled, delayed } = await queue.stats()
-    const others = unsettled + delayed === 0 ? '' : ` (${unsettled} with consumers, ${delayed} delayed)`
-    printNote(`no message waits in the queue '${name}'${others}`)
+    const others = unsettled + delayed === 0 ? '' : ` (${unsettled} in flight, ${delayed} delayed)`
+    printNote(`no message is ready in the queue '${name}'${others}`)
   })
 }

@@ -1,4 +1,4 @@
-/** `meshmq pub` and `meshmq queue send`: publish messages, and say so once a majority has them on disk. */
+/** `meshmq pub` and `meshmq queue send`: publish messages, and print the result once a majority has them on disk. */
 import { addAbortSignal } from 'node:stream'
 import { type Command, Option } from 'commander'
 import type { Client, PubAck, PublishOptions } from '../../../client/index.ts'
@@ -15,7 +15,7 @@ import {
   openInput,
   readContent,
 } from '../io/body.ts'
-import { UnderWay } from '../io/concurrency-limit.ts'
+import { ConcurrencyLimit } from '../io/concurrency-limit.ts'
 import { printHint, printJson, printLine, printNote } from '../io/output.ts'
 import { collectHeader, parseInteger, parseTime } from '../io/parse.ts'
 import { readLines } from '../io/read-lines.ts'
@@ -35,7 +35,7 @@ interface PublishCommandOptions extends SessionOptions, BodyOptions {
 }
 
 interface Published {
-  /** Without messages that the cluster had stored before. */
+  /** Does not count duplicates of stored messages. */
   readonly published: number
   /** Undefined when nothing was published. */
   readonly lastId: string | undefined
@@ -44,16 +44,16 @@ interface Published {
 /** Where the messages go: to a topic, or into one queue. */
 interface Destination {
   publish(client: Client, body: unknown, options: PublishOptions): Promise<PubAck>
-  /** Returns a hint for the user if nobody gets the messages. */
+  /** Returns a hint for the user if no queue gets the messages. */
   hint(client: Client, which: string): Promise<string | undefined>
 }
 
 /**
- * Limit for messages without an outcome, in bytes: enough to fill frames, and few enough to stop soon on an error. The client itself
- * refuses above 64 MiB.
+ * Limit for unconfirmed messages, in bytes: enough to fill frames, and little enough to stop soon after an error. The
+ * SDK's own limit is 64 MiB.
  */
-const UNDER_WAY_BYTES = 16 * 1024 * 1024
-/** Bytes that each message counts beside its body. So about a thousand small ones are under way at a time. */
+const UNCONFIRMED_BYTES_MAX = 16 * 1024 * 1024
+/** Overhead that is counted for each message beside its body. It limits small messages to about a thousand at a time. */
 const MESSAGE_BYTES = 16 * 1024
 
 const aboutMessages = `${aboutBodies}
@@ -86,7 +86,7 @@ ${aboutMessages}`,
 export function addSendCommand(queue: Command): void {
   const command = queue
     .command('send')
-    .description('put a message into one queue, whatever it is bound to')
+    .description('send a message to one queue, regardless of its bindings')
     .argument('<name>', 'name of the queue')
   addMessageOptions(command, toQueue).addHelpText(
     'after',
@@ -104,7 +104,7 @@ function toTopic(topic: string): Destination {
     hint: async (client, which) =>
       (await hasQueue(client, topic))
         ? undefined
-        : `no queue is bound to '${topic}', so nobody gets ${which}; bind one first: meshmq queue bind NAME '${topic}'`,
+        : `no queue is bound to '${topic}', so no consumer gets ${which}; bind one first: meshmq queue bind NAME '${topic}'`,
   }
 }
 
@@ -118,22 +118,23 @@ function toQueue(name: string): Destination {
 /** Adds the body, its options and the action to a command whose first argument is the destination. */
 function addMessageOptions(command: Command, destinationOf: (name: string) => Destination): Command {
   command
-    .argument('[body]', 'text; - reads standard input (default: an empty text)')
+    .argument('[body]', 'text; - reads standard input (default: an empty string)')
     .option('-n, --count <n>', 'how many times', parseInteger(1), 1)
     .option('-H, --header <key=value>', 'a header, repeatable', collectHeader)
     .option('--key <text>', 'messages with the same key are handled one after the other, in order')
     .option('--priority <n>', 'higher ones are handled first (default: 4)', parseInteger(0, limits.priorityMax))
-    .option('--delay <ms>', 'the message comes to its queues only after this time', parseInteger(0, limits.ageMsMax))
+    .option('--delay <ms>', 'delay the message by this time', parseInteger(0, limits.ageMsMax))
     .addOption(
-      new Option('--at <time>', 'the message comes to its queues at this time, such as 2027-01-31T09:00')
+      new Option('--at <time>', 'delay the message until this time, such as 2027-01-31T09:00')
         .argParser(parseTime)
         .conflicts('delay'),
     )
-    .option('--ttl <ms>', 'a message that waits for longer becomes a dead letter', parseInteger(1, limits.ageMsMax))
+    .option('--ttl <ms>', 'time to live, after which the message is a dead letter', parseInteger(1, limits.ageMsMax))
     .addOption(
-      new Option('--dedup-id <id>', 'store the message only if none with this id came in the last 5 minutes').conflicts(
-        ['count', 'lines'],
-      ),
+      new Option(
+        '--dedup-id <id>',
+        'drop the message if one with this id was published in the last 5 minutes',
+      ).conflicts(['count', 'lines']),
     )
   addBodyOptions(command)
     .addOption(
@@ -148,14 +149,14 @@ function addMessageOptions(command: Command, destinationOf: (name: string) => De
 async function publishBody(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
   const content = (await readContent(argument, options)) ?? emptyContent(options)
   await withClient(options, async (client) => {
-    // This question runs beside the publish, so that it costs no time of its own.
+    // The query for the hint runs concurrently with the publish, so it adds no latency.
     const [result, hint] = await Promise.all([publishMany(client, to, content, options), hintFor(client, to, options)])
-    await tellResult(result, hint, options)
+    await printResult(result, hint, options)
   })
 }
 
 function emptyContent({ jsonBody }: PublishCommandOptions): Content {
-  if (jsonBody) throw new MeshError('Validation', '--json-body needs a body: JSON knows no empty value')
+  if (jsonBody) throw new MeshError('Validation', '--json-body needs a body: JSON has no empty value')
   if (!process.stdin.isTTY) printHint("the body is empty; '-' as the body reads standard input")
   return { body: '', size: 0 }
 }
@@ -167,7 +168,7 @@ async function publishMany(
   options: PublishCommandOptions,
 ): Promise<Published> {
   const { count } = options
-  const underWay = new UnderWay(UNDER_WAY_BYTES)
+  const unconfirmed = new ConcurrencyLimit(UNCONFIRMED_BYTES_MAX)
   let lastId: string | undefined
   let published = 0
   const publish = async (number: number) => {
@@ -175,8 +176,8 @@ async function publishMany(
     if (!duplicate) published++
     if (number === count) lastId = id
   }
-  for (let number = 1; number <= count; number++) await underWay.add(publish(number), size + MESSAGE_BYTES)
-  await underWay.settled()
+  for (let number = 1; number <= count; number++) await unconfirmed.add(publish(number), size + MESSAGE_BYTES)
+  await unconfirmed.settled()
   return { published, lastId }
 }
 
@@ -189,7 +190,7 @@ async function publishLines(to: Destination, argument: string | undefined, optio
   }
   await withStoppableClient(options, async (client, stop) => {
     const [result, hint] = await Promise.all([publishEach(client, to, options, stop), hintFor(client, to, options)])
-    await tellResult(result, hint, options)
+    await printResult(result, hint, options)
   })
 }
 
@@ -203,7 +204,7 @@ async function publishEach(
   const input = openInput(options.file)
   // When the signal is aborted, the loop over the lines ends with an error.
   addAbortSignal(stop, input.stream)
-  const underWay = new UnderWay(UNDER_WAY_BYTES)
+  const unconfirmed = new ConcurrencyLimit(UNCONFIRMED_BYTES_MAX)
   let published = 0
   let lastId: string | undefined
   const publish = async (body: unknown) => {
@@ -211,7 +212,7 @@ async function publishEach(
       lastId = (await to.publish(client, body, publishOptions(options))).id
       published += 1
     } catch (error) {
-      // The input ends here, because the next line may take long to come.
+      // The input is closed now, because its next line may take long to arrive.
       input.stream.destroy(error as Error)
       throw error
     }
@@ -222,11 +223,11 @@ async function publishEach(
       number += 1
       if (options.jsonBody && line.toString('latin1').trim() === '') continue
       const { body, size } = decodeContent(line, `${input.name}, line ${number}`, options)
-      await underWay.add(publish(body), size + MESSAGE_BYTES)
+      await unconfirmed.add(publish(body), size + MESSAGE_BYTES)
     }
-    await underWay.settled()
+    await unconfirmed.settled()
   } catch (error) {
-    await underWay.settled().catch(() => {})
+    await unconfirmed.settled().catch(() => {})
     if (stop.aborted) {
       printNote(`stopped after ${published} published messages`)
       throw stop.reason
@@ -246,7 +247,7 @@ function publishOptions(options: PublishCommandOptions): PublishOptions {
   return { headers: header, ...Object.fromEntries(given) }
 }
 
-async function tellResult(result: Published, hint: string | undefined, { count, lines, json }: PublishCommandOptions) {
+async function printResult(result: Published, hint: string | undefined, { count, lines, json }: PublishCommandOptions) {
   if (json) return printJson(result)
   const { published, lastId } = result
   if (count > 1 || lines) await printLine(`published ${published} messages`)

@@ -1,4 +1,4 @@
-/** `meshmq queue receive`: asks a queue once, and prints the messages that it gets. */
+/** `meshmq queue receive`: pulls messages from a queue once, and prints them. */
 import type { Command } from 'commander'
 import type { Client, Message } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -16,16 +16,16 @@ interface ReceiveCommandOptions extends SessionOptions, PrintOptions {
 export function addReceiveCommand(queue: Command): void {
   const command = queue
     .command('receive')
-    .description('print messages of a queue, and give them back')
+    .description('receive messages of a queue, print them, and requeue them')
     .argument('<name>', 'name of the queue')
-    .option('--max <n>', 'how many messages at most', parseInteger(1, limits.receiveMessagesMax), 1)
+    .option('--max <n>', 'maximum number of messages', parseInteger(1, limits.receiveMessagesMax), 1)
     .option(
       '--wait <ms>',
       'how long to wait for a message if there is none, milliseconds',
       parseInteger(0, limits.delayMsMax),
       0,
     )
-    .option('--ack', 'acknowledge printed messages instead of giving them back')
+    .option('--ack', 'acknowledge printed messages instead of requeueing them')
     .addHelpText('after', example('meshmq queue receive billing --max 10 --ack', aboutPrinting.trim()))
   addSessionOptions(addPrintOptions(command)).action(receive)
 }
@@ -39,7 +39,7 @@ function receive(name: string, options: ReceiveCommandOptions): Promise<void> {
   })
 }
 
-/** Prints the messages. Those that are not acknowledged go back, which is no failure for `maxAttempts`. */
+/** Prints the messages. Those that are not acknowledged are requeued, which does not count towards `maxAttempts`. */
 async function printAndSettle(messages: readonly Message[], options: ReceiveCommandOptions): Promise<void> {
   const print = printerOf(options)
   let printed = 0
@@ -54,12 +54,12 @@ async function printAndSettle(messages: readonly Message[], options: ReceiveComm
   }
 }
 
-/** Says why there was no message: a queue that looks full may still have nothing to hand out. */
+/** Explains an empty result: a queue that has messages may be paused, or have only delayed and in-flight ones. */
 async function whyNothing(client: Client, name: string): Promise<string> {
   const { unsettled, delayed, paused } = await client.queue(name).stats({ consistent: true })
   const reasons = []
   if (paused) reasons.push('it is paused')
-  if (unsettled > 0) reasons.push(`${unsettled} with consumers`)
+  if (unsettled > 0) reasons.push(`${unsettled} in flight`)
   if (delayed > 0) reasons.push(`${delayed} delayed`)
-  return `the queue '${name}' has no message to hand out${reasons.length === 0 ? '' : ` (${reasons.join(', ')})`}`
+  return `the queue '${name}' has no message to deliver${reasons.length === 0 ? '' : ` (${reasons.join(', ')})`}`
 }

@@ -1,4 +1,4 @@
-/** `meshmq reply`: answers requests with a fixed body, or with their own. */
+/** `meshmq reply`: answers requests with a fixed body, or echoes them. */
 import type { Command } from 'commander'
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -19,9 +19,9 @@ export function addReplyCommand(program: Command): void {
     .command('reply')
     .description('answer requests; several responders share them')
     .argument('<pattern>', 'the topics to answer; * stands for one word, # for any number')
-    .argument('[body]', 'the answer; - reads standard input')
+    .argument('[body]', 'the reply; - reads standard input')
     .option('--echo', 'answer with the body of the request')
-    .option('-n, --count <n>', 'end after this many answers', parseInteger(1))
+    .option('-n, --count <n>', 'exit after this many replies', parseInteger(1))
   addBodyOptions(command).option('--json', 'print each request as JSON: topic, headers, body')
   addSessionOptions(command).addHelpText(
     'after',
@@ -57,7 +57,7 @@ async function answerRequests(
   })
   await client.respond(pattern, async (request) => {
     const { topic, headers, body } = request
-    // A request that cannot be printed is answered all the same, and is the last one: see below.
+    // A request that cannot be printed is still answered. `outputFailed` then ends the command.
     const printed = options.json ? printJson({ topic, headers, body }) : printLine(`${topic} ${describeBody(body)}`)
     await printed.catch(() => {})
     answered += 1
@@ -66,6 +66,6 @@ async function answerRequests(
   })
   printHint(`answering requests to '${pattern}'; Ctrl-C ends it`)
   await Promise.race([enough, aborted(stop), aborted(outputFailed)])
-  // Answers under way are sent before the connection closes.
+  // Pending replies are sent before the connection closes.
   await client.drain()
 }

@@ -18,7 +18,7 @@ export function addRequestCommand(program: Command): void {
     .command('request')
     .description('send a request and print the reply')
     .argument('<topic>', 'such as price.quote')
-    .argument('[body]', 'text; - reads standard input (default: an empty text)')
+    .argument('[body]', 'text; - reads standard input (default: an empty string)')
     .option('-t, --timeout <ms>', 'how long to wait for the reply, milliseconds', parseInteger(1), 5_000)
     .option('-H, --header <key=value>', 'a header, repeatable', collectHeader)
   addBodyOptions(command)
@@ -33,13 +33,13 @@ Examples:
   $ meshmq request image.resize --file photo.png --raw > small.png
 ${aboutBodies}
 
-If nobody answers this topic, the command fails at once with NoResponders.`,
+If the topic has no responder, the command fails at once with NoResponders.`,
   )
   command.action(async (topic: string, argument: string | undefined, options: RequestCommandOptions) => {
     const { body } = (await readContent(argument, options)) ?? { body: '' }
     await withClient(options, async (client) => {
-      const asking = client.request(topic, body, { timeoutMs: options.timeout, headers: options.header ?? {} })
-      const reply = await hintWhile(`waiting up to ${options.timeout / 1_000} s for a reply to '${topic}'`, asking)
+      const replying = client.request(topic, body, { timeoutMs: options.timeout, headers: options.header ?? {} })
+      const reply = await hintWhile(`waiting up to ${options.timeout / 1_000} s for a reply to '${topic}'`, replying)
       if (options.json) await printJson({ headers: reply.headers, body: reply.body })
       else if (options.raw) await printRaw(reply)
       else await printLine(formatBody(reply.body))

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { Client } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { aborted, addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
-import { UnderWay } from '../io/concurrency-limit.ts'
+import { ConcurrencyLimit } from '../io/concurrency-limit.ts'
 import { printHint } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 import { aboutPrinting, addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
@@ -21,7 +21,7 @@ export function addSubscribeCommand(program: Command): void {
     .description('print messages whose topic matches, and acknowledge them')
     .argument('<pattern>', 'a topic; * stands for one word, # for any number')
     .option('-q, --queue <name>', 'consume from this durable queue, bound to the pattern; without it only new messages')
-    .option('-n, --count <n>', 'end after this many messages', parseInteger(1))
+    .option('-n, --count <n>', 'exit after this many messages', parseInteger(1))
     .option('--prefetch <n>', 'unacknowledged messages at a time', parseInteger(1, limits.prefetchMax), 100)
   addPrintOptions(command)
   addSessionOptions(command).addHelpText(
@@ -34,7 +34,7 @@ Examples:
   $ meshmq sub invoices --queue invoices --count 1 --raw > invoice.xml
 ${aboutPrinting}
 
-Ctrl-C ends it. A message that was not printed goes back to its queue.`,
+Ctrl-C ends it. A message that was not printed is requeued.`,
   )
   command.action((pattern: string, options: SubscribeCommandOptions) =>
     withStoppableClient(options, (client, stop) => printMessages(client, pattern, options, stop)),
@@ -42,8 +42,8 @@ Ctrl-C ends it. A message that was not printed goes back to its queue.`,
 }
 
 /**
- * When a message cannot be printed, the loop ends with the error. That message and all after it go back to the queue,
- * which is no failure for `maxAttempts`.
+ * When a message cannot be printed, the loop ends with the error. That message and all after it are requeued, which
+ * does not count towards `maxAttempts`.
  */
 async function printMessages(
   client: Client,
@@ -56,13 +56,13 @@ async function printMessages(
     prefetch: Math.min(options.prefetch, count),
     ...(queue === undefined ? {} : { queue }),
   })
-  // This ends the loop below from outside. All printed messages are acknowledged then.
+  // Draining ends the loop below, and lets the acks of all printed messages complete.
   void aborted(stop).then(() => client.drain())
   printHint(
     `waiting for messages of '${pattern}'${queue === undefined ? '' : ` in the queue '${queue}'`}; Ctrl-C ends it`,
   )
   const print = printerOf(options)
-  const acks = new UnderWay(options.prefetch)
+  const acks = new ConcurrencyLimit(options.prefetch)
   let printed = 0
   for await (const message of messages) {
     try {

@@ -1,5 +1,5 @@
 /**
- * Tells whether this Node can run the program. An older one would fail somewhere in the middle, or hang.
+ * Checks that this Node can run the program. An older one would fail later with an obscure error, or hang.
  *
  * This file has no imports, and uses no syntax that an old Node cannot read.
  */

@@ -1,6 +1,6 @@
 /**
- * The signals that ask a node to stop: SIGTERM, SIGINT (Ctrl-C) and SIGHUP (the terminal is gone). The first one asks
- * for a stop in good order. A later one ends the process at once.
+ * The stop signals: SIGTERM, SIGINT (Ctrl-C) and SIGHUP (the terminal is gone). The first one requests a graceful stop.
+ * A later one ends the process at once.
  */
 import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
@@ -19,13 +19,13 @@ export interface StopRequest {
 
 let request: StopRequest | undefined
 
-/** The request of this process. Signals are heard from the first call on. */
+/** Returns the stop request of this process. The first call installs the signal handlers. */
 export function stopRequest(): StopRequest {
-  request ??= hearSignals()
+  request ??= installHandlers()
   return request
 }
 
-function hearSignals(): StopRequest {
+function installHandlers(): StopRequest {
   let atMs: number | undefined
   let resolveMade: (signal: NodeJS.Signals) => void
   const made = new Promise<NodeJS.Signals>((resolve) => {
@@ -73,9 +73,9 @@ function hasSignal(mask: string, signal: NodeJS.Signals): boolean {
 
 /**
  * Whether the process was started so that it outlives its terminal. `nohup` ignores SIGHUP for the program that it
- * starts, but Node resets all signals before any JavaScript runs. So this looks for what remains: the shell names nohup
- * as the command (and did not inherit that name), nohup has made the terminal's input unreadable, or the parent process
- * ignores SIGHUP itself.
+ * starts, but Node resets all signals before any JavaScript runs. So this checks the remaining evidence: the shell names
+ * nohup as the command (and did not inherit that name), nohup has made the terminal's input unreadable, or the parent
+ * process ignores SIGHUP itself.
  */
 function isHangupIgnored(): boolean {
   const named = /(?:^|\0)_=([^\0]*\/)?nohup(?=\0|$)/

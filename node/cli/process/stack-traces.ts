@@ -1,9 +1,9 @@
 /**
- * Makes printed stack traces name the files of the repository instead of those of the bundle (scripts/bundle-command.js).
- * Node could do that too, but it reads all source maps at the start, which a node would feel.
+ * Maps printed stack traces from the bundle (scripts/bundle-command.js) to the source files. Node's own source map
+ * support reads all maps at startup, which would slow down the start of a node.
  *
- * Here a map is read when a trace is printed. That holds a node up for a tenth of a second, so it must not happen when a
- * trace is only read: Node's streams do so with each error that ends a connection.
+ * Here a map is read when a trace is printed. That blocks the event loop for a tenth of a second, so it must not happen
+ * when a trace is only read: Node's streams read the stack of each error that ends a connection.
  */
 import { readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
@@ -13,16 +13,16 @@ import { fileURLToPath } from 'node:url'
 /** Undefined for files without a map. */
 const maps = new Map<string, SourceMap | undefined>()
 
-/** Replaces all places in the text that are in a bundle by those in the sources. */
+/** Replaces all bundle locations in the text by source locations. */
 export function nameSources(text: string): string {
-  return text.replace(/(file:\/\/[^()\s"\\]+):(\d+):(\d+)/g, (place, url: string, line: string, column: string) => {
+  return text.replace(/(file:\/\/[^()\s"\\]+):(\d+):(\d+)/g, (location, url: string, line: string, column: string) => {
     const origin = mapOf(url)?.findOrigin(Number(line), Number(column))
-    if (origin === undefined || !('fileName' in origin)) return place
+    if (origin === undefined || !('fileName' in origin)) return location
     return `${path.resolve(path.dirname(fileURLToPath(url)), origin.fileName)}:${origin.lineNumber}:${origin.columnNumber}`
   })
 }
 
-/** For errors that end the process: Node itself prints them. */
+/** Maps the stacks of uncaught errors too, which Node itself prints. */
 export function nameSourcesOfUncaught(): void {
   process.on('uncaughtExceptionMonitor', (error) => {
     if (error instanceof Error && error.stack !== undefined) error.stack = nameSources(error.stack)

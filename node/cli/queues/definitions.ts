@@ -1,4 +1,4 @@
-/** `meshmq definitions`: keeps queues, bindings, settings and users as JSON, and sets them up in another cluster. */
+/** `meshmq definitions`: exports queues, bindings, settings and users as JSON, and imports them into a cluster. */
 import type { Command } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { readJsonFile } from '../io/config-file.ts'
@@ -7,7 +7,7 @@ import { printLine } from '../io/output.ts'
 export function addDefinitionCommands(program: Command): void {
   const definitions = program
     .command('definitions')
-    .description('keep queues, bindings, settings and users as JSON, without messages')
+    .description('export and import queues, bindings, settings and users as JSON, without messages')
   addSessionOptions(definitions.command('export').description('print the definitions of the cluster')).action(
     (options: SessionOptions) =>
       withClient(options, async (client) =>
@@ -17,7 +17,7 @@ export function addDefinitionCommands(program: Command): void {
   addSessionOptions(
     definitions
       .command('import')
-      .description('set up what a file says; everything else stays as it is')
+      .description('create or update the definitions in a file; everything else stays as it is')
       .argument('<file>', 'JSON that export has printed'),
   ).action((file: string, options: SessionOptions) => {
     const value = readJsonFile(file)
@@ -30,6 +30,6 @@ Examples:
   $ meshmq definitions export > cluster.json
   $ meshmq definitions import cluster.json
 
-The file has hashes of passwords and tokens if the cluster has users, so keep it as safe as these.`,
+If the cluster has users, the file has the hashes of their passwords and tokens, so treat it as a secret.`,
   )
 }

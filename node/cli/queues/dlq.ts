@@ -1,4 +1,4 @@
-/** `meshmq dlq`: shows dead letters, which are messages that failed for good, and sends them back to work. */
+/** `meshmq dlq`: counts, shows and redrives dead letters, which are messages that have failed permanently. */
 import { type Command, Option } from 'commander'
 import { DEFAULT_DEAD_LETTER_QUEUE } from '../../../client/admin/dead-letter-counts.ts'
 import type {
@@ -15,7 +15,7 @@ import { example, printJson, printLine, printNote, printTable } from '../io/outp
 import { parseInteger } from '../io/parse.ts'
 import { addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
 import { PEEKED_MAX } from '../messages/peek.ts'
-import { addMovingOptions, follow } from './move.ts'
+import { addMovingOptions, withProgress } from './move.ts'
 
 interface DlqOptions extends SessionOptions {
   readonly queue?: string
@@ -31,7 +31,7 @@ const aboutRedrive = `Without --origin and --queue it moves only those in ${DEFA
 Ctrl-C ends the redrive.`
 
 export function addDlqCommands(program: Command): void {
-  const dlq = program.command('dlq').description('show dead letters, and send them back to work')
+  const dlq = program.command('dlq').description('show and redrive dead letters')
   const list = dlq
     .command('ls')
     .alias('list')
@@ -41,8 +41,8 @@ export function addDlqCommands(program: Command): void {
   addQueueOption(list).action(listDeadLetters)
   const show = dlq
     .command('show')
-    .description('print dead letters with their errors, and leave them where they are')
-    .option('--max <n>', 'how many messages at most', parseInteger(1, PEEKED_MAX), 10)
+    .description('print dead letters with their errors, without consuming them')
+    .option('--max <n>', 'maximum number of messages', parseInteger(1, PEEKED_MAX), 10)
     .addHelpText('after', example('meshmq dlq show --origin billing --max 3'))
   addFilter(addQueueOption(addPrintOptions(show))).action(showDeadLetters)
   const redrive = dlq
@@ -62,7 +62,7 @@ Examples:
 }
 
 function addQueueOption(command: Command): Command {
-  return addSessionOptions(command.option('-q, --queue <name>', 'only the dead letters that wait in this queue'))
+  return addSessionOptions(command.option('-q, --queue <name>', 'only the dead letters in this queue'))
 }
 
 function addFilter(command: Command): Command {
@@ -106,15 +106,18 @@ async function showDeadLetters(options: DlqOptions & Filter & PrintOptions & { r
   const print = printerOf(options)
   for (const message of messages) {
     await print(message)
-    if (!options.json && !options.raw) await printDeaths(message)
+    if (!options.json && !options.raw) await printDeadLetterRecords(message)
   }
   if (messages.length === 0 && !options.json) printNote('no such dead letters')
 }
 
-/** Where `show` peeks. Queues other than the default one may hold ordinary messages too, which an origin leaves out. */
+/**
+ * Returns the queues that `show` peeks into, each with a filter. Queues other than the default one may hold ordinary
+ * messages too, which a filter by origin excludes.
+ */
 async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<[queue: string, filter: Filter][]> {
   if (options.queue !== undefined) return [[options.queue, filterOf(options)]]
-  const counts = (await client.deadLetterCounts()).filter((each) => fits(each, options))
+  const counts = (await client.deadLetterCounts()).filter((each) => matches(each, options))
   const others = counts.filter(({ deadLetterQueue }) => deadLetterQueue !== DEFAULT_DEAD_LETTER_QUEUE)
   const sources = others.map(({ deadLetterQueue, queue, reason }): [string, Filter] => [
     deadLetterQueue,
@@ -123,7 +126,7 @@ async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<
   return others.length === counts.length ? sources : [[DEFAULT_DEAD_LETTER_QUEUE, filterOf(options)], ...sources]
 }
 
-async function printDeaths({ deadLetters }: StoredMessage): Promise<void> {
+async function printDeadLetterRecords({ deadLetters }: StoredMessage): Promise<void> {
   for (const { queue, reason, attempts, timestamp, error } of deadLetters) {
     const times = attempts === 1 ? 'once' : `${attempts} times`
     const why = error === undefined ? '' : `: ${error.replace(/\s*\n\s*/g, ' ')}`
@@ -136,7 +139,7 @@ async function redriveDeadLetters(
 ): Promise<void> {
   const { to, rate } = options
   await withStoppableClient(options, async (client, stop) => {
-    const counts = (await countIn(client, options.queue, stop)).filter((each) => fits(each, options))
+    const counts = (await countIn(client, options.queue, stop)).filter((each) => matches(each, options))
     // Scripts rely on a plain `dlq redrive` to leave other queues alone: applications may consume those themselves.
     const isNamed = options.queue !== undefined || options.origin !== undefined
     const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEFAULT_DEAD_LETTER_QUEUE)
@@ -148,7 +151,7 @@ async function redriveDeadLetters(
       ...(to !== undefined && { to }),
       ...(rate !== undefined && { perSecond: rate }),
     }
-    const moved = await follow(count, options.json, stop, async ({ onProgress, signal }) => {
+    const moved = await withProgress(count, options.json, stop, async ({ onProgress, signal }) => {
       let total = 0
       for (const queue of options.queue === undefined ? queuesOf(chosen) : [options.queue]) {
         total += await client
@@ -158,7 +161,8 @@ async function redriveDeadLetters(
       return total
     })
     if (options.json) return
-    if (moved < count) printNote(`${count - moved} messages stay: their queue is gone, or somebody has taken them`)
+    if (moved < count)
+      printNote(`${count - moved} messages were not moved: their queue is gone, or a consumer took them`)
     const others = sum(counts) - count
     if (others > 0) printNote(`${others} dead letters in other queues stay: choose them with --origin or --queue`)
   })
@@ -168,7 +172,7 @@ function filterOf({ origin, reason }: Filter): Filter {
   return { ...(origin !== undefined && { origin }), ...(reason !== undefined && { reason }) }
 }
 
-function fits({ queue, reason }: DeadLetterCount, filter: Filter): boolean {
+function matches({ queue, reason }: DeadLetterCount, filter: Filter): boolean {
   return (filter.origin ?? queue) === queue && (filter.reason ?? reason) === reason
 }
 

@@ -1,14 +1,14 @@
-/** `meshmq exchange`: shows the exchanges that RabbitMQ's clients have made. */
+/** `meshmq exchange`: shows the exchanges, which AMQP clients declare. */
 import type { Command } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printTable } from '../io/output.ts'
 
 export function addExchangeCommands(program: Command): void {
-  const exchange = program.command('exchange').description("show the exchanges of RabbitMQ's clients")
+  const exchange = program.command('exchange').description('show AMQP exchanges')
   const list = exchange
     .command('ls')
     .alias('list')
-    .description('list all exchanges, with the bindings that lead from them')
+    .description('list all exchanges with their outgoing bindings')
     .option('--json', 'print a JSON array')
     .addHelpText('after', example('meshmq exchange ls --json | jq ".[].exchange"'))
   addSessionOptions(list).action(listExchanges)
@@ -27,7 +27,7 @@ async function listExchanges(options: SessionOptions & { readonly json?: boolean
   await printTable(['EXCHANGE', 'KIND', 'SETTINGS', 'ALTERNATE', 'BINDINGS'], rows)
 }
 
-/** The key of a binding with its exchange, if it has one here, and its arguments. */
+/** Formats a binding as its source exchange, if one is given, its key and its arguments. */
 export function formatBinding(binding: {
   readonly exchange?: string
   readonly key: string

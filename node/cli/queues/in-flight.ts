@@ -1,4 +1,4 @@
-/** `meshmq queue in-flight`: shows who holds the messages of a queue. */
+/** `meshmq queue in-flight`: shows the in-flight messages of a queue with their consumers. */
 import type { Command } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
@@ -10,14 +10,9 @@ const SHOWN_MAX = 1_000
 export function addInFlightCommand(queue: Command): void {
   const inFlight = queue
     .command('in-flight')
-    .description('show which consumers hold messages of a queue, and for how long')
+    .description('show the in-flight messages of a queue: which consumer holds each, and for how long')
     .argument('<name>', 'name of the queue')
-    .option(
-      '--max <n>',
-      'how many messages at most, those that are held for longest first',
-      parseInteger(1, SHOWN_MAX),
-      20,
-    )
+    .option('--max <n>', 'maximum number of messages, the longest in flight first', parseInteger(1, SHOWN_MAX), 20)
     .option('--json', 'print a JSON array')
     .addHelpText('after', example('meshmq queue in-flight billing'))
   addSessionOptions(inFlight).action(showInFlight)

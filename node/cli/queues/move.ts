@@ -1,4 +1,4 @@
-/** `meshmq queue move`, and what it shares with `meshmq dlq redrive`: progress, and an end by Ctrl-C. */
+/** `meshmq queue move`, and the parts that it shares with `meshmq dlq redrive`: the progress line and Ctrl-C. */
 import type { Command } from 'commander'
 import { addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -13,8 +13,8 @@ interface MoveCommandOptions extends SessionOptions {
   readonly json?: boolean
 }
 
-/** What the call of the SDK gets from `follow`. */
-interface Following {
+/** The options that `withProgress` passes to the SDK's `move` or `redrive`. */
+interface ProgressOptions {
   readonly onProgress: (moved: number) => void
   readonly signal: AbortSignal
 }
@@ -22,18 +22,18 @@ interface Following {
 export function addMoveCommand(queue: Command): void {
   const move = queue
     .command('move')
-    .description('move the messages that wait in a queue to another one')
+    .description('move the ready messages of a queue to another one')
     .argument('<from>', 'name of the queue')
     .argument('<to>', 'name of the other queue')
-    .option('--max <n>', 'how many messages at most, the oldest first', parseInteger(1))
+    .option('--max <n>', 'maximum number of messages, the oldest first', parseInteger(1))
   addMovingOptions(move).addHelpText('after', example('meshmq queue move billing parking', 'Ctrl-C ends the move.'))
   addSessionOptions(move).action(moveMessages)
 }
 
 export function addMovingOptions(command: Command): Command {
   return command
-    .option('--rate <n>', 'how many messages to move in a second at most', parseInteger(1))
-    .option('-y, --yes', 'do not ask')
+    .option('--rate <n>', 'maximum number of messages to move per second', parseInteger(1))
+    .option('-y, --yes', 'do not ask for confirmation')
     .option('--json', 'print the number as JSON: moved')
 }
 
@@ -45,16 +45,16 @@ async function moveMessages(from: string, to: string, options: MoveCommandOption
     const count = Math.min(ready, max ?? ready)
     if (!yes && count > 0) await confirm(`Move ${count} messages of the queue '${from}' to '${to}'?`)
     const choice = { to, ...(max !== undefined && { max }), ...(rate !== undefined && { perSecond: rate }) }
-    await follow(count, options.json, stop, (following) => queue.move({ ...choice, ...following }))
+    await withProgress(count, options.json, stop, (progressOptions) => queue.move({ ...choice, ...progressOptions }))
   })
 }
 
-/** Shows how far the work is. Resolves with the number of moved messages. */
-export async function follow(
+/** Runs a move or redrive with a progress line, and prints the result. Resolves with the number of moved messages. */
+export async function withProgress(
   count: number,
   isJson: boolean | undefined,
   stop: AbortSignal,
-  start: (following: Following) => Promise<number>,
+  start: (progressOptions: ProgressOptions) => Promise<number>,
 ): Promise<number> {
   let moved = 0
   const progress = new Progress((done, perSecond) => {

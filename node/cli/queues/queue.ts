@@ -1,4 +1,4 @@
-/** `meshmq queue`: shows what queues hold, and creates, binds, fills, reads and deletes them. */
+/** `meshmq queue`: shows, creates, binds, pauses, purges and deletes queues. */
 import type { Command } from 'commander'
 import type { Queue } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -20,7 +20,7 @@ interface QueueCommandOptions extends SessionOptions {
 }
 
 export function addQueueCommands(program: Command): void {
-  const queue = program.command('queue').description('show, create, bind, fill, read and delete queues')
+  const queue = program.command('queue').description('manage queues, and send and receive their messages')
   const list = queue.command('ls').alias('list').description('list all queues').option('--json', 'print a JSON array')
   list.addHelpText('after', example('meshmq queue ls --json | jq ".[].queue"'))
   addReadOptions(list).action(listQueues)
@@ -40,9 +40,9 @@ export function addQueueCommands(program: Command): void {
   )
   const purge = queue
     .command('purge')
-    .description('delete the messages of a queue that no consumer holds')
+    .description('delete the messages of a queue, except those in flight')
     .argument('<name>', 'name of the queue')
-    .option('-y, --yes', 'do not ask')
+    .option('-y, --yes', 'do not ask for confirmation')
     .option('--json', 'print the numbers as JSON: ready, delayed')
     .addHelpText('after', example('meshmq queue purge billing --yes'))
   addSessionOptions(purge).action(purgeQueue)
@@ -54,7 +54,7 @@ export function addQueueCommands(program: Command): void {
     .aliases(['rm', 'remove'])
     .description('delete a queue with its messages')
     .argument('<name>', 'name of the queue')
-    .option('-y, --yes', 'do not ask')
+    .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(
       'after',
       example('meshmq queue delete billing', 'On a terminal it asks first if the queue has messages.'),
@@ -79,7 +79,7 @@ Examples:
 function addPauseCommands(queue: Command): void {
   const pause = queue
     .command('pause')
-    .description('hand out no more messages; consumers keep what they hold')
+    .description('stop deliveries; messages in flight stay with their consumers')
     .argument('<name>', 'name of the queue')
     .option('--for <ms>', 'resume after this time', parseInteger(1, limits.ageMsMax))
     .addHelpText('after', example('meshmq queue pause billing --for 600000'))
@@ -88,15 +88,15 @@ function addPauseCommands(queue: Command): void {
       client.queue(name).pause(options.for === undefined ? undefined : { forMs: options.for }),
     ),
   )
-  addChange(queue, 'resume', 'end a pause', (target) => target.resume())
+  addChange(queue, 'resume', 'resume the deliveries of a paused queue', (target) => target.resume())
 }
 
-/** Deletes a queue that exists. A missing queue is an error here, unlike in the SDK, because the name is most likely mistyped. */
+/** Deletes a queue. A missing queue is an error here, unlike in the SDK, because the name is most likely mistyped. */
 async function deleteQueue(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
   await withClient(options, async (client) => {
     const { ready, delayed, unsettled } = await client.queue(name).stats({ consistent: true })
     const count = ready + delayed + unsettled
-    // Scripts go on without `--yes`, unlike with `purge`: earlier releases did not have the option.
+    // Unlike `purge`, this needs no `--yes` in a script: scripts written for earlier releases do not pass it.
     if (count > 0 && !options.yes && process.stdin.isTTY) {
       await confirm(`Delete the queue '${name}' with its ${count} messages?`)
     }
@@ -138,7 +138,7 @@ function addBinding(
 }
 
 function addReadOptions(command: Command): Command {
-  command.option('--local', 'show what the node knows, without asking a majority; this may be out of date')
+  command.option('--local', "read the node's local state without a quorum; it may be stale")
   return addSessionOptions(command)
 }
 
@@ -162,8 +162,8 @@ async function listQueues(options: QueueCommandOptions): Promise<void> {
 async function showQueue(name: string, options: QueueCommandOptions): Promise<void> {
   const stats = await withClient(options, (client) => client.queue(name).stats({ consistent: options.local !== true }))
   if (options.json) return printJson(stats)
-  const figures = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo'].includes(key))
-  const rows = figures.map(([key, value]) => {
+  const fields = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo'].includes(key))
+  const rows = fields.map(([key, value]) => {
     if (key === 'resumesAtMs') return ['resumes', new Date(value as number).toISOString()]
     return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key)]
   })

@@ -1,4 +1,4 @@
-/** `meshmq route`: shows who gets the messages on a topic, and why. */
+/** `meshmq route`: shows the queues and responders that get the messages on a topic, and the matching patterns. */
 import { type Command, InvalidArgumentError } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
@@ -10,7 +10,7 @@ export function addRouteCommand(program: Command): void {
     .description('show which queues and responders get the messages on a topic')
     .argument('<topic>', 'a topic, as for meshmq pub, or the routing key for an exchange')
     .option('--exchange <name>', 'show which queues get the messages that are published to this exchange')
-    .option('--headers <json>', 'what headers exchanges compare, as a JSON object', parseHeaders)
+    .option('--headers <json>', 'message headers for headers exchanges, as a JSON object', parseHeaders)
     .option('--json', 'print a JSON object: queues, responders')
     .addHelpText('after', example('meshmq route orders.created', 'Nothing is published.'))
   addSessionOptions(route).action(showRoute)
@@ -27,7 +27,7 @@ function parseHeaders(text: string): Readonly<Record<string, unknown>> {
     const value: unknown = JSON.parse(text)
     if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>
   } catch {}
-  throw new InvalidArgumentError('it is no JSON object.')
+  throw new InvalidArgumentError('It must be a JSON object.')
 }
 
 async function showRoute(topic: string, options: RouteCommandOptions): Promise<void> {

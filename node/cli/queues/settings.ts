@@ -1,4 +1,4 @@
-/** `meshmq queue declare`, `set`, `unset` and `settings`: the settings of queues, by programs and by operators. */
+/** `meshmq queue declare`, `set`, `unset` and `settings`: the declared settings of queues, and operators' overrides. */
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, QueueChanges } from '../../../client/index.ts'
 import {
@@ -18,15 +18,15 @@ const all = Object.keys(queueSettings) as QueueSettingName[]
 const changeable = all.filter((name) => !queueSettings[name].isFixed) as (keyof ChangeableSettings)[]
 
 const aboutSettings = `
-retry=1000,2,3600000 is the first pause after a failure in milliseconds, the factor by which
-it grows, and the longest pause. A setting with several fields can be JSON, as in
-'rate={"count":10,"perMs":1000}'. setting=null takes a setting back.`.trim()
+retry=1000,2,3600000 is the backoff after a failure: the first delay in milliseconds, the factor
+by which it grows, and the longest delay. A setting with several fields can be JSON, as in
+'rate={"count":10,"perMs":1000}'. setting=null unsets a setting.`.trim()
 
-/** Explains the refusal of an option such as `--max-attempts` whose name is that of a setting. */
-export function withSettingHint(refusal: string): string {
-  const [, option = ''] = /unknown option '--([\w-]+)/.exec(refusal) ?? []
+/** Adds a hint to commander's error for an unknown option that is the name of a setting, such as `--max-attempts`. */
+export function withSettingHint(message: string): string {
+  const [, option = ''] = /unknown option '--([\w-]+)/.exec(message) ?? []
   const name = option.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase())
-  return isQueueSetting(name) ? `${refusal}: settings of queues have no dashes, as in ${name}=VALUE` : refusal
+  return isQueueSetting(name) ? `${message}: settings of queues have no dashes, as in ${name}=VALUE` : message
 }
 
 export function addSettingCommands(queue: Command): void {
@@ -42,19 +42,19 @@ export function addSettingCommands(queue: Command): void {
   )
   const set = queue
     .command('set')
-    .description('set settings that win over those of programs')
+    .description('override the settings that applications declare')
     .argument('<name>', 'name of a queue, or a pattern of names: * stands for one word, # for any number')
     .argument('<setting=value...>', `any of ${changeable.join(', ')}`, collectSettings(changeable))
     .addHelpText('after', example("meshmq queue set 'billing.#' maxAttempts=10", aboutSettings))
   addSessionOptions(set).action((name: string, settings: QueueChanges, options: SessionOptions) =>
     withClient(options, async (client) => {
       await client.admin.setQueues(name, settings)
-      await noteAbsence(client, name)
+      await warnIfMissing(client, name)
     }),
   )
   const unset = queue
     .command('unset')
-    .description('take back settings of `set`; without names, all of them')
+    .description('remove overrides of `set`; without names, all of them')
     .argument('<name>', 'the same name or pattern as in `set`')
     .argument('[setting...]', `any of ${changeable.join(', ')}`)
     .addHelpText('after', example("meshmq queue unset 'billing.#'"))
@@ -63,7 +63,7 @@ export function addSettingCommands(queue: Command): void {
   )
   const list = queue
     .command('settings')
-    .description('list what `set` has set')
+    .description('list the overrides of `set`')
     .option('--json', 'print a JSON array')
     .addHelpText('after', example('meshmq queue settings'))
   addSessionOptions(list).action(listSettings)
@@ -82,7 +82,7 @@ async function listSettings(options: SessionOptions & { readonly json?: boolean 
   await printTable(['QUEUES', 'SETTINGS'], rows)
 }
 
-/** Writes a setting as `declare` reads it. */
+/** Formats a setting in the syntax of `declare`. */
 export function formatSetting(value: unknown, name?: string): string {
   if (typeof value !== 'object' || value === null) return String(value)
   if (name !== 'retry') return JSON.stringify(value)
@@ -90,8 +90,8 @@ export function formatSetting(value: unknown, name?: string): string {
   return `${initialMs},${factor},${maxMs}`
 }
 
-/** A name without a queue may be mistyped. A pattern may be meant for later queues. */
-async function noteAbsence(client: Client, name: string): Promise<void> {
+/** Warns if no queue has this name, which may be a typo. A pattern is not checked: it may be meant for future queues. */
+async function warnIfMissing(client: Client, name: string): Promise<void> {
   if (/[*#]/.test(name)) return
   const queues = await client.admin.queues({ consistent: true })
   if (!queues.some(({ queue }) => queue === name))
@@ -107,8 +107,8 @@ function collectSettings(known: readonly string[]) {
     if (!isQueueSetting(name)) throw new InvalidArgumentError(`${describeUnknownOption(name, known)}.`)
     if (!known.includes(name)) throw new InvalidArgumentError(`${name} cannot change, so only declare can set it.`)
     const value = valueIn(name, text.slice(at + 1))
-    const isTakenBack = value === null && !queueSettings[name].isFixed
-    const problem = isTakenBack ? undefined : queueSettingProblem(name, value)
+    const isUnset = value === null && !queueSettings[name].isFixed
+    const problem = isUnset ? undefined : queueSettingProblem(name, value)
     if (problem !== undefined) throw new InvalidArgumentError(`${problem}.`)
     return { ...previous, [name]: value }
   }

@@ -1,4 +1,4 @@
-/** `meshmq top`: a table of the busiest queues, which is drawn anew every few seconds. The node searches and sorts. */
+/** `meshmq top`: a table of the busiest queues, refreshed every few seconds. The node searches and sorts. */
 import { type Command, Option } from 'commander'
 import type { Client, HistoryPoint, QueuePage, QueueRow } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -15,13 +15,13 @@ interface TopOptions extends SessionOptions {
   readonly json?: boolean
 }
 
-interface Picture {
+interface Sample {
   /** Undefined shortly after the start of the node. */
   readonly cluster: HistoryPoint | undefined
   readonly page: QueuePage
 }
 
-/** The columns of the table: the key of `--sort`, with the head and the value. */
+/** The columns of the table, by their keys for `--sort`. */
 const columns = {
   name: { head: 'QUEUE', value: ({ queue }: QueueRow) => queue },
   ready: { head: 'READY', value: ({ ready }: QueueRow) => ready },
@@ -34,10 +34,10 @@ const columns = {
   age: { head: 'OLDEST', value: ({ oldestAgeMs }: QueueRow) => formatAge(oldestAgeMs) },
 } as const
 
-/** Rows if nobody knows the height of the terminal. */
+/** The number of rows if standard output is not a terminal. */
 const ROWS_BY_DEFAULT = 20
-/** The width of all columns but the names of queues, while the figures are short. */
-const FIGURES_WIDTH = 70
+/** The width of all columns but the queue name, as long as the numbers are short. */
+const STATS_WIDTH = 70
 const NAME_WIDTH_MIN = 12
 /** Lines above the rows. */
 const HEAD_LINES = 4
@@ -52,13 +52,13 @@ const SHOW_CURSOR = '\x1b[?25h'
 export function addTopCommand(program: Command): void {
   const top = program
     .command('top')
-    .description('watch the busiest queues: lengths, rates, and how old the oldest messages are')
-    .addOption(new Option('--sort <column>', 'what comes first').choices(Object.keys(columns)).default('ready'))
+    .description('watch the busiest queues: depth, throughput, and the age of the oldest message')
+    .addOption(new Option('--sort <column>', 'column to sort by').choices(Object.keys(columns)).default('ready'))
     .option('--search <text>', 'only queues whose names contain this text')
     .option('--limit <n>', 'how many queues (default: as many as fit)', parseInteger(1, ROWS_MAX))
-    .option('--every <seconds>', 'seconds between two pictures', parseInteger(1, 3_600), 5)
-    .option('--once', 'print one picture and end')
-    .option('--json', 'print each picture as a JSON object on one line')
+    .option('--every <seconds>', 'refresh interval', parseInteger(1, 3_600), 5)
+    .option('--once', 'print the table once and exit')
+    .option('--json', 'print each refresh as a JSON object on one line')
     .addHelpText(
       'after',
       `
@@ -66,7 +66,8 @@ Examples:
   $ meshmq top --sort age
   $ meshmq top --once --json | jq '.queues[].queue'
 
-IN/S, OUT/S and DONE/S are messages a second that are published, delivered and settled. Ctrl-C ends the command. Without a terminal it prints one picture.`,
+IN/S, OUT/S and DONE/S are messages published, delivered and settled per second. Ctrl-C ends the command.
+Without a terminal it prints the table once.`,
     )
   addSessionOptions(top).action(watchQueues)
 }
@@ -77,7 +78,7 @@ async function watchQueues(options: TopOptions): Promise<void> {
   await withStoppableClient(options, async (client, stop) => {
     if (isOnce || options.json) {
       do {
-        await print(await look(client, options), options)
+        await print(await fetchSample(client, options), options)
       } while (!isOnce && (await pause(options.every, stop)))
       return
     }
@@ -92,11 +93,11 @@ async function watchQueues(options: TopOptions): Promise<void> {
   })
 }
 
-/** While no node answers, the last picture stays, and the first line says why it is old. */
+/** Redraws the table. While no node answers, the last table stays, and the first line shows the error. */
 async function draw(client: Client, options: TopOptions): Promise<void> {
   const width = process.stdout.columns
   try {
-    const lines = linesOf(await look(client, options), options, Math.max(NAME_WIDTH_MIN, width - FIGURES_WIDTH))
+    const lines = linesOf(await fetchSample(client, options), options, Math.max(NAME_WIDTH_MIN, width - STATS_WIDTH))
     await printBytes(`${CLEAR}${lines.map((line) => line.slice(0, width)).join('\n')}`)
   } catch (error) {
     if (!(error instanceof MeshError) || !error.retryable) throw error
@@ -104,7 +105,7 @@ async function draw(client: Client, options: TopOptions): Promise<void> {
   }
 }
 
-async function look(client: Client, { sort, search, limit }: TopOptions): Promise<Picture> {
+async function fetchSample(client: Client, { sort, search, limit }: TopOptions): Promise<Sample> {
   const { isTTY, rows } = process.stdout
   const fitting = isTTY ? Math.max(1, rows - HEAD_LINES) : ROWS_BY_DEFAULT
   const [history, page] = await Promise.all([
@@ -119,15 +120,15 @@ async function look(client: Client, { sort, search, limit }: TopOptions): Promis
   return { cluster: history.at(-1), page }
 }
 
-function print(picture: Picture, options: TopOptions): Promise<void> {
-  const { cluster, page } = picture
+function print(sample: Sample, options: TopOptions): Promise<void> {
+  const { cluster, page } = sample
   if (options.json) return printJson({ at: new Date(), cluster, ...page })
-  return printBytes(`${linesOf(picture, options).join('\n')}\n`)
+  return printBytes(`${linesOf(sample, options).join('\n')}\n`)
 }
 
-/** Longer names of queues are cut, so that the figures stay in view. */
+/** Formats the table. Queue names longer than `nameMax` are truncated, so that the numbers stay in view. */
 function linesOf(
-  { cluster, page: { total, queues } }: Picture,
+  { cluster, page: { total, queues } }: Sample,
   { sort }: TopOptions,
   nameMax = Number.POSITIVE_INFINITY,
 ): string[] {
@@ -151,7 +152,7 @@ function linesOf(
   ]
 }
 
-/** Returns false as soon as the command has to end. */
+/** Waits for the refresh interval. Returns false as soon as the command has to end. */
 async function pause(seconds: number, stop: AbortSignal): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined
   const passed = new Promise<void>((resolve) => {
