@@ -1,36 +1,55 @@
 /** The entry point for services that embed a node: `import { startNode } from 'meshmq/node'`. */
 import type { Client, ConnectOptions } from '../client/index.ts'
+import type { adapters } from './adapters/list.ts'
+import type { OptionsOfAdapters } from './adapters/shared/adapter.ts'
 import type { NodeStatus } from './admin/index.ts'
-import type { NodeOptions } from './config/config.ts'
+import type { BaseNodeOptions } from './config/config.ts'
 import { Node } from './server.ts'
 
-export type { NodeStatus } from './admin/index.ts'
-export type { NodeOptions } from './config/config.ts'
+export type { AdapterStatus, MemberProgress, MemberStatus, NodeStatus } from './admin/index.ts'
+export type { AdapterOptions, TlsOptions } from './config/config.ts'
 export type { Logger, LogLevel } from './logging/logger.ts'
 export { type BackupVerification, backupNode, verifyBackup } from './offline/backups.ts'
 export { repairNode } from './offline/repair.ts'
 export { restoreNode } from './offline/restore.ts'
 
+/**
+ * The options of `startNode`, and the keys of the JSON file of `meshmq start --config`. The end of a name gives the
+ * unit: `Ms` for milliseconds, `Bytes` for bytes. Unknown options and values out of range are rejected.
+ *
+ * The limits of messages, queues and clients are the same on all nodes and cannot be configured.
+ */
+export interface NodeOptions extends BaseNodeOptions, OptionsOfAdapters<typeof adapters> {}
+
+/** A node that runs in this process. */
 export interface MeshNode {
+  /** The option `id`. */
   readonly id: string
-  /** The URL under which clients on this machine reach the node: `ws://host:port`. */
+  /** The URL for clients on this machine: `ws://host:port`, or `wss://host:port` with TLS. */
   readonly url: string
+  /** The bound port for clients, peers and HTTP. */
   readonly port: number
-  /** Where programs that speak AMQP 0-9-1 connect. Undefined without the option `amqp`. */
+  /** The bound port of each protocol adapter that the options enable, by the name of its option. */
+  readonly adapterPorts: { readonly [Name in keyof typeof adapters]?: number }
+  /** The same as `adapterPorts.amqp`. */
   readonly amqpPort: number | undefined
   /**
-   * Resolves once the node serves clients: it knows a leader and has caught up with it. Rejects when the node fails or stops before
-   * that.
+   * Resolves when the node serves clients: it knows a leader and has caught up with it. Rejects if the node fails or
+   * stops first.
    */
   ready(): Promise<void>
-  /** Connects an SDK client to this node, without TCP in between. It has the same API as `connect`. */
+  /**
+   * Connects an SDK client to this node in process, without TCP. Unless the options give a user or a token, the client
+   * has all permissions.
+   */
   connect(options?: Omit<ConnectOptions, 'servers'>): Promise<Client>
+  /** Returns the node's status, as `/status` does. `stateHash` adds the hash, which reads the whole replicated state. */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
-  /** Sends the node's clients elsewhere, leaves the mesh and closes the files. May be called again. */
+  /** Stops the node gracefully: moves its clients to other nodes, disconnects its peers and closes its files. Idempotent. */
   stop(): Promise<void>
   /**
-   * Rejects when the node has stopped itself because of a failed disk, damage or a broken invariant. If nobody handles the rejection,
-   * it ends the process. Never resolves.
+   * Rejects when the node has stopped itself after a disk failure, corruption or a violated invariant. An unhandled
+   * rejection ends the process. Never resolves.
    */
   readonly failed: Promise<never>
 }
@@ -38,16 +57,18 @@ export interface MeshNode {
 /**
  * Starts a node in this process. Resolves when the node listens. Members may start in any order (see `ready`).
  *
- * Rejects with MeshError: `Validation` for bad options, `Precondition` for a port in use. Rejects with the storage's errors when the
- * directory is damaged, in use or another node's.
+ * Rejects with MeshError: `Validation` for invalid options, `Precondition` for a port in use. Rejects with a storage
+ * error if the data directory is corrupt, is in use, or belongs to another node.
  */
 export async function startNode(options: NodeOptions): Promise<MeshNode> {
   const node = await Node.start(options)
+  const { adapterPorts } = node
   return {
     id: node.config.id,
     url: node.url,
     port: node.address.port,
-    amqpPort: node.amqpAddress?.port,
+    adapterPorts,
+    amqpPort: adapterPorts.amqp,
     ready: () => node.ready(),
     connect: (clientOptions) => node.connect(clientOptions),
     status: (wants) => node.status(wants),

@@ -1,20 +1,24 @@
 /**
- * A node in this process. It opens the storage, gives a core (node/core/core.ts) real sockets, files and time, opens the doors,
- * and closes everything again.
- *
- * Only index.ts imports this file.
+ * A node in this process. It opens the storage, gives a core (node/core/core.ts) real sockets, files and time, starts
+ * the listeners and adapters, and closes all of them on stop.
  */
 import { customAlphabet, nanoid } from 'nanoid'
 import { type Client, type ConnectOptions, connectWith } from '../client/index.ts'
-import { AmqpDoor } from './adapters/amqp/adapter.ts'
-import { Channel } from './adapters/amqp/channel.ts'
-import { UnknownArguments } from './adapters/amqp/mapping/unknown-arguments.ts'
-import { Answers } from './adapters/amqp/methods/local-replies.ts'
-import { type ClusterControl, type MessagePublisher, NodeMetrics, type NodeStatus } from './admin/index.ts'
+import { adapters as builtInAdapters } from './adapters/list.ts'
+import type { AdapterList, OptionsOfAdapters } from './adapters/shared/adapter.ts'
+import { createAdapterServers } from './adapters/shared/host.ts'
+import type { TcpServer } from './adapters/shared/tcp-server.ts'
+import {
+  type AdapterStatus,
+  type ClusterControl,
+  type MessagePublisher,
+  NodeMetrics,
+  type NodeStatus,
+} from './admin/index.ts'
 import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
 import { readCheckpoint } from './checkpointing/read-checkpoint.ts'
 import { formatHostPort, type HostPort } from './config/address.ts'
-import { type NodeConfig, type NodeOptions, parseNodeOptions } from './config/config.ts'
+import { type BaseNodeOptions, type NodeConfig, parseNodeOptions } from './config/config.ts'
 import { tellStart } from './config/startup-warnings.ts'
 import { GROUP, NodeCore } from './core/core.ts'
 import { WriteWatch } from './disk/stall-detector.ts'
@@ -46,51 +50,50 @@ import { Patience } from './storage/files/shortage-retry.ts'
 import { type NodeStorage, openStorage } from './storage/open-storage.ts'
 import { LevelStore } from './storage/store/level-store.ts'
 
-/**
- * A link to a peer that is silent for this long gets a ping. After the same time again the link is closed.
- * Milliseconds.
- */
+/** A peer link that is idle for this long gets a ping, and is closed after the same time again. Milliseconds. */
 const PEER_PING_MS = 2_000
-/** A trouble that lasts is logged again after this time, milliseconds. */
-const TELL_MS = 10_000
+/** The interval at which a persistent error is logged, milliseconds. */
+const LOG_INTERVAL_MS = 10_000
 
 const mintLabel = customAlphabet(labelAlphabet, LABEL_CHARS)
 
-/** What a start may use beside the options. */
-export interface NodeExtras {
+/** Dependencies of a node that are not options. */
+export interface NodeExtras<List extends AdapterList> {
   /** Default: the real file system. */
   readonly files?: Files
-  /** Further ways into the node. */
+  /** Default: those of node/adapters/list.ts. */
+  readonly adapters?: List
+  /** Additional listeners. */
   readonly doors?: (node: Node) => readonly Listener[]
 }
 
-/** What a start makes before there is a node. */
+/** The parts that `start` creates before the constructor runs. */
 interface NodeParts {
   readonly config: NodeConfig
   readonly storage: NodeStorage
   readonly metrics: NodeMetrics
   readonly patience: Patience
-  /** The most files that the process may have open. */
+  /** The process's limit of open files. */
   readonly limit: number | undefined
   readonly recovered: RecoveredState | undefined
   readonly repeatedLines: RepeatedLines
-  /** Undefined: the node does not speak TLS. */
+  /** Undefined: the node has no TLS. */
   readonly certificates: Certificates | undefined
+  readonly adapters: AdapterList
   readonly doors: (node: Node) => readonly Listener[]
 }
 
 export class Node {
   readonly config: NodeConfig
   /**
-   * Rejects when the node has met a failed disk, damage or a broken invariant, and has stopped itself. Acknowledged
-   * messages are safe, but the node cannot go on. Where nobody handles the rejection, it ends the process. Never
-   * resolves.
+   * Rejects when the node has stopped itself after a disk failure, corruption or a violated invariant. Acknowledged
+   * messages are safe. An unhandled rejection ends the process. Never resolves.
    */
   readonly failed: Promise<never>
   readonly #storage: NodeStorage
   readonly #metrics: NodeMetrics
   readonly #repeatedLines: RepeatedLines
-  /** For clients within this process. */
+  /** Authenticates in-process clients. */
   readonly #ownToken = nanoid()
   readonly #clocks = new PeerClocks(Date.now, systemClock.now)
   readonly #watch: ClusterWatch
@@ -98,7 +101,7 @@ export class Node {
   readonly #core: NodeCore
   readonly #port: HttpPort
   readonly #doors: readonly Listener[]
-  readonly #amqpDoor: AmqpDoor | undefined
+  readonly #adapterServers: ReadonlyMap<string, TcpServer>
   readonly #httpPublisher = new HttpPublisher((signal) => {
     return this.connect({ name: 'http', logger: false, signal })
   })
@@ -111,8 +114,12 @@ export class Node {
   /**
    * Resolves when the node listens. Rejects with MeshError when the options, the directory or a port cannot be used.
    */
-  static async start(options: NodeOptions, extras: NodeExtras = {}): Promise<Node> {
-    const parsed = parseNodeOptions(options)
+  static async start<List extends AdapterList = typeof builtInAdapters>(
+    options: BaseNodeOptions & NoInfer<OptionsOfAdapters<List>>,
+    extras: NodeExtras<List> = {},
+  ): Promise<Node> {
+    const adapters = extras.adapters ?? builtInAdapters
+    const parsed = parseNodeOptions(options, adapters)
     const repeatedLines = new RepeatedLines(parsed.logger, backgroundClock)
     const config = { ...parsed, logger: repeatedLines.logger }
     const certificates = await openCertificates(config)
@@ -143,7 +150,8 @@ export class Node {
     try {
       const recovered = await readCheckpoint(storage.checkpoints)
       const doors = extras.doors ?? (() => [])
-      node = new Node({ config, storage, metrics, patience, limit, recovered, repeatedLines, certificates, doors })
+      const parts = { config, storage, metrics, patience, limit, recovered, repeatedLines, certificates, adapters }
+      node = new Node({ ...parts, doors })
       await node.#listen()
     } catch (error) {
       await (node?.stop() ?? storage.close())
@@ -182,7 +190,7 @@ export class Node {
       clock: systemClock,
       wallNow: Date.now,
       clockAheadMs: () => this.#clocks.aheadMs,
-      amqpConnections: () => this.#amqpDoor?.sockets,
+      adapters: () => this.#adapterStatus(),
       certificate: certificates,
       random: Math.random,
       mintClusterId: () => labelledClusterId(mintLabel(), nanoid()),
@@ -213,7 +221,7 @@ export class Node {
       logger: config.logger,
       certificates,
     })
-    this.#amqpDoor = this.#makeAmqpDoor()
+    this.#adapterServers = this.#makeAdapterServers(parts.adapters)
     this.#doors = [
       new HttpDoor(this.#core.report, {
         metrics,
@@ -224,7 +232,7 @@ export class Node {
       }),
       new ClientDoor(config, this.#core.gateway, () => this.#descriptors.hasRoom()),
       new PeerDoor(this.#mesh, { clocks: this.#clocks, tls: this.#certificates }),
-      ...(this.#amqpDoor === undefined ? [] : [this.#amqpDoor]),
+      ...this.#adapterServers.values(),
       ...doors(this),
     ]
   }
@@ -236,7 +244,7 @@ export class Node {
       logger,
       pending: () => this.#storage.wal.pendingWrite,
       onStill: () => {
-        // The other members confirm without this node's disk, but only until the unwritten entries fill this node's
+        // The other members commit without this node's disk, but only until the unwritten entries fill this node's
         // memory.
         if (this.#core.group.driver.transferLeadership()) logger.warn('this node hands its leadership over')
       },
@@ -251,7 +259,7 @@ export class Node {
       connectionsMax,
       limit,
       count: openDescriptors,
-      sockets: () => this.#port.sockets + (this.#amqpDoor?.sockets ?? 0),
+      sockets: () => [...this.#adapterServers.values()].reduce((sum, { sockets }) => sum + sockets, this.#port.sockets),
       onCounted: (socketsMax) => this.#port.limit(socketsMax),
     })
   }
@@ -277,27 +285,27 @@ export class Node {
     })
   }
 
-  #makeAmqpDoor(): AmqpDoor | undefined {
-    const { amqp } = this.config
+  #makeAdapterServers(adapters: AdapterList): ReadonlyMap<string, TcpServer> {
     const { access, admission, gateway, space } = this.#core
-    if (amqp === undefined) return undefined
-    const unknown = new UnknownArguments(this.config.logger)
-    const answers = new Answers((name, address) => {
-      return !access.hasUsers || access.may({ name, kind: 'user' }, 'queues', address)
-    })
-    return new AmqpDoor({
+    return createAdapterServers(adapters, {
       config: this.config,
-      listen: amqp.listen,
       certificates: this.#certificates,
       access,
-      openChannel: (host, number) => new Channel(host, number, unknown, answers),
-      connect: (options, farEnd) => {
-        return connectWith(localSockets(gateway, systemClock.defer, farEnd), { servers: this.url, ...options })
+      connect: (options, remote) => {
+        return connectWith(localSockets(gateway, systemClock.defer, remote), { servers: this.url, ...options })
       },
       ready: () => admission.ready(),
-      hasRoom: () => gateway.connections < this.config.connectionsMax && this.#descriptors.hasRoom(),
-      isFull: () => space.isShort,
+      hasCapacity: () => gateway.connections < this.config.connectionsMax && this.#descriptors.hasRoom(),
+      isDiskFull: () => space.isShort,
     })
+  }
+
+  #adapterStatus(): Record<string, AdapterStatus> {
+    return Object.fromEntries(
+      [...this.#adapterServers].map(([name, { address, sockets }]) => {
+        return [name, { address: formatHostPort(address), connections: sockets }]
+      }),
+    )
   }
 
   #clusterControl(): ClusterControl {
@@ -316,14 +324,14 @@ export class Node {
     }
   }
 
-  /** Where the node listens, with the port that the system gave it. */
+  /** The listening address, with the bound port in place of port 0. */
   get address(): HostPort {
     return { host: this.config.listen.host, port: this.#port.address.port }
   }
 
-  /** Where programs that speak AMQP connect, if the node has this door. */
-  get amqpAddress(): HostPort | undefined {
-    return this.#amqpDoor?.address
+  /** The bound port of each enabled adapter, by adapter name. */
+  get adapterPorts(): Readonly<Record<string, number>> {
+    return Object.fromEntries([...this.#adapterServers].map(([name, { address }]) => [name, address.port]))
   }
 
   status(wants?: { readonly stateHash?: boolean }): NodeStatus {
@@ -338,18 +346,18 @@ export class Node {
     return this.#core.admission.ready()
   }
 
-  /** Under which clients on this machine reach the node. */
+  /** The URL for clients on this machine. */
   get url(): string {
     return `${this.config.tls === undefined ? 'ws' : 'wss'}://${formatHostPort(this.address)}`
   }
 
-  /** Connects an SDK client without TCP in between. By default it may do everything. */
+  /** Connects an in-process SDK client. By default it has all permissions. */
   connect(options: Omit<ConnectOptions, 'servers'> = {}): Promise<Client> {
     const byDefault = options.user === undefined ? { token: this.#ownToken } : {}
     return connectWith(localSockets(this.#core.gateway), { servers: this.url, ...byDefault, ...options })
   }
 
-  /** Sends clients elsewhere, leaves the mesh, closes the log. Idempotent. */
+  /** Drains the clients, leaves the mesh and closes the log. Idempotent. */
   stop(): Promise<void> {
     this.#stopped ??= this.#close()
     return this.#stopped
@@ -362,8 +370,8 @@ export class Node {
   }
 
   async #close(): Promise<void> {
-    // Whoever connects from now on is refused. That tells clients to go elsewhere, and peers that this node is gone.
     this.#watch.stop()
+    // New connections are refused from here on, so clients try another node and peers detect that this one is down.
     const closed = Promise.all([this.#port.close(), ...this.#doors.map((door) => door.stop?.())])
     this.#certificates?.stop()
     this.#patience.end()
@@ -384,14 +392,14 @@ async function openCertificates({ cluster, id, logger, tls }: NodeConfig): Promi
 }
 
 function makePatience(logger: Logger): Patience {
-  const what = 'the system has no descriptors or memory left: files wait until it has'
+  const message = 'the system has no descriptors or memory left: files wait until it has'
   return new Patience({
     clock: systemClock,
-    onShortage: atMostEvery(systemClock, TELL_MS, (error: unknown) => logger.error(what, { error })),
+    onShortage: atMostEvery(systemClock, LOG_INTERVAL_MS, (error: unknown) => logger.error(message, { error })),
   })
 }
 
-/** Logs the damage that the start found on the disk. */
+/** Logs the corruption that recovery found on the disk. */
 function tellDamage(logger: Logger, { report, checkpoints, doubt }: NodeStorage): void {
   const { torn, damages } = report
   if (torn !== undefined) logger.warn('cut an unfinished batch off the log: a crash tore it', { ...torn })

@@ -5,6 +5,7 @@ export { type AdminHandler, type AdminOptions, createAdminHandler } from './http
 export { NodeMetrics } from './metrics.ts'
 export type { MessagePublisher } from './publish.ts'
 export type {
+  AdapterStatus,
   AdminSource,
   MemberProgress,
   MemberStatus,

@@ -1,9 +1,9 @@
 /**
- * The node's metrics in Prometheus' text format. At each scrape the node's own counts are read into a new registry, so that a deleted
- * queue leaves no series behind. Only the histograms and the watch of the event loop live from scrape to scrape.
+ * The node's metrics in Prometheus' text format. Each scrape reads the node's counts into a new registry, so a deleted
+ * queue leaves no series behind. Only the histograms and the event-loop monitor persist between scrapes.
  *
- * There is no state for the whole process, since two nodes may share one. A scrape works in slices, so that a cluster with very many
- * queues is served meanwhile.
+ * There is no process-wide state, since two nodes may share a process. A scrape runs in time slices, so that a node with
+ * very many queues keeps serving clients meanwhile.
  */
 import { Histogram, Registry } from 'prom-client'
 import { deathReasons } from '../../wire/frames/deliver.ts'
@@ -17,17 +17,17 @@ import type { MessageTotals, MetricsSnapshot, RaftMetrics, StorageMetrics, Traff
 
 /** From a fast NVMe drive to a failing one, seconds. */
 const syncBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
-/** From a cluster on one machine to an election in between, seconds. */
+/** From a single-machine cluster to a publish that waits for an election, seconds. */
 const publishBuckets = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
-/** From handlers that only count to jobs of hours, seconds. */
+/** From trivial handlers to jobs that take hours, seconds. */
 const deliveryBuckets = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600]
 
-/** These refusals have a series from the start, so that the first one shows as a rise. */
+/** These error codes have a series from the start, so that the first rejection shows as an increase. */
 const usualRefusals = ['DiskFull', 'LimitExceeded', 'QueueFull', 'Unroutable', 'Validation']
 
 export interface NodeMetricsOptions {
   readonly descriptors?: DescriptorFigures
-  /** How many queues get series of their own: those with the most messages. */
+  /** How many queues get their own series. The queues with the most messages are chosen. */
   readonly queueSeriesMax?: number
 }
 
@@ -38,12 +38,12 @@ export class NodeMetrics {
   readonly #syncs = this.#histogram('wal_sync', 'Time of one durable write of the log', syncBuckets)
   readonly #publishes = this.#histogram(
     'publish',
-    'Time from a publish to its confirmation, once for all messages that came together',
+    'Time from a publish to its confirmation, observed once per batch',
     publishBuckets,
   )
   readonly #deliveries = this.#histogram(
     'delivery',
-    'Time from a delivery to its acknowledgement, once for all messages that were acknowledged together',
+    'Time from a delivery to its acknowledgement, observed once per batch',
     deliveryBuckets,
   )
   readonly #stall = new LoopStall()
@@ -56,7 +56,7 @@ export class NodeMetrics {
     return new Histogram({ name: `meshmq_${what}_duration_seconds`, help, buckets, registers: [this.#registry] })
   }
 
-  /** Watches the event loop from now on, until `stop`. */
+  /** Monitors the event loop until `stop`. */
   start(): void {
     this.#stall.start()
   }
@@ -81,7 +81,7 @@ export class NodeMetrics {
   async render(snapshot: MetricsSnapshot): Promise<string> {
     const { descriptors, queueSeriesMax = QUEUE_SERIES_MAX } = this.#options
     const { raft, storage, state, traffic, connections, failedLogins, warnings } = snapshot
-    const { amqpConnections, clockAheadMs, certificateEnds } = snapshot
+    const { adapters = {}, clockAheadMs, certificateEnds } = snapshot
     const taken = new Registry()
     addRaft(taken, raft)
     addStorage(taken, storage)
@@ -90,15 +90,14 @@ export class NodeMetrics {
       await addQueues(taken, state, queueSeriesMax)
     }
     addTraffic(taken, traffic)
-    addGauge(taken, 'meshmq_warnings', 'Warnings in the answer of /readyz', warnings)
-    addGauge(taken, 'meshmq_connections', "Clients' sockets on this node", connections)
-    addCounter(taken, 'meshmq_failed_logins_total', 'Logins of clients and over HTTP that were refused', failedLogins)
-    if (amqpConnections !== undefined) {
-      const help = 'Connections of programs that speak AMQP on this node'
-      addGauge(taken, 'meshmq_amqp_connections', help, amqpConnections)
+    addGauge(taken, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)
+    addGauge(taken, 'meshmq_connections', 'Client connections on this node', connections)
+    addCounter(taken, 'meshmq_failed_logins_total', 'Rejected logins of clients and HTTP requests', failedLogins)
+    for (const [name, adapter] of Object.entries(adapters)) {
+      addGauge(taken, `meshmq_${name}_connections`, `Connections on the ${name} port of this node`, adapter.connections)
     }
     if (clockAheadMs !== undefined) {
-      const help = "How far this machine's clock is ahead of the other members'"
+      const help = "How far this machine's clock is ahead of the other members' clocks"
       addGauge(taken, 'meshmq_clock_ahead_seconds', help, clockAheadMs / 1_000)
     }
     if (certificateEnds !== undefined) {
@@ -111,7 +110,7 @@ export class NodeMetrics {
   }
 }
 
-/** A metric with a thousand series takes about a millisecond. */
+/** Yields between metrics, because one with a thousand series takes about a millisecond to render. */
 async function textOf(registry: Registry): Promise<string> {
   let text = ''
   for (const { name } of registry.getMetricsAsArray()) {
@@ -125,18 +124,18 @@ function addTotals(registry: Registry, totals: MessageTotals): void {
   const counter = (name: string, help: string, value: number) =>
     addCounter(registry, `meshmq_messages_${name}_total`, help, value)
   counter('published', 'Messages that the cluster accepted', totals.published)
-  counter('routed', 'Copies of messages that went into queues', totals.routedCopies)
-  counter('unroutable', 'Messages published where no queue was bound', totals.unroutable)
-  counter('unroutable_dropped', 'Messages accepted and deleted, since no queue was bound', totals.unroutable)
-  counter('delivered', 'Deliveries to consumers, repeated ones included', totals.delivered)
+  counter('routed', 'Message copies routed to queues', totals.routedCopies)
+  counter('unroutable', 'Published messages that matched no binding', totals.unroutable)
+  counter('unroutable_dropped', 'Messages accepted and dropped because they matched no binding', totals.unroutable)
+  counter('delivered', 'Deliveries to consumers, including redeliveries', totals.delivered)
   counter('redelivered', 'Deliveries of a message after its first one', totals.redelivered)
-  counter('acknowledged', 'Deliveries settled as accepted', totals.acked)
+  counter('acknowledged', 'Deliveries that were acknowledged', totals.acked)
   counter('released', 'Deliveries returned to their queues by a nack', totals.released)
-  counter('rejected', 'Deliveries that were rejected, and are never repeated', totals.rejected)
-  counter('failed', 'Deliveries that failed: by a nack, or by a silent consumer', totals.failed)
+  counter('rejected', 'Deliveries that were rejected without redelivery', totals.rejected)
+  counter('failed', 'Deliveries that failed through a nack or a consumer timeout', totals.failed)
   counter('failed_often', 'Messages that failed 20 times in a queue without maxAttempts', totals.failedOften)
-  counter('duplicate', 'Messages that were not stored, because their ids were known', totals.duplicates)
-  counter('redriven', 'Dead letters that were sent back to work', totals.redriven)
+  counter('duplicate', 'Messages dropped by deduplication', totals.duplicates)
+  counter('redriven', 'Dead letters that were redriven', totals.redriven)
   counter('moved', 'Messages that operators moved to another queue', totals.moved)
 }
 
@@ -146,12 +145,12 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
     addCounter(registry, `meshmq_messages_${name}_total`, help, value)
   counter('received', 'Messages that clients of this node published since its start', received)
   counter('confirmed', 'Messages that the cluster accepted from clients of this node', confirmed)
-  counter('unroutable_returned', 'Messages refused because no queue was bound', refused.get('Unroutable') ?? 0)
+  counter('unroutable_returned', 'Messages rejected because they matched no binding', refused.get('Unroutable') ?? 0)
   const codes = [...new Set([...usualRefusals, ...refused.keys()])].sort()
   addCounters(
     registry,
     'meshmq_messages_refused_total',
-    'Messages of clients of this node that the cluster refused, by error code',
+    'Messages from clients of this node that the cluster rejected, by error code',
     codes.map((code) => [{ code }, refused.get(code) ?? 0]),
   )
   addCounters(
@@ -163,7 +162,7 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
   addGauges(
     registry,
     'meshmq_client_connections',
-    "Clients' sockets on this node, by what they do",
+    'Client connections on this node, by state',
     Object.entries(clients).map(([state, count]) => [{ state }, count]),
   )
 }
@@ -178,9 +177,9 @@ function addRaft(registry: Registry, groups: readonly RaftMetrics[]): void {
   gauge('applied_index', 'Last log index applied to the state', (group) => group.appliedIndex)
   gauge('is_leader', '1 on the leader', (group) => Number(group.isLeader))
   gauge('is_voter', '1 while this node counts in elections and commits', (group) => Number(group.isVoter))
-  gauge('first_index', 'First log index that is still held', (group) => group.firstIndex)
+  gauge('first_index', 'First log index that is retained', (group) => group.firstIndex)
   gauge('checkpoint_index', 'Log index of the newest checkpoint', (group) => group.checkpointIndex)
-  gauge('in_doubt', '1 while this node may have forgotten promises and does not count', (group) =>
+  gauge('in_doubt', '1 while this node may have lost Raft state and is excluded from quorums', (group) =>
     Number(group.doubt !== 0),
   )
   addGauges(
@@ -202,12 +201,12 @@ function addRaft(registry: Registry, groups: readonly RaftMetrics[]): void {
 
 function addStorage(registry: Registry, storage: StorageMetrics): void {
   const { diskFreeBytes } = storage
-  addGauge(registry, 'meshmq_wal_segments', 'Files of the log', storage.segments)
+  addGauge(registry, 'meshmq_wal_segments', 'Segment files of the log', storage.segments)
   addGauge(registry, 'meshmq_checkpoint_bytes', 'Size of the newest checkpoint', storage.checkpointBytes)
   addCounter(registry, 'meshmq_checkpoints_total', 'Checkpoints that this node made', storage.checkpointsTotal)
   addCounter(registry, 'meshmq_installs_total', "Leaders' checkpoints that this node installed", storage.installsTotal)
-  addGauge(registry, 'meshmq_bodies_missing', 'Entries whose messages this node lacks', storage.missingBodies)
-  const repaired = 'Entries that this node lacked and got back from a peer'
+  addGauge(registry, 'meshmq_bodies_missing', 'Log entries whose message bodies are missing', storage.missingBodies)
+  const repaired = 'Missing log entries that this node restored from a peer'
   addCounter(registry, 'meshmq_bodies_repaired_total', repaired, storage.repairedBodiesTotal)
   addGauge(registry, 'meshmq_disk_full', '1 while publishes are refused for lack of space', Number(storage.diskFull))
   if (diskFreeBytes !== undefined) addGauge(registry, 'meshmq_disk_free_bytes', 'Free space of the disk', diskFreeBytes)

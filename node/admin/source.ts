@@ -1,104 +1,134 @@
 /**
- * What a node reports about itself: the answers behind /healthz, /readyz, /status and /metrics. node/core/status-report.ts implements
- * `AdminSource`; the CLI and tests read the same shapes.
+ * The data that a node reports at /healthz, /readyz, /status and /metrics. node/core/status-report.ts implements
+ * `AdminSource`; the CLI and tests read the same types.
  *
- * All of it is the state of one moment, copied out of the node.
+ * All values are point-in-time copies.
  */
 import type { Role } from '../../raft/index.ts'
 
 export interface Verdict {
   readonly ok: boolean
-  /** Why it is not ok, for people; absent when it is. */
+  /** A human-readable reason; absent if `ok` is true. */
   readonly reason?: string
-  /** What an operator should look at although the node serves clients, for people. */
+  /** Human-readable problems that need an operator's attention but do not keep the node from serving clients. */
   readonly warnings?: readonly string[]
 }
 
 export interface AdminSource {
-  /** Whether the process is well. False calls for a restart, so a missing leader is no reason for it. */
+  /** Liveness. A failure calls for a restart, so a missing leader is not a failure. */
   healthy(): Verdict
   /** Whether the node serves clients: it knows an established leader and has caught up with it. */
   ready(): Verdict
-  /** Whether the node has been ready since it started. Before that it may lack users and rights. */
+  /** Whether the node has been ready since it started. Until then its users and permissions may be incomplete. */
   knowsUsers(): Verdict
-  /** The hash is made only on request, because it walks the whole state. */
+  /** The state hash is computed only on request, because it reads the whole state. */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
   metrics(): MetricsSnapshot
 }
 
+/** The status of a node at one moment. `/status` returns it as JSON. */
 export interface NodeStatus {
+  /** The node's id. */
   readonly node: string
-  /** Version of the package. */
+  /** The version of the meshmq package. */
   readonly version: string
+  /** The option `clusterName`. */
   readonly clusterName: string
-  /** Absent until the cluster's first entry is applied. */
+  /** The id generated when the cluster was bootstrapped. Absent until the cluster's first log entry is applied. */
   readonly clusterId?: string
-  /** Names the contents of the data directory. */
+  /** Identifies the contents of the data directory. An emptied directory gets a new incarnation. */
   readonly incarnation: string
-  /** Number of this start of the process. */
+  /** Identifies this start of the node. It increases with each start. */
   readonly bootId: number
+  /** The node's Raft role. */
   readonly role: Role
+  /** The current Raft term. */
   readonly term: number
-  /** Absent while no leader is known. */
+  /** The leader's id. Absent while no leader is known. */
   readonly leader?: string
+  /** The last log index known to be committed. */
   readonly commitIndex: number
+  /** The last log index applied to the state machine. */
   readonly appliedIndex: number
+  /** The last index in this node's log. */
   readonly lastIndex: number
-  /** The first entry that the log still holds. */
+  /** The first index that the log retains. */
   readonly firstIndex: number
-  /** Log index of the newest checkpoint; 0: there is none. */
+  /** The log index of the newest checkpoint (snapshot), or 0 if there is none. */
   readonly checkpointIndex: number
-  /** What this node is in the cluster, as far as its log is applied. `none`: not added yet, or removed. */
+  /** This node's role in the applied membership. `none`: not added yet, or removed. */
   readonly member: 'voter' | 'learner' | 'none'
-  /** Not 0: this node may have forgotten what it promised. It does not count until the cluster has made sure. */
+  /**
+   * Nonzero while the node is in doubt: it may have lost votes or log entries that it had acknowledged. It is excluded
+   * from quorums until the cluster has verified that nothing depends on the lost data.
+   */
   readonly doubt: number
-  /** The node to which this leader hands its leadership over. */
+  /** The target of a leadership transfer that this leader has in progress. */
   readonly transferee?: string
-  /** Index of the checkpoint that this node fetches from the leader. */
+  /** The index of the checkpoint that this node is fetching from the leader. */
   readonly installing?: number
-  /** Bodies that this node lacks and no peer has given yet. */
+  /** The number of log entries whose message bodies this node lacks and has not yet restored from a peer. */
   readonly missingBodies: number
+  /** The free space on this node's disk is below its reserve. */
   readonly diskFull: boolean
-  /** Absent until the free space is known. */
+  /** The free space on this node's disk. Absent until it is measured. */
   readonly diskFreeBytes?: number
-  /** Hash of the replicated state at `appliedIndex`. At the same index it is equal on every node. Only on request. */
+  /** The hash of the replicated state at `appliedIndex`, equal on all nodes at that index. Present only on request. */
   readonly stateHash?: string
-  /** What is wrong with this node, for people. Empty if all is well. */
+  /** Human-readable alerts about this node. Empty if there are none. */
   readonly alarms: readonly string[]
-  /** The memory of the node's process. Absent if nobody measures it. */
+  /** The resident memory of the node's process. Absent if it is not measured. */
   readonly memoryBytes?: number
+  /** The time of the replicated state machine. */
   readonly machineTimeMs: number
   /**
-   * The rules of the replicated machine: the version in force, the newest that this node may follow, and what keeps the cluster from
-   * going over to it.
+   * The state machine's active `version`, the highest version that this node accepts (`known`), and the reasons that
+   * delay an upgrade to it (`waitsFor`).
    */
   readonly machine: { readonly version: number; readonly known: number; readonly waitsFor: readonly string[] }
+  /** All members that this node knows of, including itself. */
   readonly members: readonly MemberStatus[]
-  /** Sessions attached to this node. */
+  /** The number of sessions attached to this node. */
   readonly sessions: number
+  /** The enabled protocol adapters, by the name of their option. Absent on nodes before release 0.3.0. */
+  readonly adapters?: Readonly<Record<string, AdapterStatus>>
+  /** The number of queues in the cluster. */
   readonly queues: number
 }
 
-/** Another member, or this node itself, as this node sees it. */
+/** The port of a protocol adapter. */
+export interface AdapterStatus {
+  /** The listening address as `host:port`, with the bound port in place of port 0. */
+  readonly address: string
+  /** The number of open connections. */
+  readonly connections: number
+}
+
+/** One member of the cluster, from the reporting node's point of view. */
 export interface MemberStatus {
+  /** The member's id. */
   readonly id: string
-  /** Absent when this node's `--cluster` does not name the member, so that it cannot be dialed from here. */
+  /** Absent if the reporting node's `cluster` option lacks the member, which therefore cannot be dialed. */
   readonly url?: string
-  /** Both sockets to the member are open. True for the node itself. */
+  /** Both sockets to the member are open. True for the reporting node itself. */
   readonly connected: boolean
-  /** The member's process is known to be gone: its socket closed, and a redial was refused. */
+  /** The member's process is known to be down: its socket closed, and a redial was refused. */
   readonly down: boolean
-  /** The role of this id in the membership that is applied here. `none`: this node has an address for it, but it is not a member. */
+  /** The role in the applied membership. `none`: the id has an address in `cluster`, but is not a member. */
   readonly role: 'voter' | 'learner' | 'none'
-  /** What the leader knows of the member. Absent when another node is asked, and for the leader itself. */
+  /** Present only in the leader's status, for the other members. */
   readonly progress?: MemberProgress
 }
 
+/** A follower's replication progress, as the leader tracks it. */
 export interface MemberProgress {
-  /** The member's synced log is known to equal the leader's up to this index. */
+  /** The member's synced log is known to match the leader's up to this index. */
   readonly matchIndex: number
+  /** The number of the leader's entries after `matchIndex`. */
   readonly lagEntries: number
+  /** The leader searches for the last matching entry (`probe`), streams entries, or sends a checkpoint (`install`). */
   readonly mode: 'probe' | 'replicate' | 'install'
+  /** Nonzero while the member is in doubt (see `NodeStatus.doubt`). */
   readonly doubt: number
 }
 
@@ -113,7 +143,7 @@ export interface RaftMetrics {
   readonly firstIndex: number
   readonly checkpointIndex: number
   readonly doubt: number
-  /** What a leader knows of its peers; empty on other nodes. */
+  /** The replication lag of each peer; empty unless this node is the leader. */
   readonly peers: readonly { readonly id: string; readonly lagEntries: number }[]
   /** Elections that this node started since its process began. */
   readonly electionsTotal: number
@@ -123,16 +153,16 @@ export interface QueueMetrics {
   readonly name: string
   readonly ready: number
   readonly unsettled: number
-  /** Messages that were given back with a delay that is not over. */
+  /** Messages that wait for a delay to end. */
   readonly delayed: number
   readonly consumers: number
-  /** An operator has stopped the queue from handing out messages. */
+  /** An operator has paused delivery from the queue. */
   readonly isPaused: boolean
   /** Counters since the queue was declared. */
   readonly published: number
   readonly delivered: number
   readonly redelivered: number
-  /** Messages that were accepted, rejected or given up. */
+  /** Messages that were acknowledged, rejected or out of attempts. */
   readonly settled: number
   /** Dead letters that wait in the queue. */
   readonly deadLetters: number
@@ -140,45 +170,45 @@ export interface QueueMetrics {
   readonly deadLettered: number
 }
 
-/** Counts of the replicated state that only rise. They are equal on every replica, and a restart does not change them. */
+/** Monotonic counters of the replicated state. They are equal on every replica and survive restarts. */
 export interface MessageTotals {
   readonly published: number
   /** Copies that went into queues; more than `published` when one topic feeds several queues. */
   readonly routedCopies: number
-  /** Messages that were published where no queue was bound. */
+  /** Published messages that matched no binding. */
   readonly unroutable: number
   readonly delivered: number
   readonly redelivered: number
   readonly acked: number
   readonly released: number
   readonly rejected: number
-  /** Failures of handlers, and of consumers that were silent for too long. */
+  /** Handler failures and consumer timeouts. */
   readonly failed: number
-  /** Dead letters that were sent back to work. */
+  /** Dead letters that were redriven. */
   readonly redriven: number
-  /** Messages that were not stored, because the cluster remembered their ids. */
+  /** Messages dropped by deduplication. */
   readonly duplicates: number
   /** Messages that operators moved to another queue. */
   readonly moved: number
   readonly failedOften: number
 }
 
-/** What has passed through this node since it started. */
+/** The traffic through this node since it started. */
 export interface TrafficMetrics {
-  /** Messages that its clients have published. */
+  /** Messages that this node's clients have published. */
   readonly received: number
-  /** Those that the cluster has accepted. */
+  /** Received messages that the cluster has accepted. */
   readonly confirmed: number
-  /** Those that the cluster has refused, by error code. */
+  /** Received messages that the cluster has rejected, by error code. */
   readonly refused: ReadonlyMap<string, number>
-  /** Messages of the whole cluster that became dead letters meanwhile, by reason. */
+  /** Messages dead-lettered in the whole cluster since this node started, by reason. */
   readonly deadLettered: ReadonlyMap<string, number>
-  /** The sockets of its clients. */
+  /** This node's client connections, by state. */
   readonly clients: {
     readonly serving: number
-    /** They have no session yet. */
+    /** Connections without a session yet. */
     readonly joining: number
-    /** They read too slowly to get more deliveries. */
+    /** Connections that read too slowly to get more deliveries. */
     readonly slow: number
   }
 }
@@ -196,11 +226,11 @@ export interface StorageMetrics {
   readonly diskFull: boolean
 }
 
-/** Figures of the replicated state. */
+/** Statistics of the replicated state. */
 export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
-  /** Every queue, in any order. Other work of the node comes in between, so the figures of a queue may change. */
+  /** Every queue, in any order. Iteration is interleaved with other work, so a queue's statistics may change meanwhile. */
   readonly queues: Iterable<Queue>
-  /** Returns for each queue how long its oldest message has waited, milliseconds. Undefined if nobody knows. */
+  /** Returns the age of each queue's oldest message, milliseconds; undefined if unknown. */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
   readonly totals: MessageTotals
 }
@@ -209,21 +239,21 @@ export interface MetricsSnapshot {
   readonly raft: readonly RaftMetrics[]
   readonly storage: StorageMetrics
   /**
-   * Undefined from the start of the process until the node has the state again that the cluster had at that start. Before that the
-   * counters would be lower than at the last scrape. Prometheus takes that for a reset, and would add the whole count once more.
+   * Undefined after a restart, until the node has replayed the state that the cluster had at that time. The counters
+   * would otherwise be lower than at the last scrape, which Prometheus treats as a reset, counting everything twice.
    */
   readonly state: StateMetrics | undefined
   readonly traffic: TrafficMetrics
-  /** Clients' sockets on this node. */
+  /** Client connections on this node. */
   readonly connections: number
-  /** Those of programs that speak AMQP; undefined if the node has no door for them. */
-  readonly amqpConnections?: number | undefined
-  /** Logins that were refused since the process started. */
+  /** The enabled protocol adapters, by name. */
+  readonly adapters?: Readonly<Record<string, AdapterStatus>>
+  /** Rejected logins since the process started. */
   readonly failedLogins: number
-  /** How many warnings `ready` has. */
+  /** The number of warnings that `ready` returns. */
   readonly warnings: number
-  /** How far this machine's clock is ahead of the other members', milliseconds; undefined while that is not known. */
+  /** How far this machine's clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs?: number | undefined
-  /** When the certificate of this node ends; undefined without TLS. */
+  /** When this node's certificate expires; undefined without TLS. */
   readonly certificateEnds?: Date | undefined
 }

@@ -1,9 +1,9 @@
 /**
- * The options of a node, their defaults, and the rules that make them safe together. Limits that only one node reads
- * are here. Limits that the replicated machine reads are constants (wire/limits.ts), because no local setting may make
- * two replicas differ (trap 31).
+ * The options of a node, their defaults, and the checks across options. Only node-local limits are options. Limits that
+ * the state machine reads are constants (wire/limits.ts), because no local setting may make two replicas differ
+ * (trap 31).
  *
- * The CLI reads files, the environment and arguments, and hands over an object.
+ * The CLI reads files, the environment and arguments, and passes the result as one object.
  */
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
@@ -16,182 +16,209 @@ import { type HostPort, isLoopbackHost, isOrigin, parseHostPort, withScheme } fr
 import { MEMBERS_MAX } from './cluster-size.ts'
 import { describeUnknownOption } from './suggest-option.ts'
 
-/** The files of a node's certificate, all in PEM. They are read again when they change. */
+/** The PEM files of a node's certificate. They are reloaded when they change. */
 export interface TlsOptions {
-  /** File with the certificate, and behind it those of the authorities between it and the root. */
+  /** The file with the certificate, followed by any intermediate CA certificates. Flag: `--tls-cert`. */
   readonly cert: string
-  /** File with the private key. */
+  /** The file with the private key. Flag: `--tls-key`. */
   readonly key: string
   /**
-   * File with the authorities that may sign the certificates of members. Each member then has to show one for its host
-   * in `cluster`. Default: the authorities that Node trusts, and members prove only that they know the secret.
+   * The file with the CAs that sign the members' certificates. Each member must then present a certificate for its host
+   * in `cluster` (mutual TLS). Flag: `--tls-ca`. Default: the CAs that Node trusts, and members authenticate only with
+   * `secret`.
    */
   readonly ca?: string
-  /** `allow`: connections without TLS are taken too, while a cluster goes over to TLS. Default `refuse`. */
+  /**
+   * `allow` also accepts connections without TLS, for migrating a running cluster to TLS. Flag: `--tls-plain`. Default:
+   * `refuse`.
+   */
   readonly plain?: 'refuse' | 'allow'
 }
 
-/** The door for programs that speak AMQP 0-9-1. It has TLS if the node has it. */
-export interface AmqpOptions {
-  /** `host:port` of its listening socket. The usual port is 5672, and 5671 with TLS. Port 0: any free one. */
+/** The option that enables a protocol adapter. Its port uses TLS if the node has the option `tls`. */
+export interface AdapterOptions {
+  /** `host:port` to listen on. Port 0 selects a free port. An address beyond loopback requires `tokens`. */
   readonly listen: string
 }
 
-/** The options of `startNode`. Every number is checked. An unknown option is refused, not ignored. */
-export interface NodeOptions {
-  /** Name of this node, unique in the cluster; a key of `cluster`. */
+/** Validators by field name. Each returns the problem with a given value, or undefined if the value is valid. */
+export type OptionChecks = Readonly<Record<string, (value: unknown) => string | undefined>>
+
+/** The adapters whose options are accepted, by name. */
+type KnownAdapters = Readonly<Record<string, { readonly options?: OptionChecks }>>
+
+/** The options of a node other than those of its adapters. `NodeOptions` in node/index.ts has both. */
+export interface BaseNodeOptions {
+  /** The name of this node. It must be a key of `cluster`. Flag: `--id`. */
   readonly id: string
-  /** `host:port` of the one listening socket (clients, peers, HTTP). Port 0: any free one. */
+  /** `host:port` to listen on for clients, peers and HTTP. Port 0 selects a free port. Flag: `--listen`. */
   readonly listen: string
-  /** Directory for the log and the checkpoints of this node alone. Created if it is missing. */
+  /** The directory for this node's log and checkpoints, not shared with other nodes. Created if missing. Flag: `--data`. */
   readonly dataDir: string
-  /** Every member's id and the URL under which its peers reach it (`ws://host:port`), this node's own included. */
+  /** Each member's id and the URL at which its peers reach it (`ws://host:port`), this node included. Flag: `--cluster`. */
   readonly cluster: Readonly<Record<string, string>>
-  /** Peers and clients of another cluster name are refused. Default `meshmq`. */
+  /** Peers and clients with another cluster name are rejected. Flag: `--cluster-name`. Default: `meshmq`. */
   readonly clusterName?: string
   /**
-   * Secret that all members share. Needed beyond loopback, unless members show certificates (`tls.ca`); on loopback
-   * there is a default.
+   * The shared secret with which members authenticate each other. Required beyond loopback, unless members present
+   * certificates (`tls.ca`). Flags: `--secret`, `--secret-file`. Default: none; members then use a publicly known value.
    */
   readonly secret?: string
   /**
-   * Each client must show one of these tokens: printable ASCII without spaces. Needed beyond loopback; on loopback
-   * clients need one only if some are given.
+   * The tokens with which clients authenticate: printable ASCII without spaces. Required beyond loopback. Flag:
+   * `--token`. Default: none, so clients need no token.
    */
   readonly tokens?: readonly string[]
   /**
-   * Origins whose pages may connect, besides those served from loopback. They are written as browsers send them:
-   * `https://app.example.com`, `chrome-extension://<id>`, `capacitor://localhost`; `null` and `file://` for pages that
-   * were opened as files. Sandboxed frames of any site also send `null`.
+   * The origins of web pages that may connect, in addition to pages served from loopback. Write them as browsers send
+   * them: `https://app.example.com`, `chrome-extension://<id>`, `capacitor://localhost`, or `null` and `file://` for
+   * pages opened from a file. Sandboxed frames of any site also send `null`. Flag: `--origin`. Default: none.
    */
   readonly origins?: readonly string[]
-  /** Turns on TLS for clients, peers and HTTP. Members are then dialed with TLS, also where `cluster` says `ws://`. */
+  /**
+   * Enables TLS for clients, peers, HTTP and adapters. Members are then dialed with TLS, even if `cluster` says `ws://`.
+   * Flags: `--tls-cert`, `--tls-key`, `--tls-ca`, `--tls-plain`. Default: no TLS.
+   */
   readonly tls?: TlsOptions
-  /** Lets programs in that speak AMQP 0-9-1, as those of RabbitMQ do. Default: nobody. */
-  readonly amqp?: AmqpOptions
-  /** A logger, the lowest level to log as JSON on standard output, or false for silence. Default `warn`. */
+  /**
+   * A logger object, the lowest level to log as JSON on standard output, or `false` for no logging. Flag: `--log-level`.
+   * Default: `warn`, and `info` for `meshmq start`.
+   */
   readonly logger?: Logger | LogLevel | false
 
-  /** How often a leader sends heartbeats, milliseconds. Default 200, but at most half of `electionTimeoutMs`. */
+  /**
+   * The interval of the leader's heartbeats, at most half of `electionTimeoutMs`. Default: 200, or half of
+   * `electionTimeoutMs` if that is less.
+   */
   readonly heartbeatMs?: number
   /**
-   * An election starts when a leader was silent for at least this long, and at most twice as long, milliseconds.
-   * Default 600.
+   * Followers start an election when they have not heard from the leader for a random time between this value and twice
+   * this value. A crashed process is detected at once regardless. A lower value detects a failed machine sooner, but
+   * may mistake a stall for a failure. Default: 600.
    */
   readonly electionTimeoutMs?: number
-  /** Resolution of Raft's clock, milliseconds. Default 10. */
+  /** The resolution of `heartbeatMs` and `electionTimeoutMs`, at most `heartbeatMs`. Default: 10. */
   readonly tickMs?: number
-  /** How long a node may be unreachable before its sessions are detached, milliseconds. Default 10,000. */
+  /**
+   * How long a node may be unreachable before its sessions are detached and their in-flight messages go to other
+   * consumers. If the node's address refuses connections, the sessions of its adapters and embedded clients are detached
+   * at once. Default: 10,000.
+   */
   readonly nodeGraceMs?: number
-  /** How long a detached session is kept, milliseconds. Default 60,000. */
+  /** How long the cluster keeps the session of a disconnected client. Default: 60,000. */
   readonly sessionLeaseMs?: number
   /**
-   * How long the open deliveries of a detached session wait for it before they return to their queues, milliseconds.
-   * Default 1,000.
+   * How long in-flight messages stay with a disconnected client before they return to their queues. Default: 1,000.
    */
   readonly detachGraceMs?: number
   /**
-   * Node and client each send something at least this often, milliseconds. A silence of three times as long closes the
-   * socket. Default 5,000.
+   * The heartbeat interval between node and client, in both directions. A socket that is idle for three intervals is
+   * closed. Default: 5,000.
    */
   readonly clientHeartbeatMs?: number
-  /**
-   * How long a node that stops waits for its clients to go elsewhere before it closes their sockets, milliseconds.
-   * Default 5,000.
-   */
+  /** How long a stopping node waits for its clients to move to other nodes before it closes their sockets. Default: 5,000. */
   readonly drainMs?: number
   /**
-   * A node without a leader closes its clients' sockets after this time, so that they go elsewhere, milliseconds.
-   * Default 5,000.
+   * How long a node without a leader keeps its clients. It then closes their sockets, so that they try other nodes.
+   * Default: 5,000.
    */
   readonly leaderlessCloseMs?: number
 
-  /** How long a new socket may take to introduce itself, milliseconds. Default 5,000. */
+  /** How long a new connection may take for its handshake. Default: 5,000. */
   readonly handshakeTimeoutMs?: number
-  /** The most sockets of clients at a time. Default 10,000. */
+  /** The maximum number of concurrent client connections. Default: 10,000. */
   readonly connectionsMax?: number
-  /**
-   * If more unsent bytes than this wait for a client, its consumers get nothing more until it reads. Default 16 MiB.
-   */
+  /** The limit of unsent bytes for one client. Above it, the client gets no messages until it reads. Default: 16 MiB. */
   readonly clientBufferBytesMax?: number
   /**
-   * The most bytes of clients' frames that this node holds until they are applied. Above this, the node does not read
-   * from clients. Default 64 MiB.
+   * The limit of bytes from clients that the cluster has not confirmed yet. Above it, the node stops reading from
+   * clients. Default: 64 MiB.
    */
   readonly gatewayPendingBytesMax?: number
-  /**
-   * If more unsent bytes than this wait on a link to a peer, messages are dropped (Raft sends them again). Default 64
-   * MiB.
-   */
+  /** The limit of unsent bytes for one peer. Above it, Raft messages are dropped and resent later. Default: 64 MiB. */
   readonly peerBufferBytesMax?: number
   /**
-   * Bytes of recent log entries kept in memory, so that fresh messages are delivered without a read. Default 64 MiB.
+   * The size of the in-memory cache of recent log entries. A smaller cache means more disk reads for lagging consumers
+   * and followers. Default: 64 MiB.
    */
   readonly entryCacheBytes?: number
 
-  /** How much log must be applied at least before the next checkpoint is due, bytes. Default 64 MiB. */
+  /**
+   * The minimum amount of log between two checkpoints (snapshots). A lower value gives faster restarts and a smaller
+   * log; a higher value gives fewer disk writes. Default: 64 MiB.
+   */
   readonly checkpointBytes?: number
   /**
-   * How much log a leader keeps at most for followers that lack it, bytes. A follower that lacks more gets a
-   * checkpoint. Default 256 MiB.
+   * The maximum amount of log that a leader retains for lagging followers. A follower that lags further gets a
+   * checkpoint. Default: 256 MiB.
    */
   readonly trailingLogBytesMax?: number
-  /** Size of one file of the log. 2 MiB to 1 GiB; default 32 MiB. */
+  /**
+   * The size of one log file, from 2 MiB to 1 GiB. A message that does not fit gets a larger file. The value may change
+   * between restarts. Default: 32 MiB.
+   */
   readonly segmentBytes?: number
-  /** How many queues have metrics of their own: those with the most messages. The others share a sum. Default 1,000. */
+  /**
+   * How many queues get their own metric series. The queues with the most messages are chosen, and the others are summed.
+   * Default: 1,000.
+   */
   readonly queueSeriesMax?: number
   /**
-   * The newest version of the replicated machine's rules that this node may follow. A lower version holds the whole
-   * cluster back, so that it can return to the former release. Default: the newest that the program knows.
+   * The highest state machine version that this node accepts. A lower value holds back the upgrade of the whole cluster,
+   * which keeps a rollback to the previous release possible. Default: the highest version of this release.
    */
   readonly machineVersionMax?: number
   /**
-   * If less than this is free on its disk, a leader refuses publishes with `DiskFull`; 0: never. It must cover what a
-   * node writes all the same (`diskReserveBytesMin`). Default: 256 MiB, or four segments if that is more. A large
-   * checkpoint adds to it by itself.
+   * With less free disk space than this, publishes are rejected with `DiskFull`. 0 disables the check. Any other value
+   * must be at least two segments plus 8 MiB, which a node still writes while it rejects publishes. The node raises the
+   * reserve by itself for a large checkpoint. Default: 256 MiB, or four segments if that is more.
    */
   readonly diskReserveBytes?: number
 }
 
+export type NodeOptions = BaseNodeOptions
+
 export type TlsConfig = TlsOptions & Required<Pick<TlsOptions, 'plain'>>
 
-/** The options with every default filled in. */
-export interface NodeConfig extends Required<Omit<NodeOptions, 'amqp' | 'listen' | 'logger' | 'tls'>> {
+/** The validated option of an adapter. It also has the adapter's own fields. */
+interface AdapterConfig {
   readonly listen: HostPort
-  readonly amqp: { readonly listen: HostPort } | undefined
+}
+
+/** The options with every default filled in. */
+export interface NodeConfig extends Required<Omit<BaseNodeOptions, 'listen' | 'logger' | 'tls'>> {
+  readonly listen: HostPort
+  /** The options of the enabled adapters, by adapter name. */
+  readonly adapters: Readonly<Record<string, AdapterConfig>>
   readonly tls: TlsConfig | undefined
   readonly logger: Logger
-  /** No part of this cluster can be reached from another machine. */
+  /** `listen` and all member URLs are on loopback. */
   readonly loopbackOnly: boolean
 }
 
 const MIB = 1024 * 1024
 
-/** Smaller buffers would stop after almost every frame. Each takes one frame of any size while it is not full. */
+/** A smaller buffer would pause after almost every frame. A buffer that is not full accepts one frame of any size. */
 const BUFFER_BYTES_MIN = limits.smallFrameBytesMax
-/** Smaller files would cost more than they hold. A larger entry gets a larger file. */
+/** Smaller files would have too much overhead. A larger entry gets a larger file. */
 const SEGMENT_BYTES_MIN = 2 * MIB
 /** Offsets in a segment have 32 bits, and a start reads a whole segment into memory. */
 const SEGMENT_BYTES_MAX = 1024 * MIB
 
-/**
- * Space that the store needs for its log, for its tables while it rewrites them, and for the values that are always
- * there.
- */
+/** Disk space for the store's own log, for its tables during compaction, and for its permanent values. */
 const STORE_BYTES = 8 * MIB
 
 /**
- * The bytes that a node still writes while it refuses publishes. The log moves on by two segments, which are filled
- * with zeros as a whole. The store rewrites its tables and the checkpoint, which is there twice until the old one is
- * deleted.
+ * The bytes that a node still writes while it rejects publishes. The log grows by two segments, which are preallocated
+ * with zeros. The store rewrites its tables and the checkpoint, which exists twice until the old one is deleted.
  */
 export function diskReserveBytesMin(segmentBytes: number, checkpointBytes = 0): number {
   return 2 * segmentBytes + STORE_BYTES + 2 * checkpointBytes
 }
 
 /**
- * The secret of peers when none is given. On loopback any program on the machine may join them anyway. Elsewhere peers
- * then have to show certificates.
+ * The default peer secret. On loopback any local process can reach the peers anyway. Beyond loopback it is allowed only
+ * if peers present certificates.
  */
 const PUBLIC_SECRET = 'meshmq-loopback'
 
@@ -208,10 +235,7 @@ const bytes = (least: number, most = Number.MAX_SAFE_INTEGER) => {
   return z.int({ error }).min(least, { error })
 }
 const credential = z.string().min(1).max(1024)
-/**
- * A token must fit into an `Authorization` header. White space around it comes from files and environments, and means
- * nothing.
- */
+/** A token must be valid in an `Authorization` header. Surrounding white space, as files often have, is ignored. */
 const token = z
   .string()
   .trim()
@@ -234,7 +258,16 @@ const hostPort = z.string({ error: LISTEN_FORM }).transform((text, context) => {
   return z.NEVER
 })
 
-const amqpSchema = z.strictObject({ listen: hostPort })
+function adapterSchema(checks: OptionChecks = {}): z.ZodType {
+  const fields = Object.entries(checks).map(([field, problemOf]) => {
+    const checked = z.unknown().superRefine((value, context) => {
+      const problem = problemOf(value)
+      if (problem !== undefined) context.addIssue(problem)
+    })
+    return [field, checked.optional()] as const
+  })
+  return z.strictObject({ ...Object.fromEntries(fields), listen: hostPort }).optional()
+}
 
 const tlsSchema = z.strictObject({
   cert: z.string().min(1),
@@ -244,8 +277,8 @@ const tlsSchema = z.strictObject({
 })
 
 /**
- * The default for heartbeats, milliseconds. Two of them may be lost before an election. A node that does nothing else
- * spends most of its time on heartbeats.
+ * The default heartbeat interval, milliseconds. Two heartbeats may be lost before an election starts. An idle node
+ * spends most of its CPU time on heartbeats.
  */
 const HEARTBEAT_MS = 200
 
@@ -262,7 +295,6 @@ const schema = z.strictObject({
     .max(1024)
     .default([]),
   tls: tlsSchema.optional(),
-  amqp: amqpSchema.optional(),
   logger: z
     .union([z.custom<Logger>(isLogger), z.enum(logLevels), z.literal(false)], {
       error: `must be a logger, one of ${logLevels.join(', ')}, or false`,
@@ -291,19 +323,14 @@ const schema = z.strictObject({
   machineVersionMax: z.int().min(FIRST_MACHINE_VERSION).default(MACHINE_VERSION),
 })
 
-const optionNames = Object.keys(schema.shape)
-/** The names of the options that are within others. */
-const innerOptionNames: Readonly<Record<string, readonly string[]>> = {
-  amqp: Object.keys(amqpSchema.shape),
-  tls: Object.keys(tlsSchema.shape),
-}
-
-/** Fills in the defaults. Throws MeshError `Validation`, which names every field that is refused. */
-export function parseNodeOptions(input: unknown): NodeConfig {
-  const parsed = schema.safeParse(input)
-  if (!parsed.success) throw new MeshError('Validation', describeIssues(parsed.error.issues))
-  const { electionTimeoutMs, heartbeatMs = Math.min(HEARTBEAT_MS, Math.floor(electionTimeoutMs / 2)) } = parsed.data
-  const options = { ...parsed.data, heartbeatMs }
+/** Fills in the defaults. Throws MeshError `Validation`, which names every invalid field. */
+export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = {}): NodeConfig {
+  const adapterSchemas = Object.entries(knownAdapters).map(([name, { options }]) => [name, adapterSchema(options)])
+  const parsed = schema.extend(Object.fromEntries(adapterSchemas)).safeParse(input)
+  if (!parsed.success) throw new MeshError('Validation', describeIssues(parsed.error.issues, knownAdapters))
+  const { base, adapters } = splitOptions(parsed.data, knownAdapters)
+  const { electionTimeoutMs, heartbeatMs = Math.min(HEARTBEAT_MS, Math.floor(electionTimeoutMs / 2)) } = base
+  const options = { ...base, heartbeatMs }
   const loopbackOnly = isLoopbackHost(options.listen.host) && Object.values(options.cluster).every(isLoopbackUrl)
   const diskReserveBytes = options.diskReserveBytes ?? Math.max(256 * MIB, 4 * options.segmentBytes)
   const problem =
@@ -311,15 +338,16 @@ export function parseNodeOptions(input: unknown): NodeConfig {
     timingProblem(options) ??
     reserveProblem(diskReserveBytes, options.segmentBytes)
   if (problem !== undefined) throw new MeshError('Validation', problem)
-  if (!loopbackOnly) refuseOpenDoors(options)
-  if (options.amqp !== undefined && !isLoopbackHost(options.amqp.listen.host) && options.tokens.length === 0) {
-    throw new MeshError('Validation', 'tokens: must hold at least one, because amqp.listen is beyond loopback')
+  if (!loopbackOnly) requireCredentials(options)
+  for (const [name, { listen }] of Object.entries(adapters)) {
+    if (isLoopbackHost(listen.host) || options.tokens.length > 0) continue
+    throw new MeshError('Validation', `tokens: must hold at least one, because ${name}.listen is beyond loopback`)
   }
   return {
     ...options,
     cluster: options.tls?.plain === 'refuse' ? withTls(options.cluster) : options.cluster,
     tls: options.tls,
-    amqp: options.amqp,
+    adapters,
     diskReserveBytes,
     secret: options.secret ?? PUBLIC_SECRET,
     logger: resolveLogger(options.logger),
@@ -327,30 +355,48 @@ export function parseNodeOptions(input: unknown): NodeConfig {
   }
 }
 
-/** Members that take nothing but TLS have no other address. */
+/** Separates the options of the enabled adapters from the other validated options. */
+function splitOptions(
+  options: object,
+  knownAdapters: KnownAdapters,
+): { readonly base: z.infer<typeof schema>; readonly adapters: NodeConfig['adapters'] } {
+  const entries = Object.entries(options)
+  const base = entries.filter(([name]) => !Object.hasOwn(knownAdapters, name))
+  const adapters = entries.filter(([name, value]) => Object.hasOwn(knownAdapters, name) && value !== undefined)
+  return { base: Object.fromEntries(base) as z.infer<typeof schema>, adapters: Object.fromEntries(adapters) }
+}
+
+/** Members that accept only TLS must be dialed with `wss://`. */
 function withTls(cluster: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(cluster).map(([id, url]) => [id, withScheme('wss', url)]))
 }
 
-function describeIssues(issues: readonly z.core.$ZodIssue[]): string {
+function describeIssues(issues: readonly z.core.$ZodIssue[], adapters: KnownAdapters): string {
   return issues
     .flatMap((issue) => {
-      if (issue.code === 'unrecognized_keys') return issue.keys.map((key) => describeUnknownKey(key, issue.path))
-      return issue.path.length === 0 ? issue.message : `${issue.path.join('.')}: ${issue.message}`
+      const { code, message, path } = issue
+      if (code === 'unrecognized_keys') return issue.keys.map((key) => describeUnknownKey(key, path, adapters))
+      return path.length === 0 ? message : `${path.join('.')}: ${message}`
     })
     .join('; ')
 }
 
-function describeUnknownKey(key: string, path: readonly PropertyKey[]): string {
-  const outer = String(path[0] ?? '')
-  const names = Object.hasOwn(innerOptionNames, outer) ? innerOptionNames[outer] : undefined
-  return names === undefined ? describeUnknownOption(key, optionNames) : `${outer}.${describeUnknownOption(key, names)}`
+/** `path` is empty for a top-level key. Otherwise it names `tls` or an adapter. */
+function describeUnknownKey(key: string, path: readonly PropertyKey[], adapters: KnownAdapters): string {
+  if (path.length === 0) return describeUnknownOption(key, optionNames(adapters))
+  const outer = String(path[0])
+  const fields = outer === 'tls' ? tlsSchema.shape : { listen: hostPort, ...adapters[outer]?.options }
+  return `${outer}.${describeUnknownOption(key, Object.keys(fields))}`
 }
 
-/** A sentence for each option that does not exist. */
-export function unknownOptions(input: object): string[] {
-  const unknown = Object.keys(input).filter((name) => !optionNames.includes(name))
-  return unknown.map((name) => describeUnknownOption(name, optionNames))
+function optionNames(adapters: KnownAdapters): string[] {
+  return [...Object.keys(schema.shape), ...Object.keys(adapters)]
+}
+
+/** Returns an error message for each unknown top-level option. */
+export function unknownOptions(input: object, adapters: KnownAdapters): string[] {
+  const known = optionNames(adapters)
+  return Object.keys(input).flatMap((name) => (known.includes(name) ? [] : describeUnknownOption(name, known)))
 }
 
 /** The URL without a trailing slash, so that two spellings of it compare equal. */
@@ -372,7 +418,7 @@ function memberProblem(id: string, listen: HostPort, cluster: Readonly<Record<st
   if (!Object.hasOwn(cluster, id)) return `cluster: lacks this node's own id '${id}'`
   if (new Set(Object.values(cluster)).size < ids.length) return 'cluster: two members have the same URL'
   for (const [member, url] of Object.entries(cluster)) {
-    // Only a node that nobody dials may let the system choose its port.
+    // Only a node that no peer dials may use port 0.
     const dialed = member !== id || ids.length > 1 || listen.port !== 0
     if (dialed && new URL(url).port === '0') return `cluster.${member}: port 0 cannot be dialed`
   }
@@ -398,8 +444,8 @@ function reserveProblem(diskReserveBytes: number, segmentBytes: number): string 
   return `diskReserveBytes: must be 0 or at least ${least}: two files of the log (segmentBytes) and ${STORE_BYTES} for the store`
 }
 
-/** Beyond loopback strangers can connect, so a secret and tokens are needed. */
-function refuseOpenDoors({ secret, tls, tokens }: z.infer<typeof schema>): void {
+/** A node that other machines can reach needs a secret and tokens. */
+function requireCredentials({ secret, tls, tokens }: z.infer<typeof schema>): void {
   const why = 'because this node listens, or has members, beyond loopback'
   const haveCertificates = tls?.ca !== undefined && tls.plain === 'refuse'
   if (secret === undefined && !haveCertificates) {

@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { formatHostPort, isLoopbackHost } from './address.ts'
-import type { NodeConfig, NodeOptions } from './config.ts'
+import type { BaseNodeOptions, NodeConfig } from './config.ts'
 
 /** `bound`: the address to which the configured name resolved. `founded`: the data directory knows a cluster. */
 export function tellStart(
-  options: NodeOptions,
+  options: BaseNodeOptions,
   config: NodeConfig,
   bound: AddressInfo,
   { founded }: { readonly founded: boolean },

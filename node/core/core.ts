@@ -1,9 +1,9 @@
 /**
- * A node without its surroundings. The core makes the parts of the node, connects them, starts them and stops them.
- * Messages pass from part to part, and not through the core.
+ * A node without real I/O. The core creates the parts of the node, connects them, starts them and stops them. Messages
+ * pass directly between the parts, not through the core.
  *
- * A part gets the parts below it when it is made. For the parts above it, it gets the core itself as a port
- * (`GroupNode`, `GatewayNode`, `MeshNode`), and finds them there once the node runs.
+ * Each part gets the lower-level parts in its constructor. It reaches higher-level parts through the core, which
+ * implements its port (`GroupNode`, `GatewayNode`, `MeshNode`), once the node runs.
  *
  * server.ts gives the core real sockets, files and time. The simulator gives it simulated ones.
  */
@@ -32,7 +32,7 @@ import type { NodeCoreOptions } from './options.ts'
 import { Admission } from './readiness.ts'
 import { NodeReport } from './status-report.ts'
 
-/** The only group until there are shards. Its incarnation rises if the group is ever made anew. */
+/** The cluster's only Raft group. Its incarnation increases if the group is ever recreated. */
 export const GROUP: GroupId = { id: 0, incarnation: 1 }
 
 export class NodeCore implements GroupNode, GatewayNode, MeshNode {
@@ -51,9 +51,9 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly admission: Admission
   readonly report: NodeReport
   readonly #options: NodeCoreOptions
-  /** The group may raise the number until the cluster knows this start. */
+  /** The group may increase the boot id until the cluster has registered this start. */
   readonly #boot: { readonly node: string; bootId: number }
-  /** Ids of the other nodes that this one has addresses of. */
+  /** The ids of the other members in the configuration. */
   readonly #others: readonly string[]
   #failure: Error | undefined
   #stopped: Promise<void> | undefined
@@ -237,7 +237,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   }
 
   #makeReport(): NodeReport {
-    const { amqpConnections, certificate, clockAheadMs, config, memoryBytes, standsStill, storage } = this.#options
+    const { adapters, certificate, clockAheadMs, config, memoryBytes, standsStill, storage } = this.#options
     return new NodeReport({
       config,
       boot: this.#boot,
@@ -254,12 +254,12 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       memoryBytes,
       failure: () => this.#failure,
       clockAheadMs: () => clockAheadMs?.(),
-      amqpConnections: () => amqpConnections?.(),
+      adapters: () => adapters?.() ?? {},
       certificate,
     })
   }
 
-  /** Joins the mesh and the group. Clients are let in once this node has caught up. */
+  /** Joins the mesh and the group. Clients are accepted once this node has caught up. */
   start(): void {
     this.gateway.shut('NoQuorum', 'the node has not joined its cluster yet')
     this.space.start()
@@ -271,12 +271,12 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.admission.onRole(this.group.role)
   }
 
-  /** The node cannot go on: a disk has failed, the log is damaged, or an invariant is broken. */
+  /** Reports a fatal error: a disk failure, a corrupt log, or a violated invariant. */
   fail(error: unknown): void {
     if (this.#failure !== undefined) return
     const failure = error instanceof Error ? error : new Error(String(error))
     this.#options.config.logger.error('the node stops itself', { error: failure })
-    // A node that stops anyway may still meet errors, for example when it reads a closed log.
+    // Errors are expected while the node stops, for example from reading a closed log.
     if (this.#stopped !== undefined) return
     this.#failure = failure
     this.admission.close(failure)
@@ -284,8 +284,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   }
 
   /**
-   * Sends clients elsewhere, then leaves the mesh. Resolves when both are done and the storage may be closed.
-   * Idempotent.
+   * Drains the clients, then leaves the mesh. Resolves when the storage may be closed. Idempotent.
    */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
@@ -309,9 +308,9 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   }
 
   /**
-   * Leaves in an order in which no client's call fails. Leadership goes first, since publishes go on under the new
-   * leader while clients move. Then the clients go, whose sessions need a leader to be attached elsewhere. Last come
-   * the requests and replies that other nodes may still send here.
+   * Shuts down in an order in which no client call fails. Leadership is transferred first, so that publishes continue
+   * while clients move. Then the clients are drained; their sessions need a leader to attach to another node. Last, the
+   * requests and replies that other nodes may still send here are handed over.
    */
   async #takeLeave(): Promise<void> {
     const { clock, config } = this.#options

@@ -1,7 +1,6 @@
-/**
- * The surroundings of a node's core: clock, disk, network and settings. The simulator gives the core simulated ones.
- */
+/** The dependencies of a node's core: clock, disk, network and settings. The simulator passes simulated ones. */
 import type { Clock } from '../../raft/index.ts'
+import type { AdapterStatus } from '../admin/index.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { DurationObserver } from '../gateway/traffic.ts'
 import type { RecoveredState } from '../group/group.ts'
@@ -18,29 +17,27 @@ export interface NodeCoreOptions {
   readonly mesh: Mesh
   readonly clock: Clock
   readonly wallNow: () => number
-  /** How far the wall clock is ahead of the other members', milliseconds; undefined while that is not known. */
+  /** How far the wall clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs?: () => number | undefined
-  /** Connections of programs that speak AMQP; undefined if the node has no door for them. */
-  readonly amqpConnections?: () => number | undefined
-  /** Undefined: the node does not speak TLS. */
+  /** The enabled protocol adapters, by name. Default: none. */
+  readonly adapters?: () => Readonly<Record<string, AdapterStatus>>
+  /** Undefined: the node has no TLS. */
   readonly certificate?: CertificateReport | undefined
   /** In [0, 1). */
   readonly random: () => number
   readonly mintClusterId: () => string
-  /** Draws a safe integer that nobody can guess. */
+  /** Generates an unpredictable safe integer. */
   readonly mintNonce: () => number
-  /** A token for clients within this process. Nobody else can know it. */
+  /** A secret token for in-process clients. */
   readonly ownToken?: string
-  /**
-   * How long all members must have known newer rules before the leader raises the machine version. Default: an hour.
-   */
+  /** How long all members must support a newer machine version before the leader activates it. Default: one hour. */
   readonly raiseAfterMs?: number
-  /** A write of the log does not come back. Default: nobody checks. */
+  /** Whether a write to the log is stalled. Default: not checked. */
   readonly standsStill?: () => boolean
-  /** The memory of the process. Default: nobody measures it. */
+  /** The memory use of the process. Default: not measured. */
   readonly memoryBytes?: () => number
-  /** Takes the durations of publishes and deliveries. Default: nobody needs them. */
+  /** Records the durations of publishes and deliveries. Default: not recorded. */
   readonly durations?: DurationObserver
-  /** Called at most once: the node cannot go on and has to be stopped. */
+  /** Called at most once, after a fatal error. The caller must stop the node. */
   readonly onFailed: (failure: Error) => void
 }

@@ -1,6 +1,7 @@
-/** What a node tells about itself, over HTTP and to its clients. Every answer is a reading of one moment. */
+/** The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading. */
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
 import type {
+  AdapterStatus,
   AdminSource,
   MemberProgress,
   MemberStatus,
@@ -25,7 +26,7 @@ import type { Mesh } from '../peers/mesh.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
 import type { Wal } from '../storage/wal.ts'
 
-/** What the certificate of a node has to tell. */
+/** The expiry date of the node's certificate, and warnings about the certificate. */
 export interface CertificateReport {
   readonly ends: Date
   warnings(): readonly string[]
@@ -43,15 +44,15 @@ export interface ReportOptions {
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
   readonly hasServed: () => boolean
-  /** A write of the log does not come back. */
+  /** Whether a write to the log is stalled. */
   readonly standsStill: () => boolean
-  /** How far the wall clock is ahead of the other members', milliseconds; undefined while that is not known. */
+  /** How far the wall clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs: () => number | undefined
-  readonly amqpConnections: () => number | undefined
+  readonly adapters: () => Readonly<Record<string, AdapterStatus>>
   readonly certificate: CertificateReport | undefined
-  /** The memory of the process. Undefined: nobody measures it. */
+  /** The memory use of the process. Undefined: not measured. */
   readonly memoryBytes: (() => number) | undefined
-  /** Why the node has stopped itself, if it has. */
+  /** The fatal error that stopped the node, if any. */
   readonly failure: () => Error | undefined
 }
 
@@ -96,8 +97,8 @@ export class NodeReport implements AdminSource, StatusReport {
   }
 
   /**
-   * Troubles that do not keep this node from serving. Clients that were sent elsewhere would find the same there, or no
-   * node.
+   * Problems that do not affect readiness. Sending clients away would not help: other nodes would have the same problem,
+   * or no node would be left.
    */
   #warnings(): string[] {
     const { checkpointing, group, space } = this.#options
@@ -168,6 +169,7 @@ export class NodeReport implements AdminSource, StatusReport {
       machine: machineUpgrade.status(),
       members: [...Object.keys(config.cluster), ...this.#unaddressed()].map((id) => this.#member(id, raft)),
       sessions: gateway.sessions,
+      adapters: this.#options.adapters(),
       queues: group.machine.queueCount,
     }
   }
@@ -177,7 +179,7 @@ export class NodeReport implements AdminSource, StatusReport {
     return reason === undefined ? [...warnings] : [reason, ...warnings]
   }
 
-  /** Members that this node cannot dial. */
+  /** Members for which this node has no address. */
   #unaddressed(): string[] {
     const { config, group } = this.#options
     return unaddressed(group.membership, Object.keys(config.cluster))
@@ -187,8 +189,8 @@ export class NodeReport implements AdminSource, StatusReport {
     const { boot, config, group, mesh } = this.#options
     const url = Object.hasOwn(config.cluster, id) ? config.cluster[id] : undefined
     const has = (members: readonly Member[] = []) => members.some((member) => member.id === id)
-    // A member that comes back with another directory is listed twice for a while. The links tell which of the two
-    // runs.
+    // A member that restarts with a new data directory is listed twice for a while. The peer link identifies the
+    // incarnation that is running.
     const peer = peers.find((each) => each.id === id && each.incarnation === mesh.identities(id)[0]?.incarnation)
     const { voters, learners } = group.membership ?? {}
     return {
@@ -239,7 +241,7 @@ export class NodeReport implements AdminSource, StatusReport {
       state: group.registered ? stateMetrics(machine, gateway) : undefined,
       traffic: trafficMetrics(gateway),
       connections: gateway.connections,
-      amqpConnections: this.#options.amqpConnections(),
+      adapters: this.#options.adapters(),
       failedLogins: gateway.failedLogins,
       warnings: this.#warnings().length,
       clockAheadMs: this.#options.clockAheadMs(),

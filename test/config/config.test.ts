@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { MEMBERS_MAX } from '../../node/config/cluster-size.ts'
-import { type NodeOptions, parseNodeOptions } from '../../node/config/config.ts'
+import { parseNodeOptions } from '../../node/config/config.ts'
+import type { NodeOptions } from '../../node/index.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { MeshError } from '../../wire/errors.ts'
 
@@ -23,6 +24,7 @@ describe('parseNodeOptions', () => {
     const { logger, ...config } = parseNodeOptions(valid)
     expect(logger).toBe(silentLogger)
     expect(config).toEqual({
+      adapters: {},
       id: 'n1',
       listen: { host: '127.0.0.1', port: 7101 },
       dataDir: './data/n1',

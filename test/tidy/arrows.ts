@@ -3,21 +3,26 @@
  * areas in its row, and only through their index file if they have one. A package may be imported only where its row
  * says so, and there are no import cycles.
  */
+import ts from 'typescript'
 import { type Import, importsOf, isIn, isProduct, type Source, type Sources } from './sources.ts'
 
 interface Area {
   readonly name: string
   /** A file belongs to the area with the longest match. */
   readonly folder: string
+  /** Each subfolder is a separate area with these rules, and may not import the others. */
+  readonly isPerSubfolder?: boolean
   /** Names of the areas that its files may import, besides itself. */
   readonly may: readonly string[]
   /**
-   * Its subfolders and files, lowest first: each may import only those before it. `.` stands for all that is not
-   * listed.
+   * Its subfolders and files, lowest first: each may import only those before it. `.` stands for everything that is
+   * not listed.
    */
   readonly layers?: readonly string[]
   /** Package → the files and folders of this area that may import it. `node` stands for Node's built-ins. */
   readonly packages?: Readonly<Record<string, readonly string[]>>
+  /** A single file of another area → the files and folders of this area that may import it, as an exception. */
+  readonly files?: Readonly<Record<string, readonly string[]>>
   /** The only file of the area that other product files may import, if there is one. */
   readonly index?: string
 }
@@ -28,6 +33,15 @@ const words = (text: string): string[] => text.split(' ')
 function nodeArea(name: string, may: string, rest: Partial<Area> = {}): Area {
   const foundation = words('raft wire base logging auth config')
   return { name, folder: `node/${name}`, may: [...foundation, ...words(may).filter(Boolean)], ...rest }
+}
+
+/** An adapter is a client of the node: it knows neither the node's parts nor another adapter. */
+const adapterArea: Area = {
+  name: 'adapter',
+  folder: 'node/adapters',
+  may: words('wire base logging auth config adapter-shared'),
+  files: { 'client/index.ts': ['node'], 'client/raw/index.ts': ['node'] },
+  packages: { node: ['node'] },
 }
 
 /** Lower areas come first: an area may import only those above it in this list. */
@@ -103,11 +117,19 @@ export const areas: readonly Area[] = [
   nodeArea('requests', 'ws machine peers group gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
   nodeArea('core', 'machine storage peers disk group members gateway checkpointing admin backup requests'),
   nodeArea('listeners', 'ws client net peers gateway admin', { packages: { node: ['node'], ws: ['node'] } }),
-  nodeArea('amqp', 'client net listeners', {
+  nodeArea('adapter-shared', 'net listeners', {
+    folder: 'node/adapters/shared',
+    files: { 'client/index.ts': ['node'] },
+    packages: { node: ['node'] },
+  }),
+  { ...adapterArea, isPerSubfolder: true },
+  // An adapter needs a row of its own only for layers or packages.
+  {
+    ...adapterArea,
     folder: 'node/adapters/amqp',
     layers: words('codec errors.ts channel-context.ts mapping methods .'),
-    packages: { node: ['node'], nanoid: ['node'] },
-  }),
+  },
+  { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },
   nodeArea('offline', 'storage checkpointing backup core', { packages: { node: ['node'] } }),
   // Users' tests import this. Nothing else in the product may.
   nodeArea('testing', 'client storage peers gateway checkpointing requests core listeners', {
@@ -116,7 +138,8 @@ export const areas: readonly Area[] = [
   }),
   nodeArea(
     'server',
-    'client storage net peers disk group members gateway checkpointing admin backup requests core listeners amqp offline',
+    'client storage net peers disk group members gateway checkpointing admin backup requests core listeners offline ' +
+      'adapter-shared adapter-list',
     { folder: 'node', packages: { node: ['node'], nanoid: ['node/server.ts'] }, index: 'node/index.ts' },
   ),
   {
@@ -134,7 +157,9 @@ export const areas: readonly Area[] = [
   {
     name: 'cli',
     folder: 'node/cli',
-    may: words('wire client base logging auth config admin server jepsen-lite'),
+    may: words('wire client base logging auth config admin adapter-list server jepsen-lite'),
+    // `start` passes its list of adapters to the node, which the public `startNode` does not allow.
+    files: { 'node/server.ts': ['node/cli/local/start.ts'], 'node/adapters/shared/adapter.ts': ['node/cli/local'] },
     layers: words('io process connect messages queues cluster local .'),
     packages: {
       node: ['node'],
@@ -159,7 +184,7 @@ export function checkArrows(sources: Sources, table: readonly Area[] = areas): s
       if (problem !== undefined) problems.push(`${source.path} imports ${each.specifier}: ${problem}`)
     }
   }
-  return [...problems, ...checkMissing(sources), ...checkCycles(sources)]
+  return [...problems, ...checkMissing(sources), ...checkCycles(sources), ...checkLazyAdapters(sources)]
 }
 
 /** Returns one line for each folder of the product that should be split. */
@@ -175,7 +200,23 @@ export function checkFolderSizes(sources: Sources): string[] {
 }
 
 function areaOf(file: string, table: readonly Area[]): Area | undefined {
-  return table.filter(({ folder }) => isIn(file, folder)).sort((a, b) => b.folder.length - a.folder.length)[0]
+  const area = table.filter(({ folder }) => isIn(file, folder)).sort((a, b) => b.folder.length - a.folder.length)[0]
+  if (!area?.isPerSubfolder) return area
+  return { ...area, folder: file.split('/', area.folder.split('/').length + 1).join('/') }
+}
+
+/** The command line loads the list of adapters and their definitions at every start, so these may load nothing else. */
+function checkLazyAdapters(sources: Sources): string[] {
+  const isEager = (file: string) => /^node\/adapters\/(list|[^/]+\/definition)\.ts$/.test(file)
+  return [...sources.values()]
+    .filter(({ path }) => isEager(path))
+    .flatMap(({ path, tree }) => {
+      const loaded = tree.statements.filter(ts.isImportDeclaration).filter((each) => !each.importClause?.isTypeOnly)
+      return loaded
+        .map(({ moduleSpecifier }) => (moduleSpecifier as ts.StringLiteral).text)
+        .filter((specifier) => !specifier.endsWith('/definition.ts'))
+        .map((specifier) => `${path} imports ${specifier}: import it in \`load\`, or import only its types`)
+    })
 }
 
 function fileProblem(source: Source, file: string, table: readonly Area[]): string | undefined {
@@ -183,7 +224,9 @@ function fileProblem(source: Source, file: string, table: readonly Area[]): stri
   const to = areaOf(file, table)
   if (from === undefined) return 'the importing file is in no area of the table'
   if (to === undefined) return 'no area of the table holds that file'
-  if (from === to) return layerProblem(from, source.path, file)
+  if (from.folder === to.folder) return layerProblem(from, source.path, file)
+  if (from.files?.[file]?.some((place) => isIn(source.path, place))) return undefined
+  if (from.name === to.name) return `${from.folder} may not import ${to.folder}`
   if (!from.may.includes(to.name)) return `${from.name} may not import ${to.name}`
   if (to.index !== undefined && file !== to.index) return `${to.name} is imported only through ${to.index}`
   return undefined

@@ -25,6 +25,11 @@ const clean = {
   'node/machine/machine.ts': "import '../../wire/frame.ts'",
   'client/index.ts': "import '../wire/frame.ts'\nimport { nanoid } from 'nanoid'",
   'client/connection/ws-socket.ts': "import { WebSocket } from 'ws'",
+  'client/raw/index.ts': '',
+  'node/adapters/shared/adapter.ts': '',
+  'node/adapters/one/adapter.ts': "import '../../../client/raw/index.ts'\nimport '../shared/adapter.ts'",
+  'node/adapters/one/definition.ts': "import type { A } from '../shared/adapter.ts'\nconst a = import('./adapter.ts')",
+  'node/adapters/list.ts': "import { one } from './one/definition.ts'",
 }
 
 describe('the check of imports', () => {
@@ -51,6 +56,15 @@ describe('the check of imports', () => {
     ['node/gateway/x.ts', "import '../server.ts'", 'gateway may not import server'],
     ['node/cli/x.ts', "import '../server.ts'", 'server is imported only through node/index.ts'],
     ['node/server.ts', "import './cli/main.ts'", 'server may not import cli'],
+    ['node/server.ts', "import './adapters/one/adapter.ts'", 'server may not import adapter'],
+    ['node/adapters/two/x.ts', "import '../one/adapter.ts'", 'node/adapters/two may not import node/adapters/one'],
+    ['node/adapters/two/x.ts', "import '../../../client/raw/raw-client.ts'", 'adapter may not import client'],
+    ['node/adapters/two/x.ts', "import '../../listeners/listener.ts'", 'adapter may not import listeners'],
+    ['node/adapters/two/x.ts', "import '../../machine/index.ts'", 'adapter may not import machine'],
+    ['node/adapters/amqp/x.ts', "import '../../../raft/index.ts'", 'adapter may not import raft'],
+    ['node/adapters/shared/x.ts', "import '../one/adapter.ts'", 'adapter-shared may not import adapter'],
+    ['node/adapters/one/definition.ts', "import { a } from './adapter.ts'", 'import it in `load`'],
+    ['node/adapters/list.ts', "import { a } from './one/adapter.ts'", 'import it in `load`'],
     ['node/group/router.ts', "import { WebSocket } from 'ws'", 'ws is not for this file'],
   ])('refuses %s with %s', (file, text, problem) => {
     expect(checkArrows(sourcesOf({ ...clean, [file]: text })).join('\n')).toContain(problem)

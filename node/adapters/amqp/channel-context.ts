@@ -1,6 +1,6 @@
 /** What a channel and its connection ask of each other. */
 import type { Client } from '../../../client/index.ts'
-import type { Clock } from '../../../raft/index.ts'
+import type { Clock } from '../shared/adapter.ts'
 import type { AmqpError } from './codec/errors.ts'
 import type { Content, Method } from './codec/types.ts'
 

@@ -4,7 +4,7 @@
  * only then the client gets `channel.close` or `channel.close-ok`.
  */
 import type { Client } from '../../../client/index.ts'
-import type { Clock } from '../../../raft/index.ts'
+import type { Clock } from '../shared/adapter.ts'
 import type { ChannelHost, OpenChannel, ReceivingChannel } from './channel-context.ts'
 import { CommandReader } from './codec/command-reader.ts'
 import { AmqpError } from './codec/errors.ts'

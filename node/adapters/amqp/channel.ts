@@ -4,7 +4,7 @@
  * cluster applies them in their order, and before the commands that are sent later.
  */
 
-import { Direct } from '../../../client/raw/raw-client.ts'
+import { Direct } from '../../../client/raw/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
 import type { ChannelHost, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'

@@ -6,9 +6,11 @@
  */
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
-import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { Logger } from '../../logging/logger.ts'
+import type { Clock } from '../shared/adapter.ts'
+import type { Login } from '../shared/login.ts'
+import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { OpenChannel } from './channel-context.ts'
 import { ChannelEnd } from './channel-frames.ts'
 import { CommandReader } from './codec/command-reader.ts'
@@ -18,8 +20,7 @@ import { nameOf, numbersOf } from './codec/methods.ts'
 import type { Method, MethodName, Table } from './codec/types.ts'
 import { FrameStream } from './frame-stream.ts'
 import { Heartbeats } from './heartbeats.ts'
-import { type LargeBodies, OwnLargeBodies } from './large-bodies.ts'
-import type { Login } from './login.ts'
+import { LargeBodies } from './large-bodies.ts'
 import { type Agreement, FRAME_MAX, Negotiation } from './negotiation.ts'
 
 /** While more bytes of messages than this are undecided, nothing is read from the client. */
@@ -37,7 +38,7 @@ export interface ConnectionOptions {
   readonly serverProperties: Table
   readonly openChannel: OpenChannel
   readonly bodyBytesMax: number
-  readonly largeBodies: LargeBodies
+  readonly largeBodies: MemoryBudget
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
   /** The disks of the cluster are full, so it takes no messages. */
@@ -54,7 +55,7 @@ export class AmqpConnection {
   readonly #negotiation: Negotiation
   readonly #control = new CommandReader(0, (method) => this.#receive(method))
   readonly #channels = new Map<number, ChannelEnd>()
-  readonly #largeBodies: OwnLargeBodies
+  readonly #largeBodies: LargeBodies
   #agreement: Agreement | undefined
   #heartbeats: Heartbeats | undefined
   #cancelTimer: () => void
@@ -71,7 +72,7 @@ export class AmqpConnection {
   constructor(socket: Duplex, options: ConnectionOptions) {
     this.#options = options
     const { clock } = options
-    this.#largeBodies = new OwnLargeBodies(options.largeBodies)
+    this.#largeBodies = new LargeBodies(options.largeBodies)
     let closed = () => {}
     const isClosed = new Promise<void>((resolve) => {
       closed = resolve
@@ -194,7 +195,7 @@ export class AmqpConnection {
 
   /** The body of the message waits in the socket until other large messages are decided. */
   #awaitRoom(): false {
-    this.#options.largeBodies.onRoom(() => this.#stream.resume('room'))
+    this.#options.largeBodies.onFreed(() => this.#stream.resume('room'))
     this.#stream.pause('room')
     return false
   }

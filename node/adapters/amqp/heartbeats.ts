@@ -1,6 +1,7 @@
 /** The heartbeats of one connection: sends them regularly, and finds a client that has gone silent. */
-import type { Clock } from '../../../raft/index.ts'
+
 import { every } from '../../base/clock.ts'
+import type { Clock } from '../shared/adapter.ts'
 
 /** The connection is looked at twice in each interval. A client may be silent for two intervals. */
 const LOOKS_PER_INTERVAL = 2

@@ -4,9 +4,10 @@
  */
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import type { Login } from '../shared/login.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Method, Table, Value } from './codec/types.ts'
-import { type Login, MECHANISMS, readLogin } from './login.ts'
+import { MECHANISMS, readLogin } from './login.ts'
 
 const CHANNEL_MAX = 2047
 export const FRAME_MAX = 128 * 1024
@@ -46,7 +47,7 @@ export interface NegotiationUser {
 export class Negotiation {
   readonly #user: NegotiationUser
   #expected: 'connection.start-ok' | 'connection.tune-ok' | 'connection.open' = 'connection.start-ok'
-  #login: Login = { user: '', password: '' }
+  #login: Login = { user: '', password: '', isAnonymous: false }
   #client: Client | undefined
   #properties: Table = {}
   #channelMax = CHANNEL_MAX

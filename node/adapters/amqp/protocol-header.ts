@@ -1,6 +1,6 @@
 /** The first bytes of an AMQP client: the name of the protocol, and its version. */
 import type { Socket } from 'node:net'
-import type { Clock } from '../../../raft/index.ts'
+import type { Clock } from '../shared/adapter.ts'
 
 const HEADER = Buffer.from('AMQP\x00\x00\x09\x01')
 /** What clients send for AMQP 0-9. They go on as those of 0-9-1 do, so RabbitMQ takes them too. */

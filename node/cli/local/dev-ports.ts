@@ -1,37 +1,58 @@
-/** The ports of the cluster that `meshmq dev` starts. All are looked at before the first node starts. */
+/** The ports of the cluster that `meshmq dev` starts. All of them are checked before the first node starts. */
 import { createServer } from 'node:net'
 import { MeshError } from '../../../wire/errors.ts'
+import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import { printNote } from '../io/output.ts'
 
 export const DEFAULT_PORT = 7101
-const DEFAULT_AMQP_PORT = 5672
 
+/** One port for each node, counting up from `port`. */
 export interface DevPorts {
   readonly port: number
-  /** Undefined: the usual one, if the cluster itself has its usual ports. */
-  readonly amqpPort?: number
   readonly nodes: number
 }
 
-/** Throws MeshError Precondition if a port of the cluster cannot be used. */
+/** The parsed flags. For each adapter they may have `NAME` (true) and `NAMEPort` (a number). */
+export interface DevPortFlags extends DevPorts {
+  readonly [adapterFlag: string]: unknown
+}
+
+/** Throws MeshError `Precondition` if a port of the cluster cannot be used. */
 export async function refuseUsedPorts({ port, nodes }: DevPorts): Promise<void> {
   const problem = await findProblem(port, nodes)
   if (problem !== undefined) throw new MeshError('Precondition', `${problem}: choose others with --port`)
 }
 
 /**
- * Returns the first port for AMQP, one for each node. A cluster on its usual ports has the usual ones of AMQP as well, if
- * no RabbitMQ runs there.
+ * Returns the first node's port for each adapter to open, by adapter name. Throws MeshError `Precondition` if the ports
+ * of an adapter that a flag requests cannot be used.
+ *
+ * A default adapter needs no flag if the cluster runs on its default port. It is skipped with a note if its ports are
+ * taken, for example by another broker.
  */
-export async function chooseAmqpPort({ port, amqpPort, nodes }: DevPorts): Promise<number | undefined> {
-  if (amqpPort === undefined && port !== DEFAULT_PORT) return undefined
-  const first = amqpPort ?? DEFAULT_AMQP_PORT
-  const problem = await findProblem(first, nodes)
-  if (problem === undefined) return first
-  const advice = 'choose others with --amqp-port'
-  if (amqpPort !== undefined) throw new MeshError('Precondition', `${problem}: ${advice}`)
-  printNote(`no AMQP, because ${problem}: ${advice}`)
-  return undefined
+export async function chooseAdapterPorts(flags: DevPortFlags, adapters: AdapterList): Promise<Map<string, number>> {
+  const { nodes, port } = flags
+  const portFlagOf = (name: string) => flags[`${name}Port`] as number | undefined
+  const isRequested = (name: string) => flags[name] === true || portFlagOf(name) !== undefined
+  const isImplied = (name: string) => !isRequested(name) && adapters[name]!.isDevDefault && port === DEFAULT_PORT
+  const names = Object.keys(adapters)
+  const chosen = new Map<string, number>()
+  for (const name of [...names.filter(isRequested), ...names.filter(isImplied)]) {
+    const { defaultPort, protocol } = adapters[name]!
+    const first = portFlagOf(name) ?? defaultPort
+    const problem = findOverlap(first, nodes, [port, ...chosen.values()]) ?? (await findProblem(first, nodes))
+    const advice = `choose others with --${name}-port`
+    if (problem === undefined) chosen.set(name, first)
+    else if (isRequested(name)) throw new MeshError('Precondition', `${problem}: ${advice}`)
+    else printNote(`no ${protocol}, because ${problem}: ${advice}`)
+  }
+  return chosen
+}
+
+/** `others` are the first ports of other ranges with the same `count`. */
+function findOverlap(first: number, count: number, others: readonly number[]): string | undefined {
+  const other = others.find((each) => Math.abs(each - first) < count)
+  return other === undefined ? undefined : `port ${Math.max(first, other)} would be used twice`
 }
 
 async function findProblem(first: number, count: number): Promise<string | undefined> {

@@ -1,13 +1,15 @@
 /**
- * `meshmq dev`: runs a cluster of real processes on this machine, to try things out. Each node is a `meshmq start` of
- * its own, so that it can be killed, paused and looked at like one in production.
+ * `meshmq dev`: runs a cluster on this machine for development. Each node is a separate `meshmq start` process, so it
+ * can be killed, paused and inspected like a production node.
  *
- * A node that dies is reported and not restarted: to see that is the point of trying it.
+ * A node that dies is reported but not restarted, so that users can observe the failover.
  */
 import { mkdirSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
+import { adapters as builtInAdapters } from '../../adapters/list.ts'
+import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import type { NodeStatus } from '../../admin/index.ts'
 import { isOrigin } from '../../config/address.ts'
 import { MEMBERS_MAX } from '../../config/cluster-size.ts'
@@ -17,47 +19,42 @@ import { outputFailed, printHint, printLine, printNote } from '../io/output.ts'
 import { collectList, logLevelOption, parseInteger } from '../io/parse.ts'
 import { readTextFile } from '../io/text-file.ts'
 import { type CertificateFiles, writeCertificates } from './cert.ts'
-import { chooseAmqpPort, DEFAULT_PORT, refuseUsedPorts } from './dev-ports.ts'
+import { chooseAdapterPorts, DEFAULT_PORT, type DevPortFlags, refuseUsedPorts } from './dev-ports.ts'
 import { NodeProcess } from './node-process.ts'
 
-interface DevCommandOptions {
-  readonly nodes: number
-  readonly port: number
-  readonly amqpPort?: number
+interface DevCommandOptions extends DevPortFlags {
   readonly data: string
   readonly origin?: readonly string[]
   readonly tls?: boolean
   readonly logLevel: string
 }
 
-/** Each start makes a new certificate. */
+/** Each start issues a new certificate. */
 const CERTIFICATE_DAYS = 365
 const READY_TIMEOUT_MS = 60_000
 const READY_POLL_MS = 100
 
-export function addDevCommand(program: Command): void {
-  program
+export function addDevCommand(program: Command, adapters: AdapterList = builtInAdapters): void {
+  const parsePort = parseInteger(1, 65_536 - MEMBERS_MAX)
+  const command = program
     .command('dev')
     .description('run a whole cluster on this machine, one process per node')
     .option('--nodes <n>', `how many nodes, at most ${MEMBERS_MAX}`, parseInteger(1, MEMBERS_MAX), 3)
-    .option(
-      '--port <port>',
-      'port of the first node; the others follow',
-      parseInteger(1, 65_536 - MEMBERS_MAX),
-      DEFAULT_PORT,
-    )
-    .option(
-      '--amqp-port <port>',
-      "port of the first node for RabbitMQ's clients; the others follow (default: 5672 without --port)",
-      parseInteger(1, 65_536 - MEMBERS_MAX),
-    )
+    .option('--port <port>', 'port of the first node; the others follow', parsePort, DEFAULT_PORT)
+  for (const [name, { clients, defaultPort, isDevDefault }] of Object.entries(adapters)) {
+    const implied = isDevDefault ? ' (default without --port)' : ''
+    command
+      .option(`--${name}`, `open ports for ${clients}, from ${defaultPort} up${implied}`)
+      .option(`--${name}-port <port>`, `like --${name}, from this port up`, parsePort)
+  }
+  command
     .option('--data <dir>', 'where the nodes keep their data', path.join('data', 'dev'))
     .option(
       '--origin <origin>',
-      'origin whose browser pages may connect, beside those of this machine; repeatable',
+      'origin whose browser pages may connect, in addition to those of this machine; repeatable',
       collectOrigins,
     )
-    .option('--tls', 'use TLS, with certificates that are made in the folder of --data')
+    .option('--tls', 'use TLS, with certificates generated in the --data directory')
     .addOption(logLevelOption('of the nodes').default('warn'))
     .addHelpText(
       'after',
@@ -68,9 +65,9 @@ Examples:
   $ meshmq dev --origin https://app.test
   $ meshmq dev --tls
 
-Stored messages survive: the next dev with the same --data goes on with them.`,
+Stored messages survive a restart with the same --data.`,
     )
-    .action(runCluster)
+    .action((options: DevCommandOptions) => runCluster(options, adapters))
 }
 
 function collectOrigins(text: string, previous?: readonly string[]): string[] {
@@ -80,13 +77,13 @@ function collectOrigins(text: string, previous?: readonly string[]): string[] {
   return origins
 }
 
-async function runCluster(options: DevCommandOptions): Promise<void> {
+async function runCluster(options: DevCommandOptions, adapters: AdapterList): Promise<void> {
   const { nodes, port, data } = options
   refuseOtherSize(data, nodes)
   const stop = stopSignal()
   const urls = Array.from({ length: nodes }, (_, i) => `${options.tls ? 'wss' : 'ws'}://127.0.0.1:${port + i}`)
   await refuseUsedPorts(options)
-  const amqpPort = await chooseAmqpPort(options)
+  const adapterPorts = await chooseAdapterPorts(options, adapters)
   mkdirSync(data, { recursive: true })
   const certificate = options.tls ? await makeCertificate(data) : undefined
   const caller = certificate && { tls: { ca: readTextFile(certificate.ca) } }
@@ -96,15 +93,16 @@ async function runCluster(options: DevCommandOptions): Promise<void> {
     const place = ['--listen', new URL(url).host, '--data', path.join(data, id)]
     const origins = (options.origin ?? []).flatMap((origin) => ['--origin', origin])
     const tls = Object.entries(certificate ?? {}).flatMap(([part, file]) => [`--tls-${part}`, file])
-    const amqp = amqpPort === undefined ? [] : ['--amqp', `127.0.0.1:${amqpPort + i}`]
-    const more = [...origins, ...tls, ...amqp, '--log-level', options.logLevel]
+    const listeners = [...adapterPorts].flatMap(([name, first]) => [`--${name}`, `127.0.0.1:${first + i}`])
+    const more = [...origins, ...tls, ...listeners, '--log-level', options.logLevel]
     return new NodeProcess(id, ['start', '--id', id, ...place, '--cluster', cluster, ...more])
   })
   printHint(`starting ${nodes === 1 ? 'one node' : `${nodes} nodes`}, data in ${data}`)
   try {
     await untilReady(processes, urls, data, stop, caller)
     if (stop.aborted) return
-    await printSummary(processes, urls, { ...options, amqpPort }, certificate?.ca, caller)
+    const adapterLines = describeAdapters(adapters, adapterPorts, options)
+    await printSummary(processes, urls, { data, port, adapterLines }, certificate?.ca, caller)
     await warnOfBlockedPorts(urls)
     await untilStopped(processes, stop)
   } finally {
@@ -113,7 +111,7 @@ async function runCluster(options: DevCommandOptions): Promise<void> {
   }
 }
 
-/** Makes one certificate for all nodes, since they share this machine. Returns the files. */
+/** Issues one certificate for all nodes, since they share this machine. Returns the file paths. */
 async function makeCertificate(data: string): Promise<{ cert: string; key: string; ca: string }> {
   const folder = path.join(data, 'certs')
   const nodes = [{ name: 'dev', hosts: ['127.0.0.1', '::1', 'localhost'] }]
@@ -121,7 +119,7 @@ async function makeCertificate(data: string): Promise<{ cert: string; key: strin
   return { cert, key, ca: path.join(folder, 'ca.pem') }
 }
 
-/** The members are part of the stored state, so a directory of three nodes cannot become one of five by itself. */
+/** The membership is part of the stored state, so a data directory cannot be reused with another number of nodes. */
 function refuseOtherSize(data: string, nodes: number): void {
   let stored: string[]
   try {
@@ -135,7 +133,7 @@ function refuseOtherSize(data: string, nodes: number): void {
   throw new MeshError('Precondition', `${data} holds a cluster of ${stored.length} nodes: ${advice}`)
 }
 
-/** Resolves when all nodes are ready. Rejects when a node ends before that. */
+/** Resolves when all nodes are ready. Rejects if a node exits first. */
 async function untilReady(
   processes: readonly NodeProcess[],
   urls: readonly string[],
@@ -158,13 +156,13 @@ async function untilReady(
       await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS))
     }
   }
-  // If each node has a cluster of its own, all of them are ready too.
+  // Nodes that each form a separate cluster are all ready too.
   await refuseStrangers(processes, urls, data, caller)
 }
 
 /**
- * Refuses nodes of two clusters, because they never become one cluster. A folder holds such nodes when somebody has
- * copied or moved the data of a node.
+ * Rejects nodes of different clusters, because they never merge. This happens after a node's data directory has been
+ * copied or moved.
  */
 async function refuseStrangers(
   processes: readonly NodeProcess[],
@@ -173,7 +171,7 @@ async function refuseStrangers(
   caller: AdminCaller | undefined,
 ): Promise<void> {
   const answers = await Promise.all(urls.map((url) => fetchAdmin(url, '/status?stateHash=0', caller)))
-  // The error names all nodes, so this waits until all of them answer.
+  // The error names all nodes, so the check waits until all of them respond.
   if (answers.some((answer) => !answer?.ok)) return
   const nodesOf = new Map<string, string[]>()
   answers.forEach((answer, i) => {
@@ -187,8 +185,7 @@ async function refuseStrangers(
 }
 
 /**
- * Warns of ports that browsers and `fetch` refuse because other protocols are common there. Nothing else is wrong with
- * such a port.
+ * Warns about ports that browsers and `fetch` block because they belong to other protocols. Other clients can use them.
  */
 async function warnOfBlockedPorts(urls: readonly string[]): Promise<void> {
   const isBlocked = await Promise.all(
@@ -207,30 +204,42 @@ async function warnOfBlockedPorts(urls: readonly string[]): Promise<void> {
   printNote(`browsers and fetch() refuse ${which}: pages cannot connect there; choose another --port for them`)
 }
 
+/** Returns one line for each adapter: its addresses if it is open, and otherwise the flags that open it. */
+function describeAdapters(
+  adapters: AdapterList,
+  firstPorts: ReadonlyMap<string, number>,
+  { nodes, tls }: DevCommandOptions,
+): string[] {
+  return Object.entries(adapters).map(([name, { clients, schemes }]) => {
+    const first = firstPorts.get(name)
+    if (first === undefined) return `${clients}: off; enable with --${name} or --${name}-port <port>`
+    const ports = Array.from({ length: nodes }, (_, i) => first + i)
+    return `${clients}: ${tls ? schemes.tls : schemes.plain}://127.0.0.1:${ports.join(', ')}`
+  })
+}
+
 async function printSummary(
   processes: readonly NodeProcess[],
   urls: readonly string[],
-  { amqpPort, data, port }: Pick<DevCommandOptions, 'data' | 'port'> & { readonly amqpPort: number | undefined },
+  { adapterLines, data, port }: Pick<DevCommandOptions, 'data' | 'port'> & { readonly adapterLines: readonly string[] },
   ca: string | undefined,
   caller: AdminCaller | undefined,
 ): Promise<void> {
   const status = (await fetchAdmin(urls[0]!, '/status?stateHash=0', caller))?.value as NodeStatus | undefined
-  // If npm has started this process, only npm knows the command `meshmq`, and the shell of another terminal does not.
+  // If npm started this process, `meshmq` is only on npm's PATH, and another terminal needs npx.
   const meshmq = process.env.npm_execpath === undefined ? 'meshmq' : 'npx meshmq'
   const trust = ca === undefined ? '' : ` --tls-ca ${ca}`
   const server = port === DEFAULT_PORT && ca === undefined ? '' : ` --server ${urls[0]}${trust}`
   const lines = processes.map(({ id, pid }, i) => {
     return `  ${id}  ${urls[i]}  pid ${pid}${status?.leader === id ? '  leader' : ''}`
   })
-  const scheme = ca === undefined ? 'amqp' : 'amqps'
-  const ports = urls.map((_, i) => (amqpPort ?? 0) + i).join(', ')
-  const amqp = amqpPort === undefined ? '' : `\nRabbitMQ's clients: ${scheme}://127.0.0.1:${ports}`
   await printLine(`
 meshmq dev: ${urls.length === 1 ? 'one node is' : `${urls.length} nodes are`} ready, data in ${data}
 
 ${lines.join('\n')}
 
-Dashboard: ${urls[0]!.replace(/^ws/, 'http')}${amqp}
+Dashboard: ${urls[0]!.replace(/^ws/, 'http')}
+${adapterLines.join('\n')}
 
 Try in another terminal:
   ${meshmq} sub 'orders.*' --queue billing${server}
@@ -241,7 +250,7 @@ Ctrl-C stops it.
 `)
 }
 
-/** Resolves after Ctrl-C, or when nobody reads the output. Rejects when no node is left. */
+/** Resolves after Ctrl-C, or when standard output is closed. Rejects when no node is left. */
 async function untilStopped(processes: readonly NodeProcess[], stop: AbortSignal): Promise<void> {
   let running = processes.length
   const reports = processes.map(async (node) => {

@@ -1,10 +1,12 @@
 /**
- * Gathers the options of `meshmq start` from a file, the environment (secrets) and the command line, which wins.
+ * Merges the options of `meshmq start` from a file, the environment (secrets) and flags. Flags take precedence.
  *
- * node/config/config.ts checks whether the values make sense.
+ * node/config/config.ts validates the values.
  */
 import path from 'node:path'
 import { MeshError } from '../../../wire/errors.ts'
+import { adapters as builtInAdapters } from '../../adapters/list.ts'
+import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import { unknownOptions } from '../../config/config.ts'
 import type { NodeOptions } from '../../index.ts'
 import { type LogLevel, logLevels } from '../../logging/logger.ts'
@@ -25,19 +27,20 @@ export interface StartCommandOptions {
   readonly secretFile?: string
   readonly token?: readonly string[]
   readonly origin?: readonly string[]
-  readonly amqp?: string
   readonly tlsCert?: string
   readonly tlsKey?: string
   readonly tlsCa?: string
   readonly tlsPlain?: string
   readonly logLevel?: string
   readonly json?: boolean
+  /** The `host:port` of each adapter's flag, under the adapter's name. */
+  readonly [adapter: string]: unknown
 }
 
-/** Options without a default, by their names in the file. */
-const needed = { id: '--id', listen: '--listen', dataDir: '--data', cluster: '--cluster' }
+/** The required options and their flags. */
+const required = { id: '--id', listen: '--listen', dataDir: '--data', cluster: '--cluster' }
 
-export function gatherOptions(options: StartCommandOptions): NodeOptions {
+export function gatherOptions(options: StartCommandOptions, adapters: AdapterList = builtInAdapters): NodeOptions {
   const given = {
     id: options.id,
     listen: options.listen,
@@ -47,37 +50,43 @@ export function gatherOptions(options: StartCommandOptions): NodeOptions {
     secret: options.secret ?? secretFromElsewhere(options.secretFile),
     tokens: options.token ?? (process.env.MESHMQ_TOKENS?.trim() ? collectTokens(process.env.MESHMQ_TOKENS) : undefined),
     origins: options.origin,
-    amqp: options.amqp === undefined ? undefined : { listen: options.amqp },
   }
   const file = options.config === undefined ? {} : readConfigFile(options.config)
   const named = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
   const merged: Record<string, unknown> = { ...file, ...named, ...tlsOf(options, file.tls) }
-  refuseIncomplete(merged, options.config)
+  for (const name of Object.keys(adapters)) {
+    // The flag replaces only `listen`, so the adapter's other fields in the file still apply.
+    if (options[name] !== undefined) merged[name] = { ...(isObject(file[name]) && file[name]), listen: options[name] }
+  }
+  checkNames(merged, options.config, adapters)
   if (typeof merged.dataDir === 'string' && merged.dataDir !== '')
     merged.dataDir = path.resolve(expandHome(merged.dataDir))
   return { ...merged, logger: chooseLogger(options, file.logger) } as unknown as NodeOptions
 }
 
 /**
- * Refuses unknown and missing options. The unknown ones are reported first, because a misspelled option is often the
- * reason for a missing one.
+ * Rejects unknown and missing options. Unknown ones are reported first, because a misspelled option is often the reason
+ * for a missing one.
  */
-function refuseIncomplete(merged: Readonly<Record<string, unknown>>, file: string | undefined): void {
-  const unknown = unknownOptions(merged)
+function checkNames(merged: Readonly<Record<string, unknown>>, file: string | undefined, adapters: AdapterList): void {
+  const unknown = unknownOptions(merged, adapters)
   if (unknown.length > 0) throw new MeshError('Validation', `${file}: ${unknown.join('; ')}`)
-  const missing = Object.entries(needed).flatMap(([option, flag]) => (Object.hasOwn(merged, option) ? [] : [flag]))
+  const missing = Object.entries(required).flatMap(([option, flag]) => (Object.hasOwn(merged, option) ? [] : [flag]))
   if (missing.length === 0) return
   throw new MeshError('Validation', `start needs ${missing.join(', ')}, or a --config that has them`)
 }
 
-/** Each flag wins over the same option in the file. */
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+/** Each flag overrides the same field in the file. */
 function tlsOf({ tlsCert, tlsKey, tlsCa, tlsPlain }: StartCommandOptions, fromFile: unknown): { tls?: unknown } {
   const flags = Object.entries({ cert: tlsCert, key: tlsKey, ca: tlsCa, plain: tlsPlain })
   const given = flags.filter(([, value]) => value !== undefined)
-  // node/config/config.ts refuses values that are no object.
-  const isObject = typeof fromFile === 'object' && fromFile !== null
-  if (given.length === 0 && !isObject) return {}
-  const all = [...Object.entries(isObject ? fromFile : {}), ...given]
+  // node/config/config.ts rejects a value that is not an object.
+  if (given.length === 0 && !isObject(fromFile)) return {}
+  const all = [...Object.entries(isObject(fromFile) ? fromFile : {}), ...given]
   return {
     tls: Object.fromEntries(all.map(([name, value]) => [name, typeof value === 'string' ? expandHome(value) : value])),
   }
@@ -90,7 +99,7 @@ function secretFromElsewhere(file: string | undefined): string | undefined {
   return secret
 }
 
-/** The file may name a log level, or say false for silence. */
+/** The file may give a log level, or false to disable logging. */
 function chooseLogger(options: StartCommandOptions, fromFile: unknown) {
   const level = options.logLevel ?? fromFile ?? 'info'
   if (!logLevels.includes(level as LogLevel)) return level

@@ -5,7 +5,7 @@ import type { ChannelHost, ReceivingChannel } from '../../../node/adapters/amqp/
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { AmqpConnection } from '../../../node/adapters/amqp/connection.ts'
-import { LargeBodies } from '../../../node/adapters/amqp/large-bodies.ts'
+import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import type { MeshNode } from '../../../node/index.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
@@ -65,7 +65,7 @@ let channels: TestChannel[] = []
 let isFull = false
 let handshakeTimeoutMs = 100_000
 const logged: unknown[] = []
-const largeBodies = new LargeBodies(20 * MIB)
+const largeBodies = new MemoryBudget(20 * MIB)
 
 beforeAll(async () => {
   mesh = await TestMesh.start({}, 1)
@@ -358,11 +358,11 @@ describe('a client that publishes', () => {
     second.send(1, publish, message(12 * MIB))
     // The second client is heard up to its large message.
     await eventually(() => channels[0]!.published.length === 1)
-    expect(largeBodies.hasRoomFor(12 * MIB)).toBe(false)
+    expect(largeBodies.fits(12 * MIB)).toBe(false)
     busy.decideAll()
     await eventually(() => channels[0]!.published.length === 2)
     channels[0]!.decideAll()
-    await eventually(() => largeBodies.hasRoomFor(100 * MIB))
+    await eventually(() => largeBodies.fits(100 * MIB))
   })
 
   it('while the disks are full is told, and its message waits', async () => {

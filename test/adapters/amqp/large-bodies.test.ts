@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { FrameType } from '../../../node/adapters/amqp/codec/frame-reader.ts'
-import { LargeBodies, OwnLargeBodies } from '../../../node/adapters/amqp/large-bodies.ts'
+import { LargeBodies } from '../../../node/adapters/amqp/large-bodies.ts'
+import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
 import { viewOf } from '../../../wire/frame.ts'
 
 const MIB = 1024 * 1024
@@ -13,10 +14,9 @@ function header(bytes: number): Uint8Array {
 }
 
 it('A connection waits with a large body while those of others take the room, and goes on when one is decided', async () => {
-  const all = new LargeBodies(20 * MIB)
-  const [one, other] = [new OwnLargeBodies(all), new OwnLargeBodies(all)]
-  const begins = (own: OwnLargeBodies, bytes: number, channel = 1) =>
-    own.admits(FrameType.header, channel, header(bytes))
+  const all = new MemoryBudget(20 * MIB)
+  const [one, other] = [new LargeBodies(all), new LargeBodies(all)]
+  const begins = (own: LargeBodies, bytes: number, channel = 1) => own.admits(FrameType.header, channel, header(bytes))
   expect(begins(one, 16 * MIB)).toBe(true)
   expect([begins(other, 16 * MIB), begins(other, 1_000), begins(other, 17 * MIB)]).toEqual([false, true, true])
   // A body that has begun can only end if the connection is read, whatever else it begins.
@@ -25,10 +25,10 @@ it('A connection waits with a large body while those of others take the room, an
   one.undecided(16 * MIB)
   one.ended(1)
   expect(begins(other, 16 * MIB)).toBe(false)
-  const room = new Promise<void>((resolve) => all.onRoom(resolve))
+  const room = new Promise<void>((resolve) => all.onFreed(resolve))
   one.undecided(-16 * MIB)
   await room
   expect(begins(other, 16 * MIB)).toBe(true)
   other.close()
-  expect(all.hasRoomFor(100 * MIB)).toBe(true)
+  expect(all.fits(100 * MIB)).toBe(true)
 })

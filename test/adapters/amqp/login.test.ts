@@ -1,9 +1,10 @@
-/** Who may log in through AMQP while nobody has made users or tokens. */
+/** AMQP logins on a cluster without users and tokens. */
 import { expect, it } from 'vitest'
-import { credentialsOf } from '../../../node/adapters/amqp/login.ts'
+import { readLogin } from '../../../node/adapters/amqp/login.ts'
+import { credentialsOf } from '../../../node/adapters/shared/login.ts'
 import { Access } from '../../../node/auth/access.ts'
 
-const guest = { user: 'guest', password: 'guest' }
+const guest = readLogin('PLAIN', Buffer.from('\0guest\0guest'))
 
 it.each(['127.0.0.1', '::1'])('guest may come from %s', (address) => {
   expect(credentialsOf(new Access([]), guest, address)).toEqual({})

@@ -1,4 +1,4 @@
-/** Cuts the bytes of a connection into frames. */
+/** Splits the bytes of a connection into frames. */
 import { AmqpError } from './errors.ts'
 
 /** Type, channel and size. */
@@ -7,43 +7,43 @@ const FRAME_END = 0xce
 
 export const FrameType = { method: 1, header: 2, body: 3, heartbeat: 8 } as const
 
-/** A frame has this many bytes beside its payload. */
+/** The bytes of a frame in addition to its payload. */
 export const FRAME_OVERHEAD_BYTES = HEADER_BYTES + 1
 
-/** Returns false to leave the frame for later. No frame follows until `goOn`, which begins with the same one. */
+/** Returns false to postpone the frame. No frame follows until `resume`, which repeats the postponed one. */
 export type OnFrame = (type: number, channel: number, payload: Uint8Array) => boolean
 
 export class FrameReader {
-  /** The most bytes of a whole frame. */
+  /** The maximum size of a whole frame, bytes. */
   frameMax: number
   readonly #onFrame: OnFrame
-  /** Bytes that no frame was made of yet. */
+  /** Received bytes that are not parsed yet. */
   #parts: Uint8Array[] = []
   #partBytes = 0
   /** The number of bytes that the next frame needs, as far as that is known. */
   #needed = HEADER_BYTES
   #isHeld = false
 
-  /** The payloads are views of the bytes that `push` gets. */
+  /** Payloads are views of the chunks passed to `push`, not copies. */
   constructor(frameMax: number, onFrame: OnFrame) {
     this.frameMax = frameMax
     this.#onFrame = onFrame
   }
 
-  /** A frame was left for later. */
+  /** A frame is postponed. */
   get isHeld(): boolean {
     return this.#isHeld
   }
 
-  /** Throws AmqpError if the bytes are no frames, and what `onFrame` throws. It cannot go on after that. */
+  /** Throws AmqpError for malformed frames, and any error of `onFrame`. The reader is unusable afterwards. */
   push(chunk: Uint8Array): void {
     this.#parts.push(chunk)
     this.#partBytes += chunk.length
     if (!this.#isHeld) this.#read()
   }
 
-  /** Goes on with the frame that was left for later, if there is one. Throws as `push` does. */
-  goOn(): void {
+  /** Continues with the postponed frame, if there is one. Throws as `push` does. */
+  resume(): void {
     if (!this.#isHeld) return
     this.#isHeld = false
     this.#read()
@@ -57,7 +57,7 @@ export class FrameReader {
     this.#parts = this.#partBytes === 0 ? [] : [bytes.subarray(rest)]
   }
 
-  /** Returns where the first frame begins that is not complete, or was left for later. */
+  /** Returns the offset of the first frame that is incomplete or postponed. */
   #readFrames(bytes: Uint8Array): number {
     let at = 0
     for (;;) {
@@ -67,8 +67,8 @@ export class FrameReader {
       const type = bytes[at]!
       const channel = (bytes[at + 1]! << 8) | bytes[at + 2]!
       const size = bytes[at + 3]! * 0x100_0000 + ((bytes[at + 4]! << 16) | (bytes[at + 5]! << 8) | bytes[at + 6]!)
-      // The size is checked before anything waits for so many bytes. Some clients count the payload alone, so it may have
-      // the whole maximum. RabbitMQ allows that too.
+      // The size is checked before the payload is buffered. Some clients apply the maximum to the payload alone, and
+      // RabbitMQ allows that too.
       const whole = size + FRAME_OVERHEAD_BYTES
       if (size > this.frameMax) {
         throw new AmqpError(501, `a frame has ${whole} bytes, and ${this.frameMax} is the negotiated maximum`)

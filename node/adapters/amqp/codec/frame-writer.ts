@@ -1,4 +1,4 @@
-/** Writes methods, messages and heartbeats as frames. Everything since the last `take` leaves in one write. */
+/** Encodes methods, messages and heartbeats as frames, and buffers them for one write. */
 import { FieldWriter } from './field-writer.ts'
 import { fitHeaders } from './fit-headers.ts'
 import { FRAME_OVERHEAD_BYTES, FrameType } from './frame-reader.ts'
@@ -6,14 +6,14 @@ import { numbersOf, writeMethod } from './methods.ts'
 import type { Content, Method } from './types.ts'
 
 const FRAME_END = 0xce
-/** Bodies from this size on are sent as they are. Copying smaller ones costs less than a further part of the write. */
+/** Larger bodies are sent without a copy. For smaller ones, a copy is cheaper than another buffer in the write. */
 const COPIED_BYTES_MAX = 4 * 1024
 
 /** Class, weight and size of the body, which precede the properties. */
 const CONTENT_HEADER_BYTES = 12
 
 export class FrameWriter {
-  /** The most bytes of a whole frame. */
+  /** The maximum size of a whole frame, bytes. */
   frameMax: number
   readonly #fields = new FieldWriter()
   #parts: Uint8Array[] = []
@@ -23,12 +23,12 @@ export class FrameWriter {
     this.frameMax = frameMax
   }
 
-  /** The number of bytes that wait for `take`. */
+  /** The bytes buffered since the last `take`. */
   get size(): number {
     return this.#partBytes + this.#fields.size
   }
 
-  /** Writes nothing if it throws, as for a text that is too long. */
+  /** Writes nothing if it throws, for example for a string that is too long. */
   method(channel: number, method: Method, content?: Content): void {
     const fields = this.#fields
     const before = fields.size
@@ -49,7 +49,7 @@ export class FrameWriter {
     this.#end(this.#begin(FrameType.heartbeat, 0))
   }
 
-  /** Returns what was written since the last call. */
+  /** Returns the buffered bytes and empties the buffer. */
   take(): readonly Uint8Array[] {
     this.#cut()
     const parts = this.#parts
@@ -87,7 +87,7 @@ export class FrameWriter {
     fields.octet(FRAME_END)
   }
 
-  /** Returns the size that `#end` needs. */
+  /** Returns the offset of the payload, for `#end`. */
   #begin(type: number, channel: number): number {
     const fields = this.#fields
     fields.octet(type)
@@ -101,7 +101,7 @@ export class FrameWriter {
     this.#fields.octet(FRAME_END)
   }
 
-  /** Makes a part of what the fields have. */
+  /** Moves the bytes of the field writer to the list of parts. */
   #cut(): void {
     if (this.#fields.size === 0) return
     const part = this.#fields.take()

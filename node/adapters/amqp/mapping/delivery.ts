@@ -1,5 +1,5 @@
 /** A message as a consumer of AMQP gets it. Its headers tell what has happened to the message on its way. */
-import type { DirectDelivery } from '../../../../client/raw/raw-delivery.ts'
+import type { DirectDelivery } from '../../../../client/raw/index.ts'
 import { TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { editHeaders } from '../codec/properties.ts'

@@ -1,5 +1,5 @@
 /** Finds out that the client of a channel keeps a message for longer than `x-consumer-timeout` allows. */
-import type { Clock } from '../../../../raft/index.ts'
+import type { Clock } from '../../shared/adapter.ts'
 
 /** Timers of the platform cannot run for longer. */
 const TIMER_MS_MAX = 2 ** 31 - 1

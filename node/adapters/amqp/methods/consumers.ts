@@ -1,9 +1,13 @@
 /** What a channel takes from queues: its consumers, single messages, and the deliveries that its client has to settle. */
 
-import { accepted, type Ending, givenBack } from '../../../../client/message/settlement.ts'
-import type { Direct } from '../../../../client/raw/raw-client.ts'
-import type { DirectConsumer } from '../../../../client/raw/raw-consumer.ts'
-import type { DirectDelivery } from '../../../../client/raw/raw-delivery.ts'
+import {
+  accepted,
+  type Direct,
+  type DirectConsumer,
+  type DirectDelivery,
+  type Ending,
+  givenBack,
+} from '../../../../client/raw/index.ts'
 import type { MeshError } from '../../../../wire/errors.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'

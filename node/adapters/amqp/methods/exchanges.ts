@@ -1,5 +1,5 @@
 /** The methods of AMQP that make, bind and delete exchanges. */
-import type { Direct } from '../../../../client/raw/raw-client.ts'
+import type { Direct } from '../../../../client/raw/index.ts'
 import { type ExchangeKind, type ExchangeSettings, exchangeKinds } from '../../../../wire/model/exchange.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods, Table } from '../codec/types.ts'

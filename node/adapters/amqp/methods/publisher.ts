@@ -3,9 +3,7 @@
  * comes back if it is `mandatory`. With confirms, the client is told when a majority has stored it.
  */
 
-import type { Packed } from '../../../../client/publish/pending-items.ts'
-import type { Direct } from '../../../../client/raw/raw-client.ts'
-import type { DirectDelivery } from '../../../../client/raw/raw-delivery.ts'
+import type { Direct, DirectDelivery, Packed } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'

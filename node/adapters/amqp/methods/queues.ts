@@ -1,5 +1,5 @@
 /** The methods of AMQP that make, bind, empty and delete queues. */
-import type { Direct } from '../../../../client/raw/raw-client.ts'
+import type { Direct } from '../../../../client/raw/index.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { AmqpError } from '../codec/errors.ts'

@@ -3,7 +3,7 @@
  * without declaring a queue. Here a queue stands behind it all the same, which goes with its consumer. So answers find
  * their way whichever node the two clients are connected to. On the same node they need no queue (local-replies.ts).
  */
-import type { Direct } from '../../../../client/raw/raw-client.ts'
+import type { Direct } from '../../../../client/raw/index.ts'
 import type { Content } from '../codec/types.ts'
 import { generatedName } from '../mapping/generated-name.ts'
 import type { Answers } from './local-replies.ts'

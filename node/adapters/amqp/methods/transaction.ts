@@ -2,7 +2,7 @@
  * A channel in transaction mode: its publishes and acknowledgements wait for the commit, and then take effect together or
  * not at all.
  */
-import type { DirectDelivery } from '../../../../client/raw/raw-delivery.ts'
+import type { DirectDelivery } from '../../../../client/raw/index.ts'
 import type { Consumers, Verdict } from './consumers.ts'
 import type { Publication, Publications } from './publisher.ts'
 import type { Tagged } from './unacknowledged.ts'

@@ -1,0 +1,15 @@
+/**
+ * The protocol adapters of a node. The key of an entry is the adapter's name, one lowercase word. It names the node
+ * option, the flags of `meshmq start` and `meshmq dev`, the entry in /status and the connection gauge.
+ *
+ * The command line reads this list at every start, so a definition imports its adapter's code only in `load`.
+ */
+import { amqp } from './amqp/definition.ts'
+
+export const adapters = {
+  /**
+   * Opens a port for AMQP 0-9-1, the protocol of RabbitMQ's clients: `{ listen: 'host:port' }`. The usual port is 5672,
+   * or 5671 with TLS. Flag: `--amqp`. Default: no such port.
+   */
+  amqp,
+}

@@ -1,0 +1,203 @@
+/**
+ * A client's socket as a stream of frames, for any codec. All frames of one event-loop turn are sent in one write. A
+ * pause takes effect between two frames, even within one received chunk. Frames that have already arrived are still
+ * read after the client has closed its socket.
+ */
+import type { Duplex } from 'node:stream'
+import type { Clock } from './adapter.ts'
+import { surviveWriteErrors } from './write-errors.ts'
+
+/** Above this many unsent bytes, the adapter should stop delivering messages to the client. */
+const CONGESTED_BYTES = 1024 * 1024
+/** Above this many unsent bytes, reading pauses, because further requests would add further replies. */
+const UNSENT_BYTES_MAX = 16 * 1024 * 1024
+/** How long the client has to close its end of the socket, milliseconds. */
+const CLOSE_MS = 1_000
+
+/** Splits received bytes into frames. `push` and `resume` throw if the bytes are malformed. */
+export interface FrameDecoder {
+  /** The frame handler has returned false, and that frame waits for `resume`. */
+  readonly isHeld: boolean
+  push(chunk: Uint8Array): void
+  /** Continues with the held frame, if there is one. */
+  resume(): void
+}
+
+/** Buffers encoded frames until the next flush. */
+export interface FrameEncoder {
+  /** The buffered bytes. */
+  readonly size: number
+  /** Returns the buffered bytes and empties the buffer. */
+  take(): readonly Uint8Array[]
+}
+
+export interface FramedSocketCallbacks<Frame extends unknown[]> {
+  /** To postpone the frame, pause the socket and return false. */
+  onFrame(...frame: Frame): boolean
+  /** The decoder or `onFrame` has thrown. All further input is discarded. */
+  failed(error: unknown): void
+  /** Bytes have arrived, not necessarily a whole frame. */
+  received?(): void
+  /** Output no longer reaches the client. Frames that it has sent may still follow. Called once, before `closed`. */
+  disconnected?(): void
+  /** The socket is closed, and its last frame has been read. */
+  closed(): void
+}
+
+/** A subclass adds the protocol's send methods, which write to `writer` and call `scheduleFlush`. */
+export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, Writer extends FrameEncoder> {
+  protected readonly reader: Reader
+  protected readonly writer: Writer
+  readonly #socket: Duplex
+  readonly #clock: Clock
+  readonly #callbacks: FramedSocketCallbacks<Frame>
+  readonly #pauses = new Set<string>()
+  #drains: (() => void)[] = []
+  #isFlushScheduled = false
+  #isDiscarding = false
+  #isDisconnected = false
+  #isSocketClosed = false
+
+  constructor(
+    socket: Duplex,
+    clock: Clock,
+    createReader: (onFrame: (...frame: Frame) => boolean) => Reader,
+    writer: Writer,
+    callbacks: FramedSocketCallbacks<Frame>,
+  ) {
+    this.#socket = socket
+    this.#clock = clock
+    this.#callbacks = callbacks
+    this.reader = createReader((...frame) => this.#isDiscarding || (!this.isPaused && callbacks.onFrame(...frame)))
+    this.writer = writer
+    surviveWriteErrors(socket, () => this.#disconnect())
+    socket.on('data', this.#receive)
+    socket.on('drain', () => this.#drained())
+    // A close event always follows an error.
+    socket.on('error', () => {})
+    socket.once('close', () => this.#socketClosed())
+  }
+
+  /** Output can still reach the client. */
+  get isConnected(): boolean {
+    return !this.#isDisconnected && this.#socket.writable
+  }
+
+  get isPaused(): boolean {
+    return this.#pauses.size > 0
+  }
+
+  /** The client reads too slowly to get more messages. */
+  get isCongested(): boolean {
+    return this.#unsentBytes > CONGESTED_BYTES
+  }
+
+  get #unsentBytes(): number {
+    return this.#socket.writableLength + this.writer.size
+  }
+
+  /** Calls back once, the next time that the send buffer is empty. */
+  onDrain(callback: () => void): void {
+    this.#drains.push(callback)
+  }
+
+  /** Stops reading until `resume` has been called for every reason. */
+  pause(reason: string): void {
+    this.#pauses.add(reason)
+    this.#socket.pause()
+  }
+
+  resume(reason: string): void {
+    if (!this.#pauses.delete(reason) || this.isPaused) return
+    this.#read(() => this.reader.resume())
+    if (!this.isPaused) this.#socket.resume()
+    this.#closeIfRead()
+  }
+
+  /** Clears all reasons to pause. */
+  resumeAll(): void {
+    for (const reason of this.#pauses) this.resume(reason)
+  }
+
+  /** Flushes the output and closes the socket. All further input is discarded. */
+  end(): void {
+    this.#flush()
+    this.#socket.end()
+    this.#discardInput()
+    if (this.#isSocketClosed) return this.#closeIfRead()
+    const cancel = this.#clock.setTimer(CLOSE_MS, () => this.#socket.destroy())
+    this.#socket.once('close', cancel)
+  }
+
+  /** Closes the socket at once. */
+  terminate(): void {
+    this.#socket.destroy()
+  }
+
+  protected scheduleFlush(): void {
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
+    this.#clock.defer(() => {
+      this.#isFlushScheduled = false
+      this.#flush()
+    })
+  }
+
+  readonly #receive = (chunk: Uint8Array): void => {
+    this.#callbacks.received?.()
+    this.#read(() => this.reader.push(chunk))
+  }
+
+  #disconnect(): void {
+    if (this.#isDisconnected) return
+    this.#isDisconnected = true
+    this.#drains = []
+    this.#callbacks.disconnected?.()
+    this.resume('unsent')
+  }
+
+  #socketClosed(): void {
+    this.#disconnect()
+    // A socket that was reset while it was paused still has bytes in its buffer.
+    this.#socket.off('data', this.#receive)
+    for (let chunk = this.#socket.read(); chunk !== null; chunk = this.#socket.read()) this.#receive(chunk)
+    this.#isSocketClosed = true
+    this.#closeIfRead()
+  }
+
+  #closeIfRead(): void {
+    if (this.#isSocketClosed && (this.#isDiscarding || !this.reader.isHeld)) this.#callbacks.closed()
+  }
+
+  #read(read: () => void): void {
+    if (this.#isDiscarding) return
+    try {
+      read()
+    } catch (error) {
+      this.#discardInput()
+      this.#callbacks.failed(error)
+    }
+  }
+
+  /** Input is still read, because closing a socket with unread bytes resets it, and the client loses the last output. */
+  #discardInput(): void {
+    this.#isDiscarding = true
+    this.#socket.resume()
+  }
+
+  #flush(): void {
+    const parts = this.writer.take()
+    if (parts.length === 0 || !this.isConnected) return
+    this.#socket.cork()
+    for (const part of parts) this.#socket.write(part)
+    this.#socket.uncork()
+    if (this.#unsentBytes > UNSENT_BYTES_MAX) this.pause('unsent')
+  }
+
+  #drained(): void {
+    const drains = this.#drains
+    this.#drains = []
+    for (const drain of drains) drain()
+    this.resume('unsent')
+  }
+}

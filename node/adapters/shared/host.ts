@@ -1,0 +1,76 @@
+/** Connects adapters to a node: creates a server and an `AdapterHost` for each adapter that the options enable. */
+import type { Socket } from 'node:net'
+import type { Client, ConnectOptions } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { Access } from '../../auth/access.ts'
+import { backgroundClock } from '../../base/clock.ts'
+import type { NodeConfig } from '../../config/config.ts'
+import type { FarEnd } from '../../listeners/in-process-socket.ts'
+import type { Certificates } from '../../net/tls/certificates.ts'
+import type { AdapterList } from './adapter.ts'
+import { credentialsOf, type Login } from './login.ts'
+import { MemoryBudget } from './memory-budget.ts'
+import { TcpServer } from './tcp-server.ts'
+
+/** How long a login waits for the node to become ready, milliseconds. */
+const READY_TIMEOUT_MS = 10_000
+
+/**
+ * The share of `gatewayPendingBytesMax` for large bodies in adapters. A message exists in several copies while it is
+ * converted, and the cluster stores large messages one at a time, so a larger share would add no throughput.
+ */
+const LARGE_BODIES_SHARE = 0.5
+
+/** What the adapters need from their node. */
+export interface NodeContext {
+  readonly config: NodeConfig
+  readonly certificates: Certificates | undefined
+  readonly access: Access
+  /** Connects an in-process SDK client on behalf of a remote client. */
+  readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: FarEnd) => Promise<Client>
+  /** Resolves when the node serves clients. */
+  readonly ready: () => Promise<void>
+  /** Whether the node can take one more client. */
+  readonly hasCapacity: () => boolean
+  readonly isDiskFull: () => boolean
+}
+
+/** Returns the servers by adapter name. They are not started yet. */
+export function createAdapterServers(adapters: AdapterList, node: NodeContext): ReadonlyMap<string, TcpServer> {
+  const { access, certificates, config, hasCapacity, isDiskFull } = node
+  const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
+  const services = { config, access, largeBodies, isDiskFull, logIn: logIn.bind(undefined, node) }
+  const servers = new Map<string, TcpServer>()
+  for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
+    const host = { ...services, options }
+    servers.set(name, new TcpServer({ name, adapter: adapters[name]!, host, listen, certificates, hasCapacity }))
+  }
+  return servers
+}
+
+async function logIn(node: NodeContext, socket: Socket, login: Login, name: string): Promise<Client> {
+  const remote = remoteOf(socket)
+  // A node that has not caught up may not know the cluster's users yet.
+  await untilReady(node)
+  // A lost session has returned its deliveries to their queues. The remote client must notice that, so the SDK client
+  // does not reconnect.
+  const settings = { name, logger: false, reconnect: false } as const
+  return node.connect({ ...credentialsOf(node.access, login, remote.address), ...settings }, remote)
+}
+
+function untilReady({ ready }: NodeContext): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const timeOut = () => reject(new MeshError('NoQuorum', 'this node does not serve clients yet'))
+    ready().then(resolve, reject).finally(backgroundClock.setTimer(READY_TIMEOUT_MS, timeOut))
+  })
+}
+
+function remoteOf(socket: Socket): FarEnd {
+  return {
+    address: socket.remoteAddress,
+    get bufferedBytes() {
+      return socket.writableLength
+    },
+    onDrain: (handler) => void socket.on('drain', handler).on('close', handler),
+  }
+}

@@ -1,0 +1,30 @@
+/** Maps the user name and password of any protocol to the credentials of an SDK client. */
+import type { Access, Credentials } from '../../auth/access.ts'
+import { isLoopbackHost } from '../../config/address.ts'
+
+export interface Login {
+  readonly user: string
+  /** A password or a token. */
+  readonly password: string
+  /** The protocol's clients send this login when they have no credentials configured. */
+  readonly isAnonymous: boolean
+}
+
+/**
+ * The password may be a token: one of the node's tokens with any user name, or one of the named user's own. Throws
+ * MeshError `Unauthorized`.
+ *
+ * A cluster without users and tokens accepts only anonymous logins, because clients expect a wrong password to be
+ * rejected. It accepts them only from loopback.
+ */
+export function credentialsOf(access: Access, login: Login, address: string | undefined): Credentials {
+  const { user, password, isAnonymous } = login
+  if (access.isOpen) {
+    if (isAnonymous && address !== undefined && isLoopbackHost(address)) return {}
+    throw access.refusal({ user, password }, address)
+  }
+  const holder = access.recognise({ token: password })
+  if (holder !== undefined && (holder.kind === 'tokenHolder' || holder.name === user)) return { token: password }
+  if (user === '' || password === '') throw access.refusal({ user, password }, address)
+  return { user, password }
+}

@@ -1,0 +1,103 @@
+/** The port of one adapter: listens, terminates TLS if the node has it, limits connections, and drains them on stop. */
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { MeshError } from '../../../wire/errors.ts'
+import { atMostEvery, systemClock } from '../../base/clock.ts'
+import { formatHostPort, type HostPort } from '../../config/address.ts'
+import type { NodeConfig } from '../../config/config.ts'
+import { refuseWith } from '../../listeners/tls-required.ts'
+import type { Certificates } from '../../net/tls/certificates.ts'
+import { TlsGate } from '../../net/tls/tls-gate.ts'
+import type { Adapter, AdapterHost, ProtocolHandler } from './adapter.ts'
+
+export { refuseWith }
+
+/** The interval at which a persistent error is logged, milliseconds. */
+const LOG_INTERVAL_MS = 10_000
+
+export interface TcpServerOptions {
+  /** The adapter's key in the list of adapters. */
+  readonly name: string
+  readonly adapter: Adapter
+  readonly host: AdapterHost
+  readonly listen: HostPort
+  /** Undefined: the node has no TLS. */
+  readonly certificates: Certificates | undefined
+  /** Whether the node can take one more client. The client's socket is already open at the call. */
+  readonly hasCapacity: () => boolean
+}
+
+export class TcpServer {
+  readonly #options: TcpServerOptions
+  readonly #config: NodeConfig
+  readonly #server: Server = createServer()
+  readonly #sockets = new Set<Socket>()
+  #handler: ProtocolHandler | undefined
+  #port: number
+
+  constructor(options: TcpServerOptions) {
+    this.#options = options
+    this.#config = options.host.config
+    this.#port = options.listen.port
+  }
+
+  /** The number of open sockets. */
+  get sockets(): number {
+    return this.#sockets.size
+  }
+
+  /** The listening address. After `start`, it has the bound port in place of port 0. */
+  get address(): HostPort {
+    return { host: this.#options.listen.host, port: this.#port }
+  }
+
+  /** Loads the adapter and opens its port. Rejects with MeshError `Precondition` if the port cannot be opened. */
+  async start(): Promise<void> {
+    const { adapter, host, listen, name } = this.#options
+    const { logger } = this.#config
+    this.#handler = (await adapter.load()).createHandler(host)
+    const accept = this.#acceptor(this.#handler)
+    this.#server.on('connection', (socket) => {
+      this.#sockets.add(socket)
+      socket.once('close', () => this.#sockets.delete(socket))
+      accept(socket)
+    })
+    await new Promise<void>((resolve, reject) => {
+      this.#server.once('error', (cause: NodeJS.ErrnoException) => {
+        const problem = cause.code === 'EADDRINUSE' ? `${formatHostPort(listen)} is in use` : cause.message
+        reject(new MeshError('Precondition', `${name}.listen: ${problem}`, { cause }))
+      })
+      this.#server.listen(listen.port, listen.host, resolve)
+    })
+    this.#port = (this.#server.address() as AddressInfo).port
+    const logError = (error: Error) => logger.error(`cannot accept ${adapter.protocol} connections`, { error })
+    this.#server.on('error', atMostEvery(systemClock, LOG_INTERVAL_MS, logError))
+    logger.info(`the node listens for ${adapter.protocol}`, { address: formatHostPort(this.address) })
+  }
+
+  /** Resolves when all connections are closed. May be called after a failed `start`, or without one. */
+  async stop(): Promise<void> {
+    const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()))
+    await this.#handler?.drain(this.#config.drainMs)
+    for (const socket of this.#sockets) socket.destroy()
+    await closed
+  }
+
+  /** Returns the function that takes a new socket through TLS and the connection limit to the handler. */
+  #acceptor(handler: ProtocolHandler): (socket: Socket) => void {
+    const { adapter, certificates, hasCapacity } = this.#options
+    const { connectionsMax, handshakeTimeoutMs, logger } = this.#config
+    const serve = (socket: Socket): void => {
+      socket.setNoDelay(true)
+      if (this.#sockets.size <= connectionsMax && hasCapacity()) return handler.serve(socket)
+      const message = 'this node has as many clients as it may have: try another one'
+      refuseWith(socket, handler.encodeRejection({ reason: 'connection-limit', message }))
+    }
+    if (certificates === undefined) return serve
+    const refuse = (socket: Socket): void => {
+      const message = `this port takes only connections with TLS: write ${adapter.schemes.tls}://`
+      refuseWith(socket, handler.encodeRejection({ reason: 'tls-required', message }))
+    }
+    const gate = new TlsGate({ certificates, handshakeTimeoutMs, logger, serve, refuse })
+    return (socket) => gate.admit(socket)
+  }
+}
