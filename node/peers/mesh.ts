@@ -49,6 +49,8 @@ interface Peer {
   readonly dialer: Dialer
   dialed: Link | undefined
   accepted: Link | undefined
+  /** When a request or reply was last sent on `dialed`, because `accepted` was missing. */
+  fallbackUsedMs: number
   /** The peer's process is down, as indicated by a refused redial. */
   down: boolean
   /** The process that must first be reached at the member's address, and how often it has dialed in. */
@@ -109,6 +111,7 @@ export class Mesh implements Transport {
         url,
         dialer,
         ...links,
+        fallbackUsedMs: Number.NEGATIVE_INFINITY,
         down: false,
         caller: undefined,
         calls: 0,
@@ -206,6 +209,12 @@ export class Mesh implements Transport {
     return this.#sendBulk(to, ParcelKind.notes, encodeNotes(notes))
   }
 
+  /** Whether a note could overtake requests or replies of the last `withinMs`, because they were sent on the other link. */
+  mayOvertake(to: string, withinMs: number): boolean {
+    const peer = this.#peers.get(to)
+    return peer?.accepted !== undefined && this.#options.clock.now() - peer.fallbackUsedMs < withinMs
+  }
+
   /** Returns false when there is no link to the node, or its send buffer is full. The same holds for responses. */
   sendFetchRequest(to: string, request: FetchRequest): boolean {
     return this.#sendBulk(to, ParcelKind.fetchRequest, encodeFetchRequest(request))
@@ -234,6 +243,9 @@ export class Mesh implements Transport {
     if (link === undefined) return false
     const { id, incarnation } = this.#options.group
     const parts = payload instanceof Uint8Array ? [payload] : payload
+    if (link === peer!.dialed && (kind === ParcelKind.requests || kind === ParcelKind.replies)) {
+      peer!.fallbackUsedMs = this.#options.clock.now()
+    }
     link.write((writer) => writer.add({ kind, flags: 0, group: id, groupIncarnation: incarnation }, ...parts))
     return true
   }

@@ -68,7 +68,7 @@ export interface RequestsOptions {
   readonly mintNonce: () => number
   readonly group: Pick<Group, 'barrier' | 'machine' | 'ready'>
   readonly gateway: Pick<Gateway, 'session'>
-  readonly mesh: Pick<Mesh, 'connected' | 'sendNotes' | 'sendReplies' | 'sendRequests'>
+  readonly mesh: Pick<Mesh, 'connected' | 'mayOvertake' | 'sendNotes' | 'sendReplies' | 'sendRequests'>
 }
 
 export class Requests implements RequestHandler, RequestInbox, SessionWatcher, ReplySender, UnsentHandler {

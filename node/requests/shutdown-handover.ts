@@ -20,7 +20,7 @@ const CONFIRM_MS = 500
 
 export interface ShutdownHandoverOptions {
   readonly clock: Clock
-  readonly mesh: Pick<Mesh, 'sendNotes'>
+  readonly mesh: Pick<Mesh, 'mayOvertake' | 'sendNotes'>
 }
 
 export class ShutdownHandover {
@@ -67,6 +67,8 @@ export class ShutdownHandover {
     }
     this.#others.set(from, stage)
     settle()
+    // An acknowledgement promises that earlier messages have arrived. Without it, the node waits `CONFIRM_MS` for them.
+    if (stage === 2 && this.#options.mesh.mayOvertake(from, CONFIRM_MS)) return
     this.#send(from, { type: 'partingSeen', stage })
   }
 

@@ -71,6 +71,7 @@ class TestNode {
           peer(to)?.volatile.onReplies(decodeReplies(encodeReplies(rows)))
           return peer(to) !== undefined
         },
+        mayOvertake: () => false,
         sendNotes: (to, rows) => {
           this.#cluster.sent.push(`notes of ${this.id} to ${to}`)
           peer(to)?.volatile.onNotes(this.id, decodeNotes(encodeNotes(rows)))
@@ -608,7 +609,12 @@ describe('a node that says farewell', () => {
       if (reachable.has(node)) sent.push(...steps)
       return reachable.has(node)
     }
-    return { clock, sent, reachable, farewell: new ShutdownHandover({ clock, mesh: { sendNotes } }) }
+    return {
+      clock,
+      sent,
+      reachable,
+      farewell: new ShutdownHandover({ clock, mesh: { sendNotes, mayOvertake: () => false } }),
+    }
   }
   const seen = (stage: 1 | 2) => ({ type: 'partingSeen', stage }) as const
 

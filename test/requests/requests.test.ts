@@ -92,6 +92,7 @@ class TwoNodes {
       },
       mesh: {
         connected: () => true,
+        mayOvertake: () => false,
         sendRequests: (to, requests) => {
           const parcel = encodeRequests(requests)
           this.parcels.push(parcel.length)
