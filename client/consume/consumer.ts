@@ -279,6 +279,13 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     delivery.isExpired = true
     delivery.warn(new MeshError('LeaseLost', 'the message was handled for longer than its visibility timeout'))
     this.#user.lost(delivery)
+    // A listener of the signal or of the status may have settled the message.
+    if (this.#open.get(delivery.number) === delivery) delivery.taker?.expired(delivery)
+  }
+
+  discard(delivery: Delivery): void {
+    this.#lose(delivery, timedOut())
+    this.#tellIdle()
   }
 
   /** Returns every delivery without a confirmed settle, for the hello that is sent now. */
@@ -341,10 +348,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   /** The cluster has reported that this client no longer holds these deliveries. */
   stale(first: number, count: number): void {
-    const error = new MeshError(
-      'LeaseLost',
-      'the message went back to its queue: this client had it for longer than its visibility timeout',
-    )
+    const error = timedOut()
     for (const delivery of this.#open.values()) {
       if (delivery.number >= first && delivery.number < first + count) this.#lose(delivery, error)
     }
@@ -439,6 +443,13 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#idle = []
     for (const resolve of idle) resolve()
   }
+}
+
+function timedOut(): MeshError {
+  return new MeshError(
+    'LeaseLost',
+    'the message went back to its queue: this client had it for longer than its visibility timeout',
+  )
 }
 
 /** Turns rising numbers into runs of consecutive ones. */

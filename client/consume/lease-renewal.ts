@@ -222,6 +222,7 @@ export class Leases {
     if (extendMaxMs === 0) return false
     if (nowMs - delivery.handedMs <= extendMaxMs) return true
     delivery.warn(new MeshError('LeaseLost', `the message was handled for more than ${extendMaxMs} ms`))
+    this.#ends.add(delivery.askedUntilMs)
     return false
   }
 
@@ -242,7 +243,7 @@ export class Leases {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const delivery of this.#holder.openDeliveries()) {
       if (delivery.handedMs === undefined || delivery.isExpired) continue
-      if (this.#settingsOf(delivery).extendMaxMs > 0) continue
+      if (nowMs - delivery.handedMs < this.#settingsOf(delivery).extendMaxMs) continue
       if (delivery.askedUntilMs > nowMs) earliestMs = Math.min(earliestMs, delivery.askedUntilMs)
       else this.#holder.expired(delivery)
     }

@@ -115,6 +115,8 @@ export interface LeaseSettings extends RetrySettings {
 export interface DeliveryTaker {
   /** The delivery is settled or lost. */
   letGo(delivery: Delivery): void
+  /** The lease of the delivery has expired by the client's clock. The delivery stays open. */
+  expired(delivery: Delivery): void
 }
 
 /** The consumer through which a delivery came. Settles of the delivery go to it. */
@@ -124,6 +126,8 @@ export interface DeliveryHolder {
   /** Whether the holder hands out nothing more. The messages that wait then go back to the queue. */
   readonly isStopped: boolean
   settleQuietly(delivery: Delivery, ending: Ending): void
+  /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
+  discard(delivery: Delivery): void
   /** The prefix of message ids. */
   readonly idPrefix: string
   settle(delivery: Delivery, ending: Ending): Promise<void>

@@ -69,6 +69,18 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     return this.#waiting.length > this.checking && !this.isFull
   }
 
+  /**
+   * A loop may never settle a message, to have it redelivered after the visibility timeout. So a message with an expired
+   * lease gives up its prefetch slot when the loop needs one. Until then a late ack is still sent.
+   */
+  protected override dispatch(): void {
+    for (const delivery of this.timedOut) {
+      if (this.#waiting.length <= this.checking || !this.isFull) break
+      delivery.holder.discard(delivery)
+    }
+    super.dispatch()
+  }
+
   protected give(delivery: Delivery): void {
     const task = this.tasks.begin(this.host.telemetry?.traceOf?.(delivery) ?? traceOf(delivery))
     this.#tasks.set(delivery, task)

@@ -89,6 +89,8 @@ export abstract class BaseSubscription implements Subscription, Taker {
   protected handed = 0
   /** The number of those messages whose schema has not answered yet. */
   protected checking = 0
+  /** Those of the messages whose leases have expired, oldest first. */
+  protected readonly timedOut = new Set<Delivery>()
   readonly #consumer: Consumer
   #closing: Promise<number> | undefined
   /** Stops waiting for the messages that are handed out. */
@@ -148,8 +150,14 @@ export abstract class BaseSubscription implements Subscription, Taker {
     })
   }
 
-  letGo(_delivery: Delivery): void {
+  expired(delivery: Delivery): void {
+    this.timedOut.add(delivery)
+    this.dispatch()
+  }
+
+  letGo(delivery: Delivery): void {
     this.handed--
+    if (delivery.isExpired) this.timedOut.delete(delivery)
     // The message may have come through the consumer of another subscription.
     if (this.#consumer.isSuspended && this.hasRoom) this.#consumer.resume()
   }

@@ -156,3 +156,22 @@ it('a hung subscription keeps no message that came through another one of its cl
   }
   expect(done.filter((each) => each.startsWith('x'))).toHaveLength(1)
 })
+
+describe.each([4, 5])('a loop that leaves its messages to time out, in machine version %i,', (version) => {
+  it.each([{ maxMs: TIMEOUT_MS }, false] as const)('keeps getting messages with autoExtend %o', async (autoExtend) => {
+    const { node, jobs, send, dead } = await scene({ maxAttempts: 1 }, version)
+    const bodies = ['a', 'b', 'c', 'd', 'e']
+    await send(bodies)
+    const got: Message[] = []
+    const loop = async () => {
+      for await (const message of jobs.consume({ prefetch: 2, autoExtend })) got.push(message)
+    }
+    void loop()
+    await node.pass(TIMEOUT_MS / 2)
+    expect(got).toHaveLength(2)
+    await node.pass(15 * TIMEOUT_MS)
+    expect(got.map(({ body }) => body)).toEqual(bodies)
+    expect(await dead()).toEqual(bodies)
+    for (const message of got) await expect(node.until(message.ack())).rejects.toMatchObject({ code: 'LeaseLost' })
+  })
+})
