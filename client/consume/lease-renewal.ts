@@ -49,6 +49,8 @@ export interface LeaseHolder {
   openDeliveries(): Iterable<Delivery>
   /** The time of this delivery is over, though its handler is still running. */
   expired(delivery: Delivery): void
+  /** Forgets a delivery whose lease has expired. */
+  discard(delivery: Delivery): void
   /** Gives back the messages that no handler has got. */
   returnBuffered(): void
 }
@@ -173,6 +175,10 @@ export class Leases {
       isEmpty = false
       // Deliveries that have just arrived can wait for the next tick, unless ticks are late.
       if (!isLate && delivery.number > this.#tickMark) break
+      if (this.#isAbandoned(delivery, nowMs)) {
+        this.#holder.discard(delivery)
+        continue
+      }
       if (delivery.handedMs !== undefined) this.#reportStart(delivery)
       if (delivery.askedUntilMs <= nowMs + forMs && this.#isExtended(delivery, nowMs)) due.push(delivery)
     }
@@ -180,6 +186,14 @@ export class Leases {
     this.#tickMark = this.#holder.lastDelivery
     void this.renew(due, forMs)
     this.start()
+  }
+
+  /**
+   * An application may never settle a message of `receive`. One visibility timeout after its lease has expired, a late
+   * settle can no longer succeed, and the message need not stay in memory.
+   */
+  #isAbandoned({ isExpired, taker, askedUntilMs }: Delivery, nowMs: number): boolean {
+    return isExpired && taker === undefined && nowMs > askedUntilMs + this.#settings.visibilityTimeoutMs
   }
 
   /** Returns false if there is nothing to report. */

@@ -175,3 +175,11 @@ describe.each([4, 5])('a loop that leaves its messages to time out, in machine v
     for (const message of got) await expect(node.until(message.ack())).rejects.toMatchObject({ code: 'LeaseLost' })
   })
 })
+
+it('the client forgets a received message that was left to time out', async () => {
+  const { node, client, jobs, send } = await scene({ maxAttempts: 1 })
+  await send(['a'])
+  expect(await node.until(jobs.receive({ autoExtend: false }))).toHaveLength(1)
+  await node.pass(5 * TIMEOUT_MS)
+  expect(await node.until(client.drain({ timeoutMs: 100 }))).toEqual({ unfinished: 0 })
+})
