@@ -14,6 +14,8 @@ export interface Taker extends DeliveryTaker {
   readonly lease: LeaseSettings
   /** Whether the subscription takes a message at once. */
   readonly hasRoom: boolean
+  /** Whether the subscription has run past a visibility timeout, and has not recovered since. */
+  readonly isOverdue: boolean
   take(delivery: Delivery): void
 }
 

@@ -49,24 +49,31 @@ export class Crowding {
     const isSomebodyIdle = this.#takers.some(({ hasRoom }) => hasRoom)
     const stuck: Lane[] = []
     for (const lane of this.#lanes) {
-      if (!isSomebodyIdle) lane.isPassedOver = false
-      else if (lane.first !== undefined && lane.handedOut === lane.handedBefore) stuck.push(lane)
+      const hasRecovered = lane.first === undefined && lane.takers.some(({ hasRoom }) => hasRoom)
+      if (hasRecovered || (!isSomebodyIdle && !isHung(lane))) lane.isPassedOver = false
+      else if (lane.isPassedOver || (lane.first !== undefined && lane.handedOut === lane.handedBefore)) stuck.push(lane)
     }
     if (stuck.length > 0) void this.#makeWay(stuck)
     this.watch(this.#takers)
   }
 
   /**
-   * Lets the waiting messages of these lanes make way. This happens only if the queue has more messages for this
-   * client: otherwise the idle subscriptions have nothing to wait for.
+   * Requeues the messages of these buffers if that helps: the queue has ready messages for the idle subscriptions, or
+   * the handlers are hung and another client consumes the queue.
    */
   async #makeWay(stuck: readonly Lane[]): Promise<void> {
-    const { ready } = await this.#host.factsOf(this.#queue).catch(() => ({ ready: 0 }))
-    if (ready === 0) return
+    const info = await this.#host.factsOf(this.#queue).catch(() => undefined)
+    if (info === undefined) return
+    const hasOthers = this.#strays.noteConsumers(info.consumers)
     for (const lane of stuck) {
+      if (info.ready === 0 && !(hasOthers && isHung(lane))) continue
       if (lane.handedOut !== lane.handedBefore || lane.nextTaker() !== undefined) continue
       lane.isPassedOver = true
       this.#strays.makeWay(lane)
     }
   }
+}
+
+function isHung({ takers }: Lane): boolean {
+  return takers.length > 0 && takers.every(({ isOverdue }) => isOverdue)
 }

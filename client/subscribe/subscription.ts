@@ -136,6 +136,10 @@ export abstract class BaseSubscription implements Subscription, Taker {
 
   abstract readonly hasRoom: boolean
 
+  get isOverdue(): boolean {
+    return this.timedOut.size > 0 || this.#consumer.isSuspended
+  }
+
   take(delivery: Delivery): void {
     this.handed++
     const { schema } = this.settings

@@ -29,6 +29,8 @@ const LOOK_MS = 10_000
 const ALONE_LOOK_MS = 2_000
 /** The shortest pause of a message that makes way for others. */
 const WAY_MS = 1_000
+/** The attempts in which such a message is requeued without backoff, so that it reaches another client's consumer. */
+const IMMEDIATE_ATTEMPTS = 4
 /** The most patterns for which a warning is remembered. Beyond it all may be warned of again. */
 const TOLD_MAX = 1_000
 
@@ -93,10 +95,21 @@ export class Strays {
     this.#release(lane, pauseOf, ({ topic }) => void this.#look(topic))
   }
 
-  /** Sends back messages whose handlers make no progress. */
+  /**
+   * Requeues messages whose handlers make no progress. A message in backoff blocks its key, so the backoff starts only
+   * after other clients have had their chance.
+   */
   makeWay(lane: Lane): void {
-    const pauseOf = (attempt: number) => Math.min(PAUSE_MS_MAX, Math.max(WAY_MS, doubled(attempt)))
+    const immediate = this.#hasOthers ? IMMEDIATE_ATTEMPTS : 0
+    const pauseOf = (attempt: number) =>
+      attempt <= immediate ? 0 : Math.min(PAUSE_MS_MAX, Math.max(WAY_MS, doubled(attempt - immediate)))
     this.#release(lane, pauseOf, () => {})
+  }
+
+  /** Records the queue's number of consumers. Returns whether some of them belong to other clients. */
+  noteConsumers(count: number): boolean {
+    this.#hasOthers = count > this.#countOwn()
+    return this.#hasOthers
   }
 
   /**
@@ -140,8 +153,7 @@ export class Strays {
     this.#nextLookMs = nowMs + LOOK_MS
     try {
       const { bindings, consumers } = await this.#host.factsOf(this.#queue)
-      this.#hasOthers = consumers > this.#countOwn()
-      if (!this.#hasOthers) this.#nextLookMs = nowMs + ALONE_LOOK_MS
+      if (!this.noteConsumers(consumers)) this.#nextLookMs = nowMs + ALONE_LOOK_MS
       if (isTold) return
       const fitting = bindings.filter((pattern) => topicMatches(pattern, topic))
       if (this.#told.size >= TOLD_MAX) this.#told.clear()

@@ -183,3 +183,35 @@ it('the client forgets a received message that was left to time out', async () =
   await node.pass(5 * TIMEOUT_MS)
   expect(await node.until(client.drain({ timeoutMs: 100 }))).toEqual({ unfinished: 0 })
 })
+
+describe('a hung subscription beside an idle one on the same queue', () => {
+  /** One client whose handler for 'a' hangs. The healthy worker starts after that. */
+  async function hungBesideIdle(options: SubscribeOptions) {
+    const made = await scene()
+    const { node, client } = made
+    await node.until(client.subscribe('a', hang, { queue: 'jobs', concurrency: 1, ...options }))
+    await node.until(client.subscribe('b', () => {}, { queue: 'jobs' }))
+    await node.until(client.publish('a', 'hangs'))
+    await node.pass(5_000)
+    return made
+  }
+
+  it.each<[string, SubscribeOptions]>([
+    ['has timed out', { prefetch: 10, autoExtend: { maxMs: TIMEOUT_MS } }],
+    ['is still being extended', {}],
+  ])('does not slow down a key when its message %s', async (_, options) => {
+    const { node, client, healthy } = await hungBesideIdle(options)
+    const done = await healthy()
+    const bodies = Array.from({ length: 100 }, (_, i) => `k${i}`)
+    await node.until(Promise.all(bodies.map((body) => client.publish('a', body, { key: 'k' }))))
+    await node.pass(10_000)
+    expect(done.map((each) => each.split(' ')[0]).filter((body) => body !== 'hangs')).toEqual(bodies)
+  })
+
+  it('keeps no message for itself after a timeout, even if the queue has no others', async () => {
+    const { node, healthy } = await hungBesideIdle({ autoExtend: false })
+    const done = await healthy()
+    await node.pass(10_000)
+    expect(done).toEqual([expect.stringMatching(/^hangs/)])
+  })
+})
