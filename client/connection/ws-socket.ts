@@ -3,7 +3,6 @@ import { Socket as NetSocket } from 'node:net'
 import { type ClientOptions, type RawData, WebSocket } from 'ws'
 import { CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
 import type { ClientTlsOptions } from '../base/tls-options.ts'
-import { readInTurns } from '../ws/direct-read.ts'
 import { soon } from '../ws/flush-queue.ts'
 import { FrameWriter } from '../ws/frame-writer.ts'
 import { readSmallFrames } from '../ws/read-small-frames.ts'
@@ -36,7 +35,6 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
     if (net !== undefined) {
       writer = new FrameWriter(socket, net, false)
       readSmallFrames(socket, net, false)
-      readInTurns(net)
     }
     handlers.onOpen()
   })

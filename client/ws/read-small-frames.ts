@@ -7,6 +7,7 @@
  */
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
+import { runTurn } from './flush-queue.ts'
 import { FrameBounds } from './frame-bounds.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
@@ -27,8 +28,10 @@ export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: bool
     bounds.follow(rest)
     ofWs.call(net, rest)
   }
-  // ws removes its listener after a close or an error. The field `listener` makes Node remove `read` instead.
-  net.off('data', ofWs).on('data', Object.assign(read, { listener: ofWs }))
+  // Responses to the frames of one read are flushed as soon as the read is handled (docs/internals/adr/0016).
+  const onData = (bytes: Buffer) => runTurn(() => read(bytes))
+  // ws removes its listener after a close or an error. The field `listener` makes Node remove `onData` instead.
+  net.off('data', ofWs).on('data', Object.assign(onData, { listener: ofWs }))
 }
 
 /** Emits the small frames with which the bytes begin. Returns the number of their bytes. */

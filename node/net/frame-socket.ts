@@ -6,7 +6,6 @@ import { randomBytes } from 'node:crypto'
 import type { Socket as NetSocket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RawData, WebSocket } from 'ws'
-import { readInTurns } from '../../client/ws/direct-read.ts'
 import { FrameWriter } from '../../client/ws/frame-writer.ts'
 import { readSmallFrames } from '../../client/ws/read-small-frames.ts'
 import { isInvariantError } from '../../raft/index.ts'
@@ -73,7 +72,6 @@ export class WebFrameSocket implements FrameSocket {
     this.#writer = new FrameWriter(socket, net, isAccepted)
     if (isAccepted) readSmallFrames(socket, net, true)
     else socket.once('open', () => readSmallFrames(socket, net, false))
-    readInTurns(net)
     net.setNoDelay(true)
     // An error of ws (a bad or oversized frame, a reset) is always followed by a close. Without a listener it would end
     // the process.
