@@ -134,9 +134,9 @@ export class Client implements AsyncDisposable {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     const { publisher } = this.#session
     // Most topics are strings, and no call is made more often.
-    if (typeof topic === 'string') return publisher.publish(topic, body, options, undefined)
+    if (typeof topic === 'string') return publisher.publish('publish', topic, body, options, undefined)
     const { name, schema } = partsOf(topic)
-    return publisher.publish(name, body, options, schema)
+    return publisher.publish('publish', name, body, options, schema)
   }
 
   /**
@@ -164,9 +164,7 @@ export class Client implements AsyncDisposable {
    */
   transaction(collect: (transaction: Transaction) => void, options?: TransactionOptions): Promise<TransactionResult> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
-    const { publisher, settles } = this.#session
-    const { requireQueue: requiresQueue, telemetry } = this.#settings
-    return transact(collect, options, { publisher, settles, requiresQueue, telemetry }).catch(throwWithCaller)
+    return transact(collect, options, this.#session, this.#settings).catch(throwWithCaller)
   }
 
   /**
@@ -203,7 +201,7 @@ export class Client implements AsyncDisposable {
     if (typeof options === 'function')
       throw new MeshError('Validation', 'subscribe takes the handler before the options')
     const settings = readSubscribeOptions(partsOf(pattern), second ?? options ?? {})
-    return new IterableSubscription(settings, this.#session.subscriptionHost())
+    return new IterableSubscription(settings, this.#session.claimHost())
   }
 
   /**
@@ -326,7 +324,7 @@ export class Client implements AsyncDisposable {
   ): Promise<Subscription> {
     this.#session.checkOpen()
     const settings = readSubscribeOptions(partsOf(pattern), options)
-    return HandlerSubscription.start(settings, handler, this.#session.subscriptionHost())
+    return HandlerSubscription.start(settings, handler, this.#session.claimHost())
   }
 
   async #drain(timeoutMs: number): Promise<DrainReport> {

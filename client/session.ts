@@ -27,7 +27,7 @@ import {
 } from '../wire/frames/session.ts'
 import type { Clock } from './base/clock.ts'
 import type { Settings } from './base/options.ts'
-import { type LostMessage, type Status, StatusFeed } from './base/status.ts'
+import { StatusFeed } from './base/status.ts'
 import { FloatingPromises } from './base/unawaited-promises.ts'
 import { Connection, type ConnectionUser } from './connection/connection.ts'
 import { MachineVersion } from './connection/feature-gate.ts'
@@ -35,12 +35,13 @@ import { PunctualClock } from './connection/hidden-tab-clock.ts'
 import { Identity } from './connection/session-identity.ts'
 import type { OpenSocket } from './connection/socket.ts'
 import type { Consumer } from './consume/consumer.ts'
+import type { QueueFacts } from './consume/consumer-setup.ts'
 import { OwnBindings } from './consume/own-bindings.ts'
-import type { QueueFacts } from './consume/queue-info.ts'
 import { Receives } from './consume/receive.ts'
 import { Settles } from './consume/settle-sender.ts'
 import { Watchdog } from './consume/watchdog.ts'
 import { Publisher } from './publish/publisher.ts'
+import type { SessionContext } from './publish/session-context.ts'
 import { Requests } from './request/requester.ts'
 import { Responders } from './request/responders.ts'
 import { SharedQueue } from './subscribe/dispatcher.ts'
@@ -57,6 +58,7 @@ export class Session implements ConnectionUser {
   readonly subscriptions = new Set<BaseSubscription>()
   readonly #sharedQueues = new Map<string, SharedQueue>()
   readonly ownBindings = new OwnBindings((queue) => this.#sharedQueues.get(queue)?.rebound())
+  readonly #context: SubscriptionHost
   readonly #settings: Settings
   readonly #clock: Clock
   readonly #connection: Connection
@@ -91,43 +93,51 @@ export class Session implements ConnectionUser {
     this.feed = new StatusFeed(clock, settings.logger)
     this.#onStart = onStart
     this.#connection = new Connection(settings, clock.wokenBy(openSocket), clock, this.feed, this)
-    const host = {
-      wake: (isUrgent?: boolean) => this.#wake(isUrgent),
-      problem: () => this.#problem(),
-      sendNow: () => this.#sendNow(),
-    }
-    this.publisher = new Publisher(this.#identity, settings, clock, host, {
-      isInForce: (version) => this.machineVersion.isInForce(version),
-      until: (...args) => this.machineVersion.until(...args),
-    })
-    this.settles = new Settles(this.#identity, settings.publishTimeoutMs, clock, {
-      ...host,
-      seen: () => this.publisher.sequencer.tellSeen(),
-      stale: (consumer, first, count) => this.#consumers.get(consumer)?.stale(first, count),
-      isUsable: (version) => this.machineVersion.isUsable(version),
-      tooLate: (count) => settings.logger.debug('deliveries went back before they were settled', { count }),
-      mayFloat: (what, promise) => this.mayFloat(what, promise),
-      telemetry: settings.telemetry,
-    })
-    this.requests = new Requests(settings.requestTimeoutMs, clock, host, settings.telemetry)
     const status = (timeoutMs: number) => this.requests.query('cluster', {}, { timeoutMsMax: timeoutMs })
     this.machineVersion = new MachineVersion({ clock, status })
+    const context: SessionContext = {
+      client: this,
+      identity: this.#identity,
+      clock,
+      logger: settings.logger,
+      feed: this.feed,
+      telemetry: settings.telemetry,
+      machineVersion: this.machineVersion,
+      commandTimeoutMs: settings.publishTimeoutMs,
+      wake: (isUrgent) => this.#wake(isUrgent),
+      sendNow: () => this.#sendNow(),
+      problem: () => this.#problem(),
+      command: (...args) => this.publisher.command(...args),
+      mayFloat: (what, promise) => this.mayFloat(what, promise),
+    }
+    this.publisher = new Publisher(context, settings)
+    this.requests = new Requests(context, settings.requestTimeoutMs)
+    this.responders = new Responders(context)
+    this.settles = new Settles(context, {
+      seen: () => this.publisher.sequencer.tellSeen(),
+      stale: (consumer, first, count) => this.#consumers.get(consumer)?.stale(first, count),
+    })
+    this.#context = {
+      ...context,
+      settles: this.settles,
+      ownBindings: this.ownBindings,
+      subscriptions: this.subscriptions,
+      enroll: (consumer) => {
+        if (this.#isGreeting) consumer.greeted()
+        this.#consumers.set(consumer.incarnation!, consumer)
+      },
+      dismiss: (consumer) => {
+        if (consumer.incarnation !== undefined) this.#consumers.delete(consumer.incarnation)
+      },
+      factsOf: (name) => this.requests.query('queue', { name }) as Promise<QueueFacts>,
+      sharedQueue: (name) => this.#sharedQueue(name),
+    }
+    this.receives = new Receives(this.#context)
     this.#watchdog = new Watchdog(clock, {
       consumers: () => this.#consumers.values(),
-      ready: async (name) => ((await this.requests.query('queue', { name })) as { ready: number }).ready,
+      ready: async (name) => (await this.#context.factsOf(name)).ready,
       stalled: (queue) => this.#stalled(queue),
     })
-    this.responders = new Responders({
-      client: this,
-      clock,
-      telemetry: settings.telemetry,
-      wake: host.wake,
-      commandTimeoutMs: settings.publishTimeoutMs,
-      command: (...args) => this.publisher.command(...args),
-      ended: (pattern, error) => this.feed.tell({ type: 'responderEnded', pattern, error }),
-      handlerFailed: (pattern, error) => this.#handlerFailed(pattern, error),
-    })
-    this.receives = new Receives({ ...this.claimHost(), problem: host.problem })
   }
 
   get clock(): Clock {
@@ -149,45 +159,18 @@ export class Session implements ConnectionUser {
     if (this.phase === 'draining') throw new MeshError('Closed', 'the client is draining')
   }
 
-  /** The client, as subscriptions see it. */
-  readonly subscriptionHost = (): SubscriptionHost => ({
-    ...this.claimHost(),
-    add: (subscription) => this.subscriptions.add(subscription),
-    remove: (subscription) => this.subscriptions.delete(subscription),
-    client: this,
-    logger: this.#settings.logger,
-    telemetry: this.#settings.telemetry,
-    factsOf: (name) => this.requests.query('queue', { name }) as Promise<QueueFacts>,
-    ownBindings: this.ownBindings,
-    sharedQueue: (name) => this.#sharedQueue(name),
-  })
-
   /** Returns the queue that all subscriptions of this client on it share. */
   #sharedQueue(name: string | undefined): SharedQueue {
     for (const [known, queue] of this.#sharedQueues) if (queue.isUnused) this.#sharedQueues.delete(known)
     const queue =
-      (name === undefined ? undefined : this.#sharedQueues.get(name)) ?? new SharedQueue(name, this.subscriptionHost())
+      (name === undefined ? undefined : this.#sharedQueues.get(name)) ?? new SharedQueue(name, this.#context)
     if (name !== undefined) this.#sharedQueues.set(name, queue)
     return queue
   }
 
-  /** The client, as code that makes consumers sees it. */
-  claimHost() {
-    return {
-      settles: this.settles,
-      clock: this.#clock,
-      commandTimeoutMs: this.#settings.publishTimeoutMs,
-      command: (...args: Parameters<Publisher['command']>) => this.publisher.command(...args),
-      enroll: (consumer: Consumer) => {
-        if (this.#isGreeting) consumer.greeted()
-        this.#consumers.set(consumer.incarnation!, consumer)
-      },
-      dismiss: (consumer: Consumer) => {
-        if (consumer.incarnation !== undefined) this.#consumers.delete(consumer.incarnation)
-      },
-      tell: (status: Status) => this.feed.tell(status),
-      leaseLost: (message: LostMessage) => this.feed.leaseLost(message),
-    }
+  /** The session's services for consumers and subscriptions. */
+  claimHost(): SubscriptionHost {
+    return this.#context
   }
 
   /** Returns the same promise, which nobody has to await (client/base/unawaited-promises.ts). */
@@ -448,10 +431,6 @@ export class Session implements ConnectionUser {
     this.#connection.reset(
       new MeshError('Connection', `the consumer of '${queue}' gets no messages, though the queue has some`),
     )
-  }
-
-  #handlerFailed(pattern: string, error: unknown): void {
-    this.#settings.logger.error('a handler failed', { error, pattern })
   }
 }
 

@@ -18,7 +18,7 @@ import {
   type UserRights,
 } from '../../wire/model/rights.ts'
 import { refuseUnknown } from '../base/options.ts'
-import { checkSetting } from '../queue/queue-settings.ts'
+import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
 import { checkPermissions } from './users.ts'
 

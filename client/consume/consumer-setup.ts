@@ -11,9 +11,11 @@ import { nanoid } from 'nanoid'
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { OnResult } from '../publish/pending-items.ts'
+import type { SessionContext } from '../publish/session-context.ts'
 import type { Consumer } from './consumer.ts'
-import type { QueueFacts } from './queue-info.ts'
+import type { OwnBindings } from './own-bindings.ts'
 import { Standing } from './session-resource.ts'
+import type { Settles } from './settle-sender.ts'
 
 export interface ClaimSettings {
   readonly pattern: string
@@ -23,18 +25,23 @@ export interface ClaimSettings {
   readonly queue: string | undefined
 }
 
-/** The client, as code that makes consumers sees it. */
-export interface ClaimHost {
-  readonly commandTimeoutMs: number
-  command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<unknown>
-  /** From now on deliveries for the consumer's incarnation go to this consumer. */
+/** The session's services for components that create consumers. */
+export interface ClaimHost extends SessionContext {
+  readonly settles: Settles
+  readonly ownBindings: OwnBindings
+  /** Routes the deliveries of the consumer's current incarnation to it. */
   enroll(consumer: Consumer): void
   dismiss(consumer: Consumer): void
+  factsOf(queue: string): Promise<QueueFacts>
 }
 
-/** The client, as a claim sees it. */
-export interface QueueHost extends ClaimHost {
-  factsOf(queue: string): Promise<QueueFacts>
+/** The part of a queue's stats that consumers use. */
+export interface QueueFacts {
+  readonly durable: boolean
+  readonly exclusive: boolean
+  readonly ready: number
+  readonly consumers: number
+  readonly bindings: readonly string[]
 }
 
 /** How often in a row the queue may be deleted while it is being claimed. */
@@ -42,7 +49,7 @@ const ATTEMPTS_MAX = 5
 
 export class Claim {
   readonly #settings: ClaimSettings
-  readonly #host: QueueHost
+  readonly #host: ClaimHost
   readonly #consumer: Consumer
   readonly #standing: Standing
   #queue: string
@@ -56,7 +63,7 @@ export class Claim {
   #signal: AbortSignal | undefined
 
   /** `onFailure` is called if the claim cannot be made again. */
-  constructor(settings: ClaimSettings, consumer: Consumer, host: QueueHost, onFailure: (error: MeshError) => void) {
+  constructor(settings: ClaimSettings, consumer: Consumer, host: ClaimHost, onFailure: (error: MeshError) => void) {
     this.#settings = settings
     this.#consumer = consumer
     this.#host = host

@@ -10,9 +10,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
-import type { Clock } from '../base/clock.ts'
 import { delay, EXTEND_MAX_MS, integer, positive, refuseUnknown } from '../base/options.ts'
-import type { LostMessage } from '../base/status.ts'
 import { within } from '../base/timeouts.ts'
 import { fitted } from '../message/lazy-content.ts'
 import type { Delivery, Message } from '../message/message.ts'
@@ -20,10 +18,8 @@ import { defaultRetry } from '../message/retry.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import { givenBack } from '../message/settlement.ts'
 import type { OnResult } from '../publish/pending-items.ts'
-import type { Problem } from '../publish/publisher.ts'
 import { Consumer, type ConsumerSettings, type ConsumerUser } from './consumer.ts'
 import type { ClaimHost } from './consumer-setup.ts'
-import type { Settles } from './settle-sender.ts'
 
 export interface ReceiveOptions {
   /** The most messages to take. Default 1. */
@@ -44,16 +40,6 @@ export interface ReceiveOptions {
   readonly signal?: AbortSignal
 }
 
-/** The client, as receives see it. */
-export interface ReceiveHost extends ClaimHost {
-  readonly settles: Settles
-  readonly clock: Clock
-  /** Why nothing is answered at the moment. */
-  problem(): Problem
-  /** This client no longer holds a message that was handed out. */
-  leaseLost(message: LostMessage): void
-}
-
 /**
  * When the client is drained: how long the cluster may take to take back the messages that a receive still holds,
  * milliseconds.
@@ -62,11 +48,11 @@ const CANCEL_TIMEOUT_MS = 2_000
 
 /** All receives of a client that wait or hold messages. */
 export class Receives {
-  readonly #host: ReceiveHost
+  readonly #host: ClaimHost
   readonly #all = new Set<Receive>()
   #closed: MeshError | undefined
 
-  constructor(host: ReceiveHost) {
+  constructor(host: ClaimHost) {
     this.#host = host
   }
 
@@ -146,7 +132,7 @@ class Receive implements ConsumerUser {
   readonly messages: Promise<Message[]>
   readonly #queue: string
   readonly #settings: Settings
-  readonly #host: ReceiveHost
+  readonly #host: ClaimHost
   readonly #consumer: Consumer
   readonly #onEnd: () => void
   readonly #waitUntilMs: number
@@ -164,7 +150,7 @@ class Receive implements ConsumerUser {
   #resolve!: (messages: Message[] | Promise<Message[]>) => void
   #reject!: (error: MeshError) => void
 
-  constructor(queue: string, settings: Settings, host: ReceiveHost, onEnd: () => void) {
+  constructor(queue: string, settings: Settings, host: ClaimHost, onEnd: () => void) {
     this.#queue = queue
     this.#settings = settings
     this.#host = host
@@ -223,7 +209,7 @@ class Receive implements ConsumerUser {
   }
 
   lost(delivery: Delivery): void {
-    this.#host.leaseLost(delivery)
+    this.#host.feed.leaseLost(delivery)
   }
 
   attached(): void {

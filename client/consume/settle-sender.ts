@@ -4,18 +4,17 @@
  * consumer's incarnation and the delivery. If the delivery is no longer open, the settle fails with LeaseLost and the
  * outcome `unknown`, because an earlier copy of the same settle may have arrived (trap 40).
  */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
 import { encodeSettleFrame, type SettleItem, SettleOutcome, staysOpen } from '../../wire/frames/settle.ts'
 import { inFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
-import type { Clock } from '../base/clock.ts'
 import { Deadlines } from '../base/deadlines.ts'
-import { GROUP, type Identity } from '../connection/session-identity.ts'
+import { GROUP } from '../connection/session-identity.ts'
 import type { Message } from '../message/message.ts'
 import type { Ending } from '../message/settlement.ts'
-import type { PublisherHost } from '../publish/publisher.ts'
-import type { Telemetry } from '../tracing/telemetry.ts'
+import type { SessionContext } from '../publish/session-context.ts'
 
 /** How a delivery ends, or how long it is extended. */
 export interface Settle extends Ending {
@@ -26,23 +25,11 @@ export interface Settle extends Ending {
 /** The machine version that knows failures, messages that are postponed, and errors of handlers. */
 const FAILURES_VERSION = 4
 
-export interface SettlesHost extends PublisherHost {
-  /** These deliveries turned out to be no longer open. */
+export interface SettleCallbacks {
+  /** Reports deliveries that were no longer open when their settles reached the cluster. */
   stale(consumer: number, first: number, count: number): void
-  /** Sends everything that waits, without waiting for the end of the turn. */
-  sendNow(): void
-  /** So many deliveries of one answer were settled too late. */
-  tooLate(count: number): void
-  /**
-   * The client knows every outcome up to this sequence. Each frame that is sent asks for this number and tells it to
-   * the cluster.
-   */
+  /** Returns the sequence up to which the client knows every outcome. Each settle frame carries it to the cluster. */
   seen(): number
-  /** Whether the cluster follows the rules of this machine version, as far as the client knows. */
-  isUsable(machineVersion: number): boolean
-  /** Returns the same promise, which nobody has to await (client/base/unawaited-promises.ts). */
-  mayFloat<T>(what: string, promise: Promise<T>): Promise<T>
-  readonly telemetry?: Telemetry | undefined
 }
 
 /** The bytes of an item in a frame, and of the length of its error. */
@@ -73,9 +60,8 @@ interface SentFrame {
 }
 
 export class Settles {
-  readonly #identity: Identity
-  readonly #timeoutMs: number
-  readonly #host: SettlesHost
+  readonly #host: SessionContext
+  readonly #callbacks: SettleCallbacks
   readonly #deadlines: Deadlines
   /** Runs that were not sent yet. */
   #items: Mutable<SettleItem>[] = []
@@ -85,16 +71,15 @@ export class Settles {
   #lastTag = 0
   #resend = false
 
-  constructor(identity: Identity, timeoutMs: number, clock: Clock, host: SettlesHost) {
-    this.#identity = identity
-    this.#timeoutMs = timeoutMs
+  constructor(host: SessionContext, callbacks: SettleCallbacks) {
+    this.#callbacks = callbacks
     this.#host = host
-    this.#deadlines = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
+    this.#deadlines = new Deadlines(host.clock, (nowMs) => this.#expire(nowMs))
   }
 
   /** The prefix of message ids. */
   get idPrefix(): string {
-    return this.#identity.idPrefix
+    return this.#host.identity.idPrefix
   }
 
   /** Tells a tracing system, if there is one, that a handler or the user settles a message. */
@@ -139,7 +124,7 @@ export class Settles {
 
   /** Resolves when the cluster has applied the settle. Rejects with LeaseLost or SessionLost, or at the deadline. */
   settle(settle: Settle): Promise<void> {
-    const deadlineMs = this.#host.wake() + this.#timeoutMs
+    const deadlineMs = this.#host.wake() + this.#host.commandTimeoutMs
     this.add(settle)
     this.#deadlines.add(deadlineMs)
     return new Promise((resolve, reject) => {
@@ -190,8 +175,11 @@ export class Settles {
     batch.stale.push(...stale)
     if (--batch.framesOpen > 0) return
     this.#underWay.delete(batch)
-    for (const [consumer, first, count] of batch.stale) this.#host.stale(consumer, first, count)
-    if (batch.stale.length > 0) this.#host.tooLate(batch.stale.reduce((sum, [, , count]) => sum + count, 0))
+    for (const [consumer, first, count] of batch.stale) this.#callbacks.stale(consumer, first, count)
+    if (batch.stale.length > 0) {
+      const count = batch.stale.reduce((sum, [, , each]) => sum + each, 0)
+      this.#host.logger.debug('deliveries went back before they were settled', { count })
+    }
     for (const waiter of batch.waiters) finish(waiter, batch.stale)
     for (const tell of batch.onAnswer) tell()
   }
@@ -253,14 +241,14 @@ export class Settles {
   #understood(settle: Settle): Settle {
     const { outcome, error } = settle
     if (outcome <= SettleOutcome.extended && error === undefined) return settle
-    if (this.#host.isUsable(FAILURES_VERSION)) return settle
+    if (this.#host.machineVersion.isUsable(FAILURES_VERSION)) return settle
     const { consumer, delivery, ms } = settle
     return { consumer, delivery, outcome: formerOutcomes[outcome] ?? outcome, ms }
   }
 
   #encode(tag: number, items: readonly SettleItem[]): Uint8Array {
-    const { session, epoch } = this.#identity
-    return encodeSettleFrame({ group: GROUP, session, epoch, tag, seen: this.#host.seen() }, items)
+    const { session, epoch } = this.#host.identity
+    return encodeSettleFrame({ group: GROUP, session, epoch, tag, seen: this.#callbacks.seen() }, items)
   }
 
   *#allWaiters(): IterableIterator<Waiter> {

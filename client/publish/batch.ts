@@ -60,7 +60,7 @@ async function publishOne(
     const { topic, body, ...properties } = message
     const { name, schema } = partsOf(topic)
     const given = { ...properties, timeoutMs, ...(signal === undefined ? {} : { signal }) }
-    return await publisher.publish(name, body, given, schema, true)
+    return await publisher.publish('publish', name, body, given, schema, true)
   } catch (error) {
     if (error instanceof MeshError) return { error }
     throw error

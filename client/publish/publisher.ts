@@ -3,7 +3,7 @@
  * of a message: it is checked and encoded here, once, and then waits for the end of the turn.
  */
 
-import { type ErrorCode, MeshError } from '../../wire/errors.ts'
+import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { limits } from '../../wire/limits.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
@@ -15,6 +15,7 @@ import { Deadlines } from '../base/deadlines.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { isOptions, positive, refuseUnknown, type Settings } from '../base/options.ts'
 import { within } from '../base/timeouts.ts'
+import type { MachineVersion } from '../connection/feature-gate.ts'
 import type { Identity } from '../connection/session-identity.ts'
 import { checkSize, encodeChecked } from '../message/encode.ts'
 import { checkFit, type StandardSchema, untilFit, type Verdict } from '../message/schema.ts'
@@ -28,6 +29,7 @@ import {
 } from './pending-transaction.ts'
 import { attributesOf, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.ts'
 import { type Outgoing, Sequencer } from './sequencer.ts'
+import type { SessionContext } from './session-context.ts'
 import { KnownNames } from './topic-check-cache.ts'
 
 /** The part of the client's buffer that a batch may fill. The rest is for calls that do not wait for room. */
@@ -35,13 +37,10 @@ const BATCH_SHARE = 0.5
 /** The cost of a message beside its bytes: promise, record, columns. */
 const MESSAGE_OVERHEAD_BYTES = 256
 
-/** The machine version that brought attributes of messages. */
+/** The machine versions that introduced message attributes, messages above 1 MiB, `send` and transactions. */
 const ATTRIBUTES_VERSION = 4
-
-/** The machine version that brought messages above 1 MiB. */
 const LARGE_MESSAGES_VERSION = 4
-
-/** The machine version that brought transactions. */
+const SEND_VERSION = 4
 const TRANSACTIONS_VERSION = 4
 
 type Item = PublishItem | CommandItem | TransactionItem
@@ -49,33 +48,13 @@ type Item = PublishItem | CommandItem | TransactionItem
 /** Waits before a message is sent. Resolves with the milliseconds that are left of `timeoutMs`. */
 type Wait = (timeoutMs: number, signal: AbortSignal | undefined) => Promise<number>
 
-/** Why the cluster judges and answers nothing at the moment. */
-export interface Problem {
-  readonly code: ErrorCode
-  readonly message: string
-  readonly isAttached: boolean
-}
-
-/** The client, as the publisher sees it. */
-export interface PublisherHost {
-  /** Asks for a flush at the end of the turn. Returns the time of the turn in monotonic milliseconds. */
-  wake(): number
-  problem(): Problem
-}
-
-/** The part of MachineVersion that publishers use. */
-export interface Rules {
-  isInForce(version: number): boolean
-  until(version: number, what: string, timeoutMs: number, signal?: AbortSignal): Promise<number>
-}
-
 export class Publisher {
   readonly sequencer: Sequencer
   readonly #identity: Identity
   readonly #settings: Settings
   readonly #clock: Clock
-  readonly #host: PublisherHost
-  readonly #rules: Rules
+  readonly #host: SessionContext
+  readonly #rules: MachineVersion
   readonly #deadlines: Deadlines
   readonly #topics = new KnownNames(checkTopic)
   readonly #destinations = new KnownNames(checkDestination)
@@ -85,8 +64,9 @@ export class Publisher {
   #preparingBytes = 0
   #closed: MeshError | undefined
 
-  constructor(identity: Identity, settings: Settings, clock: Clock, host: PublisherHost, rules: Rules) {
-    this.#rules = rules
+  constructor(host: SessionContext, settings: Settings) {
+    const { identity, clock } = host
+    this.#rules = host.machineVersion
     this.#identity = identity
     this.#settings = settings
     this.#clock = clock
@@ -95,77 +75,50 @@ export class Publisher {
     this.#deadlines = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
   }
 
-  /** This function is not `async`: no function of the client is called more often, and one promise is enough for it. */
+  /**
+   * Publishes to the topic `name`, or sends to the queue `name`. The body is encoded before any wait, because the caller
+   * may change it as soon as the call returns. This is the SDK's hottest path, so it is not `async` and allocates one
+   * promise.
+   */
   publish(
-    topic: string,
+    call: 'publish' | 'send',
+    name: string,
     body: unknown,
     options: PublishOptions | undefined,
     schema: StandardSchema | undefined,
     isAdmitted = false,
   ): Promise<PubAck> {
     const { telemetry } = this.#settings
-    if (telemetry === undefined) return this.#publish(topic, body, options, schema, isAdmitted)
-    const publish = (traced: PublishOptions | undefined) => this.#publish(topic, body, traced, schema, isAdmitted)
-    return telemetry.send('publish', topic, options, callersTrace(), publish)
+    if (telemetry === undefined) return this.#publish(call, name, body, options, schema, isAdmitted)
+    const publish = (traced: PublishOptions | undefined) => this.#publish(call, name, body, traced, schema, isAdmitted)
+    return telemetry.send(call, name, options, callersTrace(), publish)
   }
 
   #publish(
-    topic: string,
+    call: 'publish' | 'send',
+    name: string,
     body: unknown,
     options: PublishOptions | undefined,
     schema: StandardSchema | undefined,
     isAdmitted: boolean,
   ): Promise<PubAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
-    let fitting: Promise<Verdict> | undefined
-    let message: Packed
-    let timeoutMs: number
+    const isSend = call === 'send'
     try {
-      refuseUnknown('publish', options, PUBLISH_OPTIONS, 'third')
-      this.#topics.check(topic)
-      if (schema !== undefined) fitting = checkFit(schema, body, `the message to '${topic}'`)
-      const bytes = encodeChecked(body, options, callersTrace())
-      message = { destination: topic, bytes, attributes: attributesOf(options, this.#settings.requireQueue) }
-      timeoutMs = this.#timeoutOf(options)
-    } catch (error) {
-      return Promise.reject(error)
-    }
-    return this.#submit(message, timeoutMs, options?.signal, isAdmitted, fitting, this.#untilSupported(message))
-  }
-
-  /**
-   * Publishes to one queue alone. `untilSupported` is given if the cluster may still follow rules that do not have this.
-   * The body is encoded before the call waits, because the caller may change it as soon as the call returns.
-   */
-  send(
-    queue: string,
-    body: unknown,
-    options: PublishOptions | undefined,
-    schema: StandardSchema | undefined,
-    untilSupported: Wait | undefined,
-  ): Promise<PubAck> {
-    const { telemetry } = this.#settings
-    if (telemetry === undefined) return this.#send(queue, body, options, schema, untilSupported)
-    const send = (traced: PublishOptions | undefined) => this.#send(queue, body, traced, schema, untilSupported)
-    return telemetry.send('send', queue, options, callersTrace(), send)
-  }
-
-  #send(
-    queue: string,
-    body: unknown,
-    options: PublishOptions | undefined,
-    schema: StandardSchema | undefined,
-    untilSupported: Wait | undefined,
-  ): Promise<PubAck> {
-    try {
-      refuseUnknown('send', options, PUBLISH_OPTIONS, 'second')
-      checkQueueName(queue)
-      const fitting = schema && checkFit(schema, body, `the message to the queue '${queue}'`)
-      const bytes = encodeChecked(body, options, callersTrace())
-      const message = { destination: queueDestination(queue), bytes, attributes: attributesOf(options, false) }
-      const timeoutMs = this.#timeoutOf(options)
-      const wait = this.#untilTaken(bytes) ?? untilSupported
-      return this.#submit(message, timeoutMs, options?.signal, false, fitting, wait)
+      refuseUnknown(call, options, PUBLISH_OPTIONS, isSend ? 'second' : 'third')
+      if (isSend) checkQueueName(name)
+      else this.#topics.check(name)
+      const fitting = schema && checkFit(schema, body, `the message to ${isSend ? 'the queue ' : ''}'${name}'`)
+      const message: Packed = {
+        destination: isSend ? queueDestination(name) : name,
+        bytes: encodeChecked(body, options, callersTrace()),
+        attributes: attributesOf(options, !isSend && this.#settings.requireQueue),
+      }
+      const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
+      const wait = isSend
+        ? (this.#untilTaken(message.bytes) ?? this.#untilInForce(SEND_VERSION, "'send' to a queue"))
+        : this.#untilSupported(message)
+      return this.#submit(message, timeoutMs, options?.signal, isAdmitted, fitting, wait)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -192,9 +145,7 @@ export class Publisher {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const signal = options?.signal
     const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
-    const untilSupported: Wait | undefined = this.#rules.isInForce(TRANSACTIONS_VERSION)
-      ? undefined
-      : (leftMs) => this.#rules.until(TRANSACTIONS_VERSION, 'transactions', leftMs, signal)
+    const untilSupported = this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
     const put = (leftMs: number, isAdmitted: boolean) =>
       this.#putTransaction(content, charge, leftMs, signal, isAdmitted)
     const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))
@@ -370,12 +321,13 @@ export class Publisher {
       return untilTaken
     }
     const names = Object.entries(attributes).flatMap(([name, value]) => (value === undefined ? [] : [`'${name}'`]))
-    const what = `${names.join(' and ')} of messages`
-    return (timeoutMs, signal) => this.#rules.until(ATTRIBUTES_VERSION, what, timeoutMs, signal)
+    return this.#untilInForce(ATTRIBUTES_VERSION, `${names.join(' and ')} of messages`)
   }
 
-  #timeoutOf(options: PublishOptions | undefined): number {
-    return positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
+  /** Returns undefined if this machine version is already in force. `feature` names the feature in the error. */
+  #untilInForce(version: number, feature: string): Wait | undefined {
+    if (this.#rules.isInForce(version)) return undefined
+    return (timeoutMs, signal) => this.#rules.until(version, feature, timeoutMs, signal)
   }
 
   /** `isAdmitted`: the buffer has room for the message, as was found before. */

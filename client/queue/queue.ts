@@ -32,9 +32,8 @@ import { type ConsumeOptions, readConsumeOptions } from '../subscribe/subscribe-
 import type { Handler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
 import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
-import { checkSetting } from './queue-settings.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
-import { withDifferences } from './settings-diff.ts'
+import { checkSetting, withDifferences } from './settings-diff.ts'
 
 /** The figures of a queue at one moment. Beside these it has the settings of the queue that are set. */
 export interface QueueFigures {
@@ -106,7 +105,6 @@ const CONSUMERS_MAX = 1_000
 /** The machine versions that brought these calls. */
 const CONFIGURE_VERSION = 4
 const OPERATE_VERSION = 4
-const SEND_VERSION = 4
 const DEAD_LETTERS_VERSION = 4
 
 export const STATS_OPTIONS: readonly (keyof StatsOptions)[] = ['consistent', 'signal']
@@ -145,12 +143,8 @@ export class Queue<T = Body, Given = T> {
    * nodes of an older release keep the cluster from this.
    */
   send(body: Given, options?: PublishOptions): Promise<PubAck> {
-    const { machineVersion, phase, publisher } = this.#session
-    if (phase === 'closing') return Promise.reject(closedError())
-    if (machineVersion.isInForce(SEND_VERSION)) return publisher.send(this.name, body, options, this.#schema, undefined)
-    return publisher.send(this.name, body, options, this.#schema, (timeoutMs, signal) =>
-      machineVersion.until(SEND_VERSION, "'send' to a queue", timeoutMs, signal),
-    )
+    if (this.#session.phase === 'closing') return Promise.reject(closedError())
+    return this.#session.publisher.publish('send', this.name, body, options, this.#schema)
   }
 
   /**
@@ -170,7 +164,7 @@ export class Queue<T = Body, Given = T> {
     this.#session.checkOpen()
     if (typeof options === 'function') throw new MeshError('Validation', 'consume takes the handler before the options')
     const settings = readConsumeOptions(this.name, this.#schema, first ?? {})
-    return new IterableSubscription(settings, this.#session.subscriptionHost()) as MessageIterator<Body>
+    return new IterableSubscription(settings, this.#session.claimHost()) as MessageIterator<Body>
   }
 
   /** Rejects with NotFound if there is no such queue. */
@@ -307,7 +301,7 @@ export class Queue<T = Body, Given = T> {
   async #consume(handler: Handler, options: ConsumeOptions): Promise<Subscription> {
     this.#session.checkOpen()
     const settings = readConsumeOptions(this.name, this.#schema, options)
-    return HandlerSubscription.start(settings, handler, this.#session.subscriptionHost())
+    return HandlerSubscription.start(settings, handler, this.#session.claimHost())
   }
 
   async #declare(options: QueueChanges, signal: AbortSignal | undefined): Promise<void> {

@@ -9,9 +9,8 @@ import { queueDestination } from '../../wire/model/destination.ts'
 import { checkQueueName, checkTopic } from '../../wire/model/name-checks.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { callersTrace } from '../base/handler-context.ts'
-import { refuseUnknown } from '../base/options.ts'
+import { refuseUnknown, type Settings } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
-import type { Settles } from '../consume/settle-sender.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { type Body, Delivery, type Message } from '../message/message.ts'
 import { checkFit, type StandardSchema, type Verdict } from '../message/schema.ts'
@@ -19,8 +18,7 @@ import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
 import type { Packed } from '../publish/pending-items.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
 import { attributesOf, MESSAGE_OPTIONS, type MessageOptions } from '../publish/publish-options.ts'
-import type { Publisher } from '../publish/publisher.ts'
-import type { Telemetry } from '../tracing/telemetry.ts'
+import type { Session } from '../session.ts'
 
 /** What happens together. Its methods may only be called within the callback of `transaction`. */
 export interface Transaction {
@@ -32,22 +30,15 @@ export interface Transaction {
   send(queue: string, body: unknown, options?: MessageOptions): void
 }
 
-/** The client, as transactions see it. */
-export interface TransactionHost {
-  readonly publisher: Publisher
-  readonly settles: Settles
-  readonly requiresQueue: boolean
-  readonly telemetry: Telemetry | undefined
-}
-
 const TRANSACTION_OPTIONS: readonly (keyof TransactionOptions)[] = ['signal', 'timeoutMs']
 
 export function transact(
   collect: (transaction: Transaction) => void,
   options: TransactionOptions | undefined,
-  host: TransactionHost,
+  session: Session,
+  settings: Settings,
 ): Promise<TransactionResult> {
-  const collected = new Collector(host)
+  const collected = new Collector(session, settings)
   try {
     refuseUnknown('transaction', options, TRANSACTION_OPTIONS, 'second')
     if (typeof collect !== 'function') throw new MeshError('Validation', 'transaction takes a function')
@@ -64,7 +55,8 @@ export function transact(
 }
 
 class Collector implements Transaction {
-  readonly #host: TransactionHost
+  readonly #session: Session
+  readonly #settings: Settings
   readonly #messages: Packed[] = []
   readonly #deliveries: Delivery[] = []
   readonly #acks: DeliveryAck[] = []
@@ -75,13 +67,14 @@ class Collector implements Transaction {
     bindOnAccess(Collector.prototype, ['ack', 'publish', 'send'])
   }
 
-  constructor(host: TransactionHost) {
-    this.#host = host
+  constructor(session: Session, settings: Settings) {
+    this.#session = session
+    this.#settings = settings
   }
 
   ack(message: Message): void {
     this.#checkOpen()
-    if (!(message instanceof Delivery) || !message.holder.isOf(this.#host.settles)) {
+    if (!(message instanceof Delivery) || !message.holder.isOf(this.#session.settles)) {
       throw new MeshError('Validation', 'a transaction acknowledges only messages that this client got from a queue')
     }
     this.#acks.push(message.enlist())
@@ -91,7 +84,7 @@ class Collector implements Transaction {
   publish(topic: string | Topic, body: unknown, options?: MessageOptions): void {
     const { name, schema } = partsOf(topic)
     checkTopic(name)
-    this.#add(name, body, options, this.#host.requiresQueue, schema, `the message to '${name}'`)
+    this.#add(name, body, options, this.#settings.requireQueue, schema, `the message to '${name}'`)
   }
 
   send(queue: string, body: unknown, options?: MessageOptions): void {
@@ -106,7 +99,7 @@ class Collector implements Transaction {
     if (messages === 0 && this.#acks.length === 0) return Promise.resolve({ ids: [] })
     const content = contentOf(this.#messages, this.#acks, (refusal) => this.decided(refusal))
     const fitting = this.#fitting.length === 0 ? undefined : Promise.all(this.#fitting).then(firstMisfit)
-    return this.#host.publisher.transact(content, options, fitting)
+    return this.#session.publisher.transact(content, options, fitting)
   }
 
   /** The messages are acknowledged, or they are as before. */
@@ -127,7 +120,7 @@ class Collector implements Transaction {
     const fitting = schema && checkFit(schema, body, whose)
     if (fitting !== undefined) this.#fitting.push(fitting)
     const from = callersTrace()
-    const bytes = encodeChecked(body, options, this.#host.telemetry?.activeTrace?.(from) ?? from)
+    const bytes = encodeChecked(body, options, this.#settings.telemetry?.activeTrace?.(from) ?? from)
     this.#messages.push({ destination, bytes, attributes: attributesOf(options, requiresQueue) })
   }
 

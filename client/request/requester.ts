@@ -19,7 +19,6 @@ import { limits } from '../../wire/limits.ts'
 import { checkTopic } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { rejectWithCaller } from '../base/caller-stack.ts'
-import type { Clock } from '../base/clock.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import { meshErrorOf } from '../base/errors.ts'
 import { callersTrace } from '../base/handler-context.ts'
@@ -28,9 +27,8 @@ import { thrownError } from '../base/serialize-error.ts'
 import { encodeVolatile } from '../message/encode.ts'
 import { type Message, VolatileMessage } from '../message/message.ts'
 import { checkFit, type StandardSchema, untilFit, type Verdict } from '../message/schema.ts'
-import type { PublisherHost } from '../publish/publisher.ts'
+import type { SessionContext } from '../publish/session-context.ts'
 import { KnownNames } from '../publish/topic-check-cache.ts'
-import type { Telemetry } from '../tracing/telemetry.ts'
 
 /** The most requests without an answer. A node keeps as many for one session. */
 const REQUESTS_MAX = 65_536
@@ -65,12 +63,6 @@ const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [
 const WITHDRAWN_AT_ONCE_MAX = 1_024
 const nothing = new Uint8Array(0)
 
-interface RequestsHost extends PublisherHost {
-  wake(isUrgent?: boolean): number
-  /** Sends everything that waits, without waiting for the end of the turn. */
-  sendNow(): void
-}
-
 interface Waiting {
   readonly what: string
   /** The topic of a request; empty for a query. */
@@ -83,9 +75,7 @@ interface Waiting {
 
 export class Requests {
   readonly #timeoutMs: number
-  readonly #clock: Clock
-  readonly #host: RequestsHost
-  readonly #telemetry: Telemetry | undefined
+  readonly #host: SessionContext
   readonly #deadlines: Deadlines
   readonly #topics = new KnownNames(checkTopic)
   readonly #waiting = new NumberTable<Waiting>()
@@ -103,12 +93,10 @@ export class Requests {
   #lastNumber = 0
   #closed: MeshError | undefined
 
-  constructor(timeoutMs: number, clock: Clock, host: RequestsHost, telemetry?: Telemetry) {
+  constructor(host: SessionContext, timeoutMs: number) {
     this.#timeoutMs = timeoutMs
-    this.#telemetry = telemetry
-    this.#clock = clock
     this.#host = host
-    this.#deadlines = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
+    this.#deadlines = new Deadlines(host.clock, (nowMs) => this.#expire(nowMs))
   }
 
   request(
@@ -117,7 +105,7 @@ export class Requests {
     options: RequestOptions | undefined,
     schema: StandardSchema | undefined,
   ): Promise<Message> {
-    const telemetry = this.#telemetry
+    const { telemetry } = this.#host
     if (telemetry === undefined) return this.#request(topic, body, options, schema)
     const request = (traced: RequestOptions | undefined) => this.#request(topic, body, traced, schema)
     return telemetry.send('request', topic, options, callersTrace(), request)
@@ -144,7 +132,7 @@ export class Requests {
       return Promise.reject(error)
     }
     if (fitting === undefined) return this.#ask(topic, message, timeoutMs, signal)
-    const fits = untilFit(fitting, this.#clock, timeoutMs, signal)
+    const fits = untilFit(fitting, this.#host.clock, timeoutMs, signal)
     return fits.then((leftMs) => this.#ask(topic, message, leftMs, signal))
   }
 
@@ -226,7 +214,7 @@ export class Requests {
   }
 
   replied(items: readonly RepliedItem[]): void {
-    const wallMs = this.#clock.wallMs()
+    const wallMs = this.#host.clock.wallMs()
     for (const [number, bytes, code, text, thrown] of items) {
       const waiting = this.#take(number)
       if (waiting === undefined) continue

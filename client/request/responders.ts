@@ -13,18 +13,16 @@ import { inFrames, rowBytes } from '../../wire/frames/split.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { onAbort } from '../base/abort.ts'
-import type { Clock } from '../base/clock.ts'
 import { closedFor, runFor, type Task, Tasks } from '../base/handler-context.ts'
 import { readThrown } from '../base/serialize-error.ts'
 import { isThenable, within } from '../base/timeouts.ts'
-import type { ClaimHost } from '../consume/consumer-setup.ts'
 import { Standing } from '../consume/session-resource.ts'
 import { encodeVolatile } from '../message/encode.ts'
 import { type Message, VolatileMessage } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import type { OnResult } from '../publish/pending-items.ts'
+import type { SessionContext } from '../publish/session-context.ts'
 import type { CloseOptions, Handler, Subscription } from '../subscribe/subscription.ts'
-import type { Telemetry } from '../tracing/telemetry.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { Reply } from './reply.ts'
 
@@ -41,17 +39,6 @@ const TOPICS_MAX = 1_024
 /** How long the cluster may take to forget a responder, milliseconds. */
 const UNLISTEN_TIMEOUT_MS = 2_000
 
-export interface RespondersHost extends Omit<ClaimHost, 'enroll' | 'dismiss'> {
-  readonly clock: Clock
-  /** Identifies the client for client/base/handler-context.ts. */
-  readonly client: object
-  readonly telemetry: Telemetry | undefined
-  wake(isUrgent: boolean): number
-  /** The responder could not be made again after its session was lost. */
-  ended(pattern: string, error: MeshError): void
-  handlerFailed(pattern: string, error: unknown): void
-}
-
 /** A request that is being answered. */
 interface Running {
   readonly message: VolatileMessage
@@ -62,7 +49,7 @@ interface Running {
 }
 
 export class Responders {
-  readonly #host: RespondersHost
+  readonly #host: SessionContext
   readonly #responders: Responder[] = []
   #replies: ReplyItem[] = []
   /** Requests that are being answered, in no order. */
@@ -73,7 +60,7 @@ export class Responders {
   readonly #byTopic = new Map<string, Rounds<Responder>>()
   #onRest: (() => void)[] = []
 
-  constructor(host: RespondersHost) {
+  constructor(host: SessionContext) {
     this.#host = host
     this.tasks = new Tasks(host.client)
   }
@@ -202,7 +189,7 @@ export class Responders {
   /** The responder cannot be made again. */
   lost(responder: Responder, error: MeshError): void {
     this.#remove(responder)
-    this.#host.ended(responder.pattern, error)
+    this.#host.feed.tell({ type: 'responderEnded', pattern: responder.pattern, error })
     responder.end(error)
   }
 
@@ -237,11 +224,7 @@ export class Responders {
     const { text, facts } = readThrown(error)
     this.#reply([message.id, null, `${prefix}${text}`, facts])
     this.#done(running)
-    try {
-      this.#host.handlerFailed(pattern, error)
-    } catch {
-      // The user's logger failed. Other requests must get their answers all the same.
-    }
+    this.#host.logger.error('a handler failed', { error, pattern })
   }
 
   /** Refuses a request that no handler has seen, so that the cluster may ask another responder. */

@@ -8,7 +8,7 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Consumer } from '../consume/consumer.ts'
-import type { QueueObserver } from '../consume/queue-info.ts'
+import type { ClaimHost } from '../consume/consumer-setup.ts'
 import type { Delivery } from '../message/message.ts'
 import { type Lane, Lanes, type Taker } from './pattern-buffers.ts'
 import { Crowding } from './starvation-guard.ts'
@@ -32,7 +32,7 @@ export class SharedQueue {
   #isAskedAgain = false
 
   /** Without a name it is a queue for this session alone. It has one subscription, which takes every message. */
-  constructor(name: string | undefined, host: QueueObserver) {
+  constructor(name: string | undefined, host: ClaimHost) {
     this.#lanes = new Lanes(name !== undefined, (topic) => this.#strays.adopt(topic))
     this.#strays = new Strays(
       name ?? '',

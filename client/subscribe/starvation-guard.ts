@@ -4,7 +4,7 @@
  * subscription makes progress, messages come in the order of the queue.
  */
 
-import type { QueueObserver } from '../consume/queue-info.ts'
+import type { ClaimHost } from '../consume/consumer-setup.ts'
 import type { Lane, Lanes, Taker } from './pattern-buffers.ts'
 import type { Strays } from './undeliverable.ts'
 
@@ -13,13 +13,13 @@ const LOOK_MS = 3_000
 
 export class Crowding {
   readonly #queue: string
-  readonly #host: QueueObserver
+  readonly #host: ClaimHost
   readonly #lanes: Lanes
   readonly #strays: Strays
   #takers: readonly Taker[] = []
   #cancelTimer: (() => void) | undefined
 
-  constructor(queue: string, host: QueueObserver, lanes: Lanes, strays: Strays) {
+  constructor(queue: string, host: ClaimHost, lanes: Lanes, strays: Strays) {
     this.#queue = queue
     this.#host = host
     this.#lanes = lanes

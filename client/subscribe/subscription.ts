@@ -6,15 +6,11 @@
 import { MeshError } from '../../wire/errors.ts'
 import { onAbort } from '../base/abort.ts'
 import { closedFor, Tasks } from '../base/handler-context.ts'
-import type { LostMessage, Status } from '../base/status.ts'
 import { within } from '../base/timeouts.ts'
 import { Consumer } from '../consume/consumer.ts'
-import { Claim, type QueueHost } from '../consume/consumer-setup.ts'
-import type { QueueObserver } from '../consume/queue-info.ts'
-import type { Settles } from '../consume/settle-sender.ts'
+import { Claim, type ClaimHost } from '../consume/consumer-setup.ts'
 import type { Delivery, Message } from '../message/message.ts'
 import { givenBack } from '../message/settlement.ts'
-import type { Telemetry } from '../tracing/telemetry.ts'
 import type { SharedQueue } from './dispatcher.ts'
 import type { Taker } from './pattern-buffers.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
@@ -57,19 +53,12 @@ export interface MessageIterator<T = unknown> extends Subscription, AsyncIterabl
   readonly ready: Promise<void>
 }
 
-/** The client, as a subscription sees it. */
-export interface SubscriptionHost extends QueueHost, QueueObserver {
-  readonly settles: Settles
-  readonly telemetry: Telemetry | undefined
-  /** Identifies the client for client/base/handler-context.ts. */
-  readonly client: object
-  add(subscription: BaseSubscription): void
-  remove(subscription: BaseSubscription): void
-  /** Without a name: a queue for this subscription alone. */
+/** The session's services for subscriptions. */
+export interface SubscriptionHost extends ClaimHost {
+  /** All live subscriptions of the client. */
+  readonly subscriptions: Set<BaseSubscription>
+  /** Returns the dispatcher of a queue. Without a name it returns a new one, for a private queue. */
   sharedQueue(name: string | undefined): SharedQueue
-  tell(status: Status): void
-  /** This client no longer holds a message that was handed out. */
-  leaseLost(message: LostMessage): void
 }
 
 const CLOSE_TIMEOUT_MS = 30_000
@@ -107,7 +96,7 @@ export abstract class BaseSubscription implements Subscription, Taker {
       keep: (delivery) => this.queue.keep(delivery),
       ready: () => this.dispatch(),
       suspended: () => this.#suspended(),
-      lost: (delivery) => host.leaseLost(delivery),
+      lost: (delivery) => host.feed.leaseLost(delivery),
       cancelled: (error) => this.cancelled(error),
     })
     this.claim = new Claim(this.settings, this.#consumer, host, (error) => this.fail(error))
@@ -190,7 +179,7 @@ export abstract class BaseSubscription implements Subscription, Taker {
 
   /** Joins the queue. Messages come as soon as the claim is made. */
   protected begin(): Promise<void> {
-    this.host.add(this)
+    this.host.subscriptions.add(this)
     this.queue.join(this, this.#consumer)
     const { signal } = this.settings
     if (signal !== undefined) {
@@ -289,7 +278,7 @@ export abstract class BaseSubscription implements Subscription, Taker {
       })
     } finally {
       // The user's logger may throw.
-      this.host.tell({ type: 'subscriptionEnded', pattern, error })
+      this.host.feed.tell({ type: 'subscriptionEnded', pattern, error })
       this.ended(error)
       this.#end(error)
     }
@@ -304,6 +293,6 @@ export abstract class BaseSubscription implements Subscription, Taker {
   #part(): void {
     this.queue.leave(this)
     this.queue.forget(this.#consumer)
-    this.host.remove(this)
+    this.host.subscriptions.delete(this)
   }
 }

@@ -7,7 +7,7 @@
 import type { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
-import type { QueueObserver } from '../consume/queue-info.ts'
+import type { ClaimHost } from '../consume/consumer-setup.ts'
 import type { Delivery } from '../message/message.ts'
 import { shortText } from '../message/settlement.ts'
 import type { Lane } from './pattern-buffers.ts'
@@ -36,7 +36,7 @@ const TOLD_MAX = 1_000
 
 export class Strays {
   readonly #queue: string
-  readonly #host: QueueObserver
+  readonly #host: ClaimHost
   readonly #deal: () => void
   readonly #countOwn: () => number
   /** True if other clients have consumers of the queue, as far as this client knows. */
@@ -48,7 +48,7 @@ export class Strays {
   #cancelTimer: (() => void) | undefined
 
   /** `countOwn` returns the number of this client's consumers of the queue. */
-  constructor(queue: string, host: QueueObserver, deal: () => void, countOwn: () => number) {
+  constructor(queue: string, host: ClaimHost, deal: () => void, countOwn: () => number) {
     this.#queue = queue
     this.#host = host
     this.#deal = deal
