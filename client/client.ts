@@ -1,4 +1,4 @@
-/** The client, as programs use it. */
+/** The public `Client` class. */
 
 import { MeshError } from '../wire/errors.ts'
 import { Admin } from './admin/admin.ts'
@@ -28,23 +28,29 @@ import { IterableSubscription } from './subscribe/iterable-subscription.ts'
 import { readSubscribeOptions, type SubscribeOptions } from './subscribe/subscribe-options.ts'
 import type { Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
 
+/** Options of `client.drain`. */
 export interface DrainOptions {
-  /** How long handlers and the cluster may take. Default 30 000. */
+  /** How long to wait for running handlers, and then for pending outcomes, in milliseconds. Default 30,000. */
   readonly timeoutMs?: number
 }
 
+/** Options of `client.close`. */
 export interface ClientCloseOptions {
-  /** How long published messages may take to be stored. Default 2 000. */
+  /** How long to wait for publishes and acknowledgements without an outcome, in milliseconds. Default 2,000. */
   readonly timeoutMs?: number
 }
 
+/** The result of `client.drain`. */
 export interface DrainReport {
-  /** Messages and requests whose handlers had not finished at the deadline, and received messages that were not settled. */
+  /**
+   * The number of messages and requests that were still being handled at the deadline, plus unsettled messages of
+   * `receive`.
+   */
   readonly unfinished: number
 }
 
 const DRAIN_TIMEOUT_MS = 30_000
-/** How long a closing client waits for the calls that are under way, unless its user says otherwise, milliseconds. */
+/** The default of `timeoutMs` in `close`, milliseconds. */
 const CLOSE_MS = 2_000
 /** The part of that time in which responders may finish their answers. */
 const ANSWER_SHARE = 0.75
@@ -52,10 +58,15 @@ const ANSWER_SHARE = 0.75
 const WAITING_NOTICE_MS = 1_500
 
 /**
- * A connection to a cluster that repairs itself. Every promise settles: with a result, or at its deadline with a
- * MeshError whose `outcome` says whether the operation may have taken effect.
+ * A connection to a cluster, returned by `connect`. It reconnects by itself, resends unconfirmed publishes without
+ * creating duplicates, and restores its subscriptions and responders.
+ *
+ * Every promise settles: with a result, or at the latest at its deadline with a `MeshError`, whose `outcome` says
+ * whether the operation may have taken effect. Any call may reject with `Validation` for invalid arguments, `Forbidden`
+ * if the user lacks the permission, `Aborted` after its `signal`, and `Closed` after `close`.
  */
 export class Client implements AsyncDisposable {
+  /** Queries and settings for operators. */
   readonly admin: Admin
   readonly #session: Session
   readonly #settings: Settings
@@ -70,19 +81,31 @@ export class Client implements AsyncDisposable {
     this.admin = new Admin(session, settings)
   }
 
-  /** The messages and requests that handlers and loops are busy with. `meshmq/testing` waits for them. */
+  /**
+   * The messages and requests that handlers and loops are processing. `meshmq/testing` waits for them.
+   *
+   * @internal
+   */
   static workOf(client: Client): readonly { readonly title: string; readonly tasks: Tasks }[] {
     const { responders, subscriptions } = client.#session
     const handled = [...subscriptions].filter((each) => !(each instanceof IterableSubscription) || each.isLooped)
     return [{ title: 'the responders', tasks: responders.tasks }, ...handled]
   }
 
-  /** The session of the client. A door of a node works with it (client/raw/raw-client.ts). */
+  /**
+   * The session of the client, for protocol adapters (client/raw/raw-client.ts).
+   *
+   * @internal
+   */
   static sessionOf(client: Client): Session {
     return client.#session
   }
 
-  /** Resolves when a session is attached. Rejects after `connectTimeoutMs`, when aborted, or when no retry can help. */
+  /**
+   * Resolves when a session is attached. Rejects after `connectTimeoutMs`, when aborted, or when no retry can help.
+   *
+   * @internal
+   */
   static open(settings: Settings, openSocket: OpenSocket, clock: Clock): Promise<Client> {
     const opening = new Promise<Client>((resolve, reject) => {
       const { signal, connectTimeoutMs } = settings
@@ -113,18 +136,22 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Resolves when a majority has the message on disk, and the message is in every queue with a binding that matches the
-   * topic.
+   * Publishes a message to every queue with a binding that matches the topic. Resolves when a majority of the nodes has
+   * the message on disk. From then on each of these queues delivers it at least once.
    *
    * The body arrives as the value that was published: objects, arrays, dates, bytes, typed arrays, Map, Set, errors and
-   * more. A value that cannot be sent, such as a function, is refused with MeshError Validation, which names its place.
-   * A BigInt that a number can hold exactly arrives as a number (`5n` as 5).
+   * more. A BigInt that a number can hold exactly arrives as a number (`5n` as 5). If the topic's schema is
+   * asynchronous, later messages with the same `key` wait while this one is validated. Others may overtake it.
    *
-   * You need not await this call before `close`, which waits for it. But if it fails and nobody handles the rejection,
-   * a Node process ends, as with every promise.
-   *
-   * A body that does not fit the schema of its topic is refused with Validation. If the validator is asynchronous, later
-   * messages with the same `key` wait while this one is checked. Others may overtake it.
+   * You need not await this call before `close`, which waits for it. But an unhandled rejection ends a Node process, as
+   * with every promise. It rejects with:
+   * - `Validation` if the body cannot be encoded or does not match the schema. The error names the path of the value.
+   * - `PayloadTooLarge` if the body is larger than 16 MiB.
+   * - `Overloaded` if the client's buffer is full (`maxBufferedBytes`).
+   * - `Unroutable` if `requireQueue` is set and no queue is bound to the topic.
+   * - `QueueFull` or `DiskFull` if a queue or the cluster is at its limit.
+   * - `NoQuorum` or `Connection` at the deadline, or `SessionLost`. If the `outcome` is `unknown`, the message may be
+   *   stored; a `dedupId` makes a retry idempotent.
    */
   publish<Given = unknown>(
     topic: string | Topic<Body, Given>,
@@ -133,17 +160,18 @@ export class Client implements AsyncDisposable {
   ): Promise<PubAck> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     const { publisher } = this.#session
-    // Most topics are strings, and no call is made more often.
+    // The fast path: most topics are strings.
     if (typeof topic === 'string') return publisher.publish('publish', topic, body, options, undefined)
     const { name, schema } = partsOf(topic)
     return publisher.publish('publish', name, body, options, schema)
   }
 
   /**
-   * Publishes messages in their order. Resolves with one result for each: its id, or the error with which `publish` would
-   * have failed. A batch is no transaction: the others are stored all the same. If it is larger than the client's buffer,
-   * the rest waits. So leave the messages unchanged until the call resolves. Rejects only with Validation, for arguments
-   * that are no batch, and with Closed.
+   * Publishes messages in their order. Resolves with one result for each: its id, or the error with which `publish`
+   * would have failed. A batch is not atomic: if one message fails, the others are still stored.
+   *
+   * A batch that is larger than the client's buffer waits for space, so leave the messages unchanged until the call
+   * resolves. Rejects only with `Validation`, for arguments that are not a batch, and with `Closed`.
    */
   publishBatch<const Topics extends readonly (string | Topic)[]>(
     messages: { readonly [Place in keyof Topics]: BatchMessage<Topics[Place]> },
@@ -155,12 +183,16 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Acknowledges messages and publishes others, all together or not at all:
-   * `transaction((tx) => { tx.ack(order); tx.publish('orders.paid', body) })`. The function only says what to do, so it
-   * must not be async. Everything is sent in one frame when it returns.
+   * Acknowledges messages and publishes others atomically: `transaction((tx) => { tx.ack(order);
+   * tx.publish('orders.paid', body) })`. The function only collects the operations, so it must not be async. They are
+   * sent in one frame when it returns.
    *
-   * If the cluster refuses the transaction, nothing has happened, and its messages can be settled as before. A handler
-   * that throws the error gets its message again. That is no failure if the disks or a queue were full.
+   * Rejects like `publish`, with `LeaseLost` if the lease of an acknowledged message has ended, and with
+   * `PayloadTooLarge` beyond 8,192 messages, 4,096 topics or about 16 MiB in total.
+   *
+   * If the cluster rejects the transaction, nothing is applied, and its messages can be settled as before. If a handler
+   * throws that error, its message is redelivered. After `DiskFull` or `QueueFull` that attempt does not count as a
+   * failure.
    */
   transaction(collect: (transaction: Transaction) => void, options?: TransactionOptions): Promise<TransactionResult> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
@@ -168,26 +200,34 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * With a handler: resolves when messages may come, and calls the handler only after that. Without a handler: returns
-   * an iterator of messages. Messages that this client publishes after the call arrive.
+   * Calls the handler for each message whose topic matches the pattern, with at-least-once delivery. In a pattern, `*`
+   * matches one word and `#` any number of words. Resolves when the subscription is set up, and calls the handler only
+   * after that. Messages that this client publishes after the call arrive, even if the call is not awaited.
    *
    * With `{ queue }`, each message of the queue goes to one subscription. Within this client that is a subscription
-   * whose pattern matches. If several match (`orders.#` and `orders.created`, or the same pattern twice), they take
-   * turns, as the members of a queue group do. If none matches, the message goes to any of them if it came through an
-   * exchange of AMQP, or if this client itself bound the queue to the topic with `queue.bind`. Otherwise it goes back to
-   * the queue and comes again after a pause. In the last two cases a warning names the binding that brings the message.
+   * whose pattern matches. If several match (`orders.#` and `orders.created`, or the same pattern twice), they share
+   * the messages in round-robin order. If none matches, the message goes to any of them if it came through an AMQP
+   * exchange, or if this client itself bound the queue to the topic with `queue.bind`. Otherwise it is requeued with a
+   * backoff. In the last two cases a warning names the binding that routes the message.
    *
-   * With a schema, a message that does not fit goes back to its queue, like one that cannot be decoded, and the logger
-   * gets an error that names the place.
+   * A message that cannot be decoded or does not match the topic's schema is requeued with a backoff, and the logger
+   * gets an error with the path of the invalid value.
    *
-   * Messages come in the order of the queue. But if a subscription makes no progress for some seconds, its messages
-   * make way for those of the others.
+   * Messages arrive in the order of the queue. But if one subscription makes no progress for some seconds, its buffered
+   * messages are requeued, so that it does not starve the others.
+   *
+   * Rejects with `Precondition` if the queue is exclusive to another client, and with `NoQuorum` or `Connection` after
+   * `publishTimeoutMs`.
    */
   subscribe<T = Body>(
     pattern: string | Topic<T, Body>,
     handler: Handler<T>,
     options?: SubscribeOptions,
   ): Promise<Subscription>
+  /**
+   * The same for a `for await` loop, which must settle each message. Invalid arguments throw at once. If the cluster
+   * rejects the subscription, `ready` rejects and the loop throws.
+   */
   subscribe<T = Body>(pattern: string | Topic<T, Body>, options?: SubscribeOptions): MessageIterator<T>
   subscribe(
     pattern: string | Topic,
@@ -205,28 +245,34 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Finds a message by its id: the id of a publish, or `message.id` of a consumer. Tells the queues that have the message,
-   * and who holds it there, or what is known of a message that no queue has. For a message
-   * that is gone this may take a while, since the cluster then looks through all that it has stored since the publisher
-   * connected.
+   * Finds a message by its id: the id of a publish, or `message.id` of a consumer. Returns the queues that have the
+   * message and its state in each, or what is known of a message that no queue has. For a message that is gone this may
+   * take a while, since the cluster then scans everything that it has stored since the publisher connected.
    *
-   * Rejects with Validation for an id that this cluster has not given, and with Unsupported at the deadline if nodes of an
-   * older release keep the cluster from this.
+   * Rejects with `Validation` for a malformed id or one of another cluster, and with `Unsupported` at the deadline
+   * while the cluster still runs release 0.1.0.
    */
   find(id: string, options?: CallOptions): Promise<MessageWhereabouts> {
     return findMessage(id, signalOf(options), this.#session, this.#settings.publishTimeoutMs)
   }
 
   /**
-   * Counts the dead letters in all queues that the user may see: by the queue in which they wait, the queue that they came
-   * from, and reason. It takes one query for each queue with waiting messages. Rejects like `find`.
+   * Counts the dead letters in all queues that the user may see, by dead-letter queue, origin and reason. It takes one
+   * query for each queue with ready messages. Rejects with `Unsupported` like `find`.
    */
   deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
     const signal = signalOf(options)
     return countDeadLetters(this, signal === undefined ? {} : { signal })
   }
 
-  /** Sends a request to one of those who respond to the topic. Rejects with NoResponders at once if there is nobody. */
+  /**
+   * Sends a request to one responder of the topic, and resolves with its reply. Requests are not stored, and the client
+   * does not retry them. It rejects with:
+   * - `NoResponders`, at once, if the topic has no responder.
+   * - `Remote` if the responder's handler threw. That error is the `cause`.
+   * - `Timeout` after `timeoutMs`. The responder may still handle the request.
+   * - `PayloadTooLarge` above 1 MiB, and `Overloaded` beyond 65,536 pending requests.
+   */
   request<Answer = Body, Given = unknown>(
     topic: string | Topic<Body, Given>,
     body: Exactly<Given>,
@@ -238,9 +284,11 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Answers requests with the return value of the handler. All responders of a topic share its requests. Resolves when
-   * requests may come. A request that does not fit the schema of its topic is answered with the error. The `signal` ends
-   * the waiting, and closes the responder when it is aborted later.
+   * Replies to requests with the return value of the handler, up to 1 MiB; use `reply` to add headers. All responders
+   * of a topic share its requests. Resolves when the responder is registered.
+   *
+   * If the handler throws, or the request does not match the topic's schema, the requester gets `Remote`. The `signal`
+   * aborts the call, and closes the responder when it is aborted later.
    */
   respond<Ask = Body, Answer = unknown>(
     pattern: string | Topic<Ask, Body>,
@@ -252,26 +300,31 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns a handle for the queue of this name. It does not declare the queue. With a schema, `send` checks bodies, and
-   * `consume` and `receive` check them again.
+   * Returns a handle for the queue of this name. It does not declare the queue. With a schema, `send` validates bodies,
+   * and `consume` and `receive` validate them again. Throws `Validation` for a schema without `~standard`.
    */
   queue<T = Body, Given = T>(name: string, schema?: StandardSchema<T, Given>): Queue<T, Given> {
     checkSchema('queue', schema)
     return new Queue(name, schema, this.#session, this.#settings)
   }
 
-  /** The events of this client from now on, until it is closed or the loop is left. */
+  /**
+   * Iterates over the events of this client from now on, until it is closed or the loop is left. A reader that falls
+   * more than 256 events behind loses the oldest ones.
+   */
   status(): AsyncIterableIterator<Status> {
     return this.#session.feed.follow()
   }
 
   /**
-   * Takes no new messages or requests. Waits until handlers have finished and everything that was sent has its outcome.
-   * Publishing and requesting remain possible until `close`. Within a handler or a loop this call does not wait for the
-   * current message, just as `close` of a subscription does not. Rejects only with Validation, for unknown options.
+   * The first step of a graceful shutdown. Stops taking messages and requests, and waits until running handlers have
+   * finished and everything that was sent has its outcome. Publishing and requesting remain possible until `close`.
+   *
+   * Within a handler or a loop this call does not wait for the current message. Rejects only with `Validation`, for
+   * invalid options.
    */
   drain(options?: DrainOptions): Promise<DrainReport> {
-    // If this method is an event listener, its argument is the event and not an object with options.
+    // If this method is used as an event listener, its argument is the event and not an options object.
     const { timeoutMs } = isOptions(options) ? (options as DrainOptions) : {}
     try {
       if (isOptions(options)) refuseUnknown('drain', options, ['timeoutMs'])
@@ -285,16 +338,15 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Ends the session once everything that was published and settled has its outcome, but after `timeoutMs` at the
-   * latest (default: two seconds). Publishes that have no outcome by then fail with Closed, and their `outcome` says
-   * whether they may have been stored. Requests that still wait for their replies fail too.
+   * Closes the client once every publish and settle has its outcome, but after `timeoutMs` at the latest. Publishes
+   * without an outcome then fail with `Closed`, and their `outcome` says whether they may have been stored. Pending
+   * requests fail too, and unsettled messages are redelivered.
    *
-   * This call does not wait for handlers; use `drain` for that. But if the handler of a message makes this call, its
-   * message is acknowledged as usual, and the session ends after that. Rejects only with Validation, for unknown
-   * options.
+   * This call does not wait for handlers; use `drain` for that. But if a handler makes this call, its message is
+   * acknowledged as usual, and the session ends after that. Rejects only with `Validation`, for invalid options.
    */
   close(options?: ClientCloseOptions): Promise<void> {
-    // If this method is an event listener, its argument is the event and not an object with options.
+    // If this method is used as an event listener, its argument is the event and not an options object.
     const { timeoutMs } = isOptions(options) ? (options as ClientCloseOptions) : {}
     const own = callers().filter(({ tasks, isLooped }) => tasks.client === this.#session && !isLooped)
     try {
@@ -307,6 +359,7 @@ export class Client implements AsyncDisposable {
     }
   }
 
+  /** The same as `close()`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
@@ -343,7 +396,7 @@ export class Client implements AsyncDisposable {
   #outcomes(): Promise<unknown> {
     const { machineVersion, publisher, settles } = this.#session
     const barriers = () => Promise.all([settles.barrier(), publisher.barrier()])
-    // Calls that wait for newer rules publish only after that.
+    // Calls that wait for a newer machine version reach the publisher only afterwards.
     return machineVersion.isWaitedFor ? machineVersion.rested().then(barriers) : barriers()
   }
 
@@ -358,7 +411,7 @@ export class Client implements AsyncDisposable {
     const answered = this.#session.isAttached
       ? within(this.#clock, answerMs, responders.drain(answerMs))
       : Promise.resolve()
-    // Without a connection, only publishes are worth waiting for. If settles are lost, their messages come again.
+    // Without a connection, only publishes are worth waiting for. A lost settle only causes a redelivery.
     if (this.#session.isAttached || publisher.hasPublishes) {
       await within(this.#clock, timeoutMs, Promise.all([answered, this.#outcomes()]))
     }

@@ -8,8 +8,8 @@ import { clientUrl } from './connection/server-url.ts'
 import type { OpenSocket } from './connection/socket.ts'
 
 /**
- * The same as `connect`, on another kind of socket, for example to a node in this process or in a test. `openSocket`
- * decides what the addresses in `servers` mean.
+ * The same as `connect`, over a custom transport, for example to a node in this process or in a test. `openSocket`
+ * interprets the addresses in `servers`. `clock` replaces the system's time and randomness.
  */
 export async function connectWith(
   openSocket: OpenSocket,
@@ -23,7 +23,7 @@ export async function connectWith(
 export const localServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.0.0.1:7103']
 
 /**
- * Connects over WebSockets. An invalid address is refused at once, not only when its turn comes. `byDefault` are the
+ * Connects over WebSockets. All addresses are validated at once, not only when they are tried. `byDefault` are the
  * servers to use if none are given.
  */
 export async function connectByUrl(

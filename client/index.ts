@@ -12,9 +12,11 @@ export * from './public-api.ts'
 /**
  * Connects to a cluster through any of its nodes. `target` is one address, a list of addresses, or the options. The
  * options may also follow the addresses, as the second argument. If no argument gives servers, the environment variable
- * MESHMQ_SERVERS names them. Without that variable, the client connects to the cluster that `meshmq dev` starts on this
- * machine. Rejects with MeshError: Validation, Unauthorized, UnsupportedVersion or Aborted, or after `connectTimeoutMs`
- * with NoQuorum or Connection.
+ * `MESHMQ_SERVERS` names them. Without that variable, the client connects to the cluster that `meshmq dev` starts on
+ * this machine.
+ *
+ * Rejects at once with `Validation`, `Unauthorized`, `UnsupportedVersion`, `LimitExceeded` or `Aborted`, or after
+ * `connectTimeoutMs` with `NoQuorum` or `Connection`.
  */
 export function connect(target?: Connectable, options?: Partial<ConnectOptions>): Promise<Client> {
   const socketsWith = (tls?: ClientTlsOptions): OpenSocket => {

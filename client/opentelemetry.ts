@@ -1,7 +1,7 @@
 /**
- * Traces for OpenTelemetry, from a publish to its handler: `connect({ telemetry: openTelemetry() })`. Names and
- * attributes follow the semantic conventions for messaging systems. This file is a door of its own, since only programs
- * that trace have `@opentelemetry/api`.
+ * OpenTelemetry spans and metrics, from a publish to its handler: `connect({ telemetry: openTelemetry() })`. Names and
+ * attributes follow the semantic conventions for messaging systems. This file is a separate entry point, since only
+ * applications that trace install `@opentelemetry/api`.
  */
 import {
   type Attributes,
@@ -33,14 +33,22 @@ import { type Trace, traceOf } from './tracing/trace-context.ts'
 
 export type { Telemetry } from './tracing/telemetry.ts'
 
+/** Options of `openTelemetry`. */
 export interface OpenTelemetryOptions {
-  /** Default: the global one, which a program registers at its start. */
+  /** The provider of spans. Default: the global one, which an application registers at its start. */
   readonly tracerProvider?: TracerProvider
-  /** Default: the global one. It must be registered before this call. */
+  /** The provider of metrics. Default: the global one, which must be registered before this call. */
   readonly meterProvider?: MeterProvider
 }
 
-/** Returns the value for the option `telemetry` of `connect`. Without a registered SDK it does nothing. */
+/**
+ * Returns the value for the option `telemetry` of `connect`. Without a registered OpenTelemetry SDK it does nothing.
+ * With one, the client records these spans:
+ * - `publish TOPIC`, `send QUEUE` and `request TOPIC` last as long as the call, and are children of the active span.
+ * - `process TOPIC` lasts as long as the handler. It is a child of the publish or request, and also links to it.
+ * - `ack TOPIC`, `nack TOPIC` and `reject TOPIC` last as long as the call, or no time if the client settles after a
+ *   handler. They are children of the handler's span, or else of the publish.
+ */
 export function openTelemetry({ tracerProvider, meterProvider }: OpenTelemetryOptions = {}): Telemetry {
   const measures = new MessagingMeasures((meterProvider ?? metrics).getMeter('meshmq'))
   return new MessagingSpans((tracerProvider ?? trace).getTracer('meshmq'), measures)
@@ -69,7 +77,7 @@ class MessagingSpans implements Telemetry {
     const span = this.#tracer.startSpan(`${operation} ${destination}`, { kind: SpanKind.PRODUCER, attributes }, parent)
     const elapsed = stopwatch()
     const measured = measuredBy(operation, 'send', operation === 'send' ? destination : undefined)
-    // The caller gets the promise behind these functions, so a rejection that nobody handles is still noticed.
+    // The caller gets the derived promise, so an unhandled rejection is still reported.
     return call(withContext(options, trace.setSpan(parent, span), from)).then(
       (result) => {
         this.#measures.sent(measured, elapsed(), undefined)
@@ -139,7 +147,7 @@ class MessagingSpans implements Telemetry {
 
   settle(operation: SettleOperation, message: TracedMessage, settled: Promise<void> | undefined): void {
     const sender = contextOf(message)
-    // If nobody waits for the answer, the client settles by itself, and the active context has nothing to do with it.
+    // Without `settled` the client settles automatically, and the active context is unrelated to the message.
     const isInSpan = settled !== undefined && trace.getSpan(context.active()) !== undefined
     const span = this.#tracer.startSpan(
       `${operation} ${message.topic}`,
@@ -159,7 +167,7 @@ class MessagingSpans implements Telemetry {
   }
 }
 
-/** Returns a function that tells how many seconds have passed since this call. */
+/** Returns a function that gives the seconds elapsed since this call. */
 function stopwatch(): () => number {
   const startMs = performance.now()
   return () => (performance.now() - startMs) / 1_000
@@ -209,15 +217,15 @@ function sendersContext(from: Trace | undefined): Context {
 }
 
 /**
- * The context of a message's sender. It is built from the headers alone. The context that is active when a message arrives
- * is that of the socket: it belongs to whoever called `connect`, perhaps for another tenant.
+ * The context of a message's sender. It is built from the headers alone. The context that is active when a message
+ * arrives is that of the socket: it belongs to the caller of `connect`, perhaps for another tenant.
  */
 function contextOf({ headers }: TracedMessage): Context {
   const strings = Object.entries(headers).filter(([, value]) => typeof value === 'string')
   return propagation.extract(ROOT_CONTEXT, Object.fromEntries(strings))
 }
 
-/** All that the propagator writes for the context. Undefined: nothing, as without a registered SDK. */
+/** The headers that the propagator writes for the context. Undefined if there are none, as without a registered SDK. */
 function injected(own: Context): Trace | undefined {
   const headers: Record<string, string> = {}
   propagation.inject(own, headers)
@@ -237,7 +245,10 @@ function linksTo(sender: Context) {
   return creator !== undefined && isSpanContextValid(creator) ? [{ context: creator }] : []
 }
 
-/** Adds the context to the headers, so that the message carries it to its handlers. The sender's own headers count. */
+/**
+ * Adds the context to the headers, so that the message carries it to its handlers. The sender's own headers take
+ * precedence.
+ */
 function withContext<O extends Traceable>(
   options: O | undefined,
   own: Context,
@@ -247,7 +258,7 @@ function withContext<O extends Traceable>(
   const headers = traceIn(own, from)
   if (!isReadable || (headers === undefined && from === undefined)) return options
   const given = options?.headers instanceof Map ? Object.fromEntries(options.headers) : options?.headers
-  // The client refuses headers that are no object.
+  // The client rejects headers that are not an object.
   if (given !== undefined && given !== null && (typeof given !== 'object' || 'traceparent' in given)) return options
   // Otherwise the client would add what the handler has removed from its context, such as baggage.
   const removed = Object.fromEntries(Object.keys(from ?? {}).map((name) => [name, undefined]))

@@ -64,8 +64,7 @@ export type { SubscribeOptions } from './subscribe/subscribe-options.ts'
 export type { CloseOptions, Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
 export type { ClientClock, ClientSocket, ClientSocketHandlers, OpenClientSocket }
 
-// Editors offered these names to programs that needed a clock or a socket of their own, so programs of the first
-// release import them.
+// Applications of release 0.1.0 that have a clock or a socket of their own import these names.
 
 /** @deprecated Import `ClientClock`. */
 export type Clock = ClientClock

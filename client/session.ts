@@ -1,7 +1,7 @@
 /**
- * One client's session. It creates the client's parts, sends what they have gathered in one turn, and passes incoming
- * frames on to them. It outlives sockets. If the cluster loses the session, the same parts go on under another one.
- * Encoding and promises are the business of the parts.
+ * One client's session. It creates the client's components, flushes the frames that they have batched in one event-loop
+ * turn, and routes incoming frames to them. It outlives sockets. If the cluster loses the session, the same components
+ * continue under a new one. Encoding and promises are left to the components.
  */
 
 import { MeshError } from '../wire/errors.ts'
@@ -66,18 +66,18 @@ export class Session implements ConnectionUser {
   readonly #consumers = new Map<number, Consumer>()
   readonly #watchdog: Watchdog
   readonly #floating: FloatingPromises
-  /** True while nothing may be sent, because the client is between two nodes. */
+  /** True while nothing may be sent, during a handover between two nodes. */
   #isSilent = false
-  /** Saves the node the check of the password at the next hello. */
+  /** The login ticket of the last welcome. It saves the node the password check at the next hello. */
   #ticket: string | undefined
-  /** True while a hello has no answer. The hello does not name consumers that begin meanwhile. */
+  /** True between a hello and its welcome. The hello does not list consumers that start meanwhile. */
   #isGreeting = false
-  /** The time of the current turn; undefined between turns. */
+  /** When the pending flush was scheduled; undefined if none is pending. */
   #turnMs: number | undefined
   #isOver = false
-  /** How far the user has closed the client. */
+  /** How far the application has closed the client. */
   phase: 'open' | 'draining' | 'closing' = 'open'
-  /** Called when the session is attached for the first time, or with the reason why it never will be. */
+  /** Called when the session is attached for the first time, or with the error if connecting has failed for good. */
   readonly #onStart: (error: MeshError | undefined) => void
 
   constructor(
@@ -159,7 +159,7 @@ export class Session implements ConnectionUser {
     if (this.phase === 'draining') throw new MeshError('Closed', 'the client is draining')
   }
 
-  /** Returns the queue that all subscriptions of this client on it share. */
+  /** Returns the dispatcher that all subscriptions of this client on a queue share. */
   #sharedQueue(name: string | undefined): SharedQueue {
     for (const [known, queue] of this.#sharedQueues) if (queue.isUnused) this.#sharedQueues.delete(known)
     const queue =
@@ -173,7 +173,7 @@ export class Session implements ConnectionUser {
     return this.#context
   }
 
-  /** Returns the same promise, which nobody has to await (client/base/unawaited-promises.ts). */
+  /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
   mayFloat<T>(what: string, promise: Promise<T>, isVital = false): Promise<T> {
     return this.#floating.watch(what, promise, isVital)
   }
@@ -183,8 +183,8 @@ export class Session implements ConnectionUser {
   }
 
   /**
-   * Cancels the consumers. The messages that nobody has in hand then come to others as if this client had never got
-   * them. Sent in one turn with the end of the session, this takes no time of its own.
+   * Cancels all consumers, so that their buffered messages are requeued without counting as an attempt. The commands
+   * are flushed together with `closeSession`, and add no round trip.
    */
   cancelConsumers(): void {
     for (const [consumer, { touched }] of this.#consumers) {
@@ -192,7 +192,7 @@ export class Session implements ConnectionUser {
     }
   }
 
-  /** Ends the session at once. Calls that still wait fail with Closed, or with `error`. */
+  /** Ends the session at once. Pending calls fail with Closed, or with `error`. */
   end(error?: MeshError): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -269,7 +269,7 @@ export class Session implements ConnectionUser {
   rest(done: () => void): void {
     this.requests.hold()
     void Promise.all([this.requests.rested(), this.responders.rested()]).then(() => {
-      // The last answers are sent on this socket, since their requesters wait for them.
+      // The last replies are sent on this socket, since their requesters wait for them.
       this.#flush()
       this.silence(done)
     })
@@ -303,10 +303,10 @@ export class Session implements ConnectionUser {
         this.publisher.sequencer.confirm(decodeConfirmFrame(frame))
         return this.#goOn()
       case FrameKind.deliver: {
-        // Deliveries of the former node that the client did not name in its hello have gone back to the queue.
+        // The cluster has requeued all deliveries of the former node that the hello did not list.
         if (isFormer) return
         const { consumer, deliveries } = decodeDeliverFrame(frame)
-        // Deliveries of a consumer that is being cancelled go back by themselves.
+        // Deliveries of a consumer that is being cancelled are requeued by the cluster.
         return this.#consumers.get(consumer)?.deliver(deliveries)
       }
       case FrameKind.received: {
@@ -341,8 +341,7 @@ export class Session implements ConnectionUser {
   }
 
   /**
-   * Asks for a flush: what one turn of the event loop produces is sent when the turn ends. An urgent flush does not wait
-   * for the other events of the turn.
+   * Schedules a flush for the end of the event-loop turn. An urgent flush does not wait for the turn's other events.
    */
   #wake(isUrgent = false): number {
     if (this.#turnMs === undefined) {
@@ -353,8 +352,8 @@ export class Session implements ConnectionUser {
   }
 
   /**
-   * An outcome makes room for items that wait here. It also makes room in the cluster once the cluster knows that it
-   * was seen.
+   * Schedules a flush after an outcome, if needed. The outcome frees capacity for unsent items, and acknowledging it
+   * frees capacity in the cluster.
    */
   #goOn(): void {
     const { hasUnsent, owesSeen, isDoubting } = this.publisher.sequencer
@@ -368,7 +367,7 @@ export class Session implements ConnectionUser {
       this.publisher.sequencer.flush(this.#send)
       if (this.publisher.sequencer.isDoubting) return
     }
-    // Settles go first: they make room in the cluster, and they need not wait for anything.
+    // Settles go first: they free capacity in the cluster, and depend on no other frame.
     this.settles.flush(this.#send)
     this.publisher.sequencer.flush(this.#send)
     if (this.publisher.sequencer.owesSeen) this.settles.tellSeen(this.#send)
@@ -391,10 +390,7 @@ export class Session implements ConnectionUser {
     return { code: code === 'NoQuorum' ? code : 'Connection', message, isAttached: false } as const
   }
 
-  /**
-   * Continues from what the cluster knows of the session. Everything that it does not know yet, or may not have
-   * answered, is sent again.
-   */
+  /** Resynchronizes with the cluster's state of the session. Every frame without a known outcome is resent. */
   #goOnFrom(lastSequence: number, outcomes: readonly OutcomeNotice[], consumers: readonly number[]): void {
     this.publisher.sequencer.attached(lastSequence, outcomes)
     this.settles.attached()
@@ -403,8 +399,8 @@ export class Session implements ConnectionUser {
   }
 
   /**
-   * Compares the consumers after a re-attachment. Some may have been ended by the cluster meanwhile, and others may be
-   * known only to the cluster.
+   * Reconciles the consumers after a re-attachment. The cluster may have ended some meanwhile, and may have others that
+   * this client does not know.
    */
   #compareConsumers(alive: ReadonlySet<number>): void {
     for (const [incarnation, consumer] of [...this.#consumers]) {
@@ -421,7 +417,10 @@ export class Session implements ConnectionUser {
     this.#consumers.get(incarnation)?.cancelled(new MeshError('Cancelled', reason))
   }
 
-  /** Ends the consumers that are left. They are those of a door, which hears of every end in the same way (client/raw/raw-client.ts). */
+  /**
+   * Cancels the remaining consumers. They belong to an adapter, which handles every end alike
+   * (client/raw/raw-client.ts).
+   */
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)
   }

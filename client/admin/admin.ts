@@ -32,21 +32,28 @@ import {
 } from './listings.ts'
 import { listUsers, removeUser, setUser, type UserChanges } from './users.ts'
 
-/** The machine versions that brought these calls. */
+/** The machine versions that introduced these calls. */
 const OVERRIDE_VERSION = 4
 const ROUTE_VERSION = 4
 const BACKUP_VERSION = 4
-/** How often a part of a backup is asked for. */
+/** The most attempts to fetch one part of a backup. */
 const BACKUP_TRIES_MAX = 5
 
 /** Settings that an operator has set for all queues whose names match. */
 export interface QueueOverride {
   /** The name of a queue, or a pattern of names. */
   readonly queues: string
+  /** The settings that override those of the matching queues. */
   readonly settings: ChangeableSettings
 }
 
-/** Queries and settings for operators. */
+/**
+ * Queries and settings for operators, available as `client.admin`.
+ *
+ * Every call rejects with `Validation` for an invalid argument, and with `Forbidden` if the user lacks the permission.
+ * Changes wait for the client's `publishTimeoutMs`, and queries for its `requestTimeoutMs`. A call rejects with
+ * `Unsupported` if the node or the cluster still runs a release without it.
+ */
 export class Admin {
   readonly #session: Session
   readonly #settings: Settings
@@ -56,6 +63,10 @@ export class Admin {
     this.#settings = settings
   }
 
+  /**
+   * Lists the stats of all queues that the user may see. Rejects with `LimitExceeded` if they do not fit into one
+   * response; use `queuePage` then.
+   */
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
     refuseUnknown('queues', options, STATS_OPTIONS)
     const consistent = options?.consistent ?? false
@@ -63,8 +74,9 @@ export class Admin {
   }
 
   /**
-   * One page of the list of queues, with their rates and the age of their oldest messages. The node searches, sorts and
-   * cuts the list, so this call also suits clusters with very many queues.
+   * Returns one page of the list of queues, with their `rates` in messages per second and the age of their oldest
+   * messages (`oldestAgeMs`). The node filters, sorts and paginates the list, so this call also suits clusters with
+   * very many queues.
    */
   async queuePage(options?: QueuePageOptions): Promise<QueuePage> {
     return (await askNewer(
@@ -75,7 +87,7 @@ export class Admin {
     )) as QueuePage
   }
 
-  /** One page of the list of clients that are connected to any node of the cluster. */
+  /** Returns one page of the list of clients that are connected to any node of the cluster. */
   async connections(options?: ConnectionPageOptions): Promise<ConnectionPage> {
     return (await askNewer(
       this.#session.requests,
@@ -86,8 +98,9 @@ export class Admin {
   }
 
   /**
-   * Figures of the last minutes, one for every five seconds, and fewer while nothing happens. The oldest come first. Each
-   * node keeps its own, so a node that has just started has few.
+   * Returns the rates and queue depths of the whole cluster over the last 15 minutes, the oldest first. There is one
+   * point for every five seconds, and fewer while the cluster is idle. Each node records its own history, so a node
+   * that has just started has few points.
    */
   async history(options?: CallOptions): Promise<HistoryPoint[]> {
     const rows = (await askNewer(this.#session.requests, 'history', {}, signalOf(options))) as readonly HistoryRow[]
@@ -95,11 +108,12 @@ export class Admin {
   }
 
   /**
-   * Sets settings of the queue of this name, or of all queues whose names match the pattern. They win over the settings
-   * that programs declare, until `unsetQueues` takes them back. They also apply to queues that are made later.
+   * Overrides settings of the queue of this name, or of all queues whose names match the pattern, including queues that
+   * are created later. Overrides take precedence over declared settings until `unsetQueues` removes them. A value of
+   * null unsets one override.
    *
-   * If several of them match a queue, the most specific one counts: a name before a pattern, then the pattern with more
-   * fixed words, then the one that was set last. A setting of null is taken back.
+   * If several overrides match a queue, the most specific one applies: a name before a pattern, then the pattern with
+   * more fixed words, then the one that was set last.
    */
   async setQueues(queues: string, settings: SettingChanges, options?: CallOptions): Promise<void> {
     const names = changeableSettings()
@@ -110,7 +124,9 @@ export class Admin {
     await this.#override(queues, Object.fromEntries(given), signalOf(options))
   }
 
-  /** Takes back settings of `setQueues` that were set for the same name or pattern. Without names, all of them. */
+  /**
+   * Removes the named overrides that `setQueues` set for the same name or pattern. Without `settings` it removes all.
+   */
   async unsetQueues(
     queues: string,
     settings?: readonly (keyof ChangeableSettings)[],
@@ -125,7 +141,7 @@ export class Admin {
     await this.#override(queues, given, signalOf(options))
   }
 
-  /** What `setQueues` has set, in that order. */
+  /** Lists the overrides of `setQueues`, in the order in which they were set. */
   async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
     const signal = signalOf(options)
     await this.#untilSupported(signal)
@@ -133,8 +149,9 @@ export class Admin {
   }
 
   /**
-   * Says which queues would get a message on this topic, and which clients would answer a request, by which patterns. With
-   * the option `exchange`: which queues would get a message with this routing key from the exchange.
+   * Explains the routing of a topic without publishing: the queues that would get a message, and the clients that would
+   * handle a request, each with the matching patterns. With the option `exchange` it lists the queues that would get a
+   * message with this routing key from the exchange.
    */
   async route(topic: string | Topic, options?: RouteOptions): Promise<TopicRoute> {
     const query = readRoute(partsOf(topic).name, options)
@@ -143,15 +160,15 @@ export class Admin {
     return (await this.#session.requests.query('route', query, { signal })) as TopicRoute
   }
 
-  /** All exchanges that the user may see, with the bindings that lead from them. RabbitMQ's clients make exchanges. */
+  /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
     return (await askNewer(this.#session.requests, 'exchanges', { consistent: true }, signalOf(options))) as Exchange[]
   }
 
   /**
-   * Gives a backup of the whole cluster, which works on meanwhile: queues with their messages and settings, as they are
-   * when the call begins. The parts make up one file for `meshmq restore`. Ask for them without long pauses: a node keeps an
-   * unfinished backup for a minute.
+   * Streams a backup of the running cluster: all queues with their messages and settings, as of the start of the call.
+   * The parts make up one file for `meshmq restore`: `for await (const part of client.admin.backup()) await
+   * file.write(part)`. Read them without long pauses, since a node keeps an unfinished backup for a minute.
    */
   async *backup(options?: CallOptions): AsyncGenerator<Uint8Array, void> {
     const signal = signalOf(options)
@@ -165,27 +182,31 @@ export class Admin {
     } while (place !== undefined)
   }
 
-  /** Everybody who can log in by name, without secrets. Needs the right `admin`, as the next two calls do. */
+  /** Lists all users, without their secrets. Requires the permission `admin`. */
   users(options?: CallOptions): Promise<UserInfo[]> {
     return listUsers(this.#session, this.#settings, options)
   }
 
   /**
-   * Makes the user, or changes what is named. The change takes effect at once, for open connections too. A user may give
-   * itself a new `password` without the right `admin`.
+   * Creates the user, or changes the named fields. The change takes effect at once, for open connections too. Requires
+   * the permission `admin`, except that users may change their own `password`.
+   *
+   * The first user of a cluster without tokens must be an admin with a password or a token. Otherwise the call rejects
+   * with `Precondition`.
    */
   setUser(user: string, changes: UserChanges, options?: CallOptions): Promise<void> {
     return setUser(this.#session, this.#settings, user, changes, options)
   }
 
-  /** Removes the user, and ends the user's connections. */
+  /** Removes the user, and closes the user's connections. Requires the permission `admin`. */
   removeUser(user: string, options?: CallOptions): Promise<void> {
     return removeUser(this.#session, this.#settings, user, options)
   }
 
   /**
-   * What is set up in the cluster: shared queues with their settings and bindings, settings by operators, and users with the
-   * hashes of their passwords. It can be written as JSON, and `importDefinitions` takes it.
+   * Exports the cluster's configuration, without messages: shared queues with their settings and bindings, exchanges,
+   * overrides, and users with their password hashes. The result can be stored as JSON, and passed to
+   * `importDefinitions`.
    */
   async exportDefinitions(options?: CallOptions): Promise<Definitions> {
     const signal = signalOf(options)
@@ -194,9 +215,9 @@ export class Admin {
   }
 
   /**
-   * Sets up what the definitions say, and leaves all that they do not name. If they make no sense, or the cluster would
-   * refuse a part of them, the call rejects before anything is changed. After an error with the outcome `unknown`, such
-   * as a lost connection, call it again.
+   * Creates or updates everything that the definitions name, and leaves the rest unchanged. If they are invalid, or the
+   * cluster would reject a part of them, the call rejects before anything is changed. The call is idempotent: repeat it
+   * after an error with the outcome `unknown`, such as a lost connection.
    */
   async importDefinitions(definitions: Definitions, options?: CallOptions): Promise<void> {
     const signal = signalOf(options)
@@ -205,15 +226,16 @@ export class Admin {
     await importDefinitions(checked, this.#session, this.#settings, signal)
   }
 
-  /** The cluster as this client's node sees it. */
+  /** Returns the cluster's status from the view of the connected node. */
   cluster(): Promise<Readonly<Record<string, unknown>>>
+  /** The same with a `signal`. */
   cluster(options: CallOptions): Promise<Readonly<Record<string, unknown>>>
   async cluster(options?: CallOptions): Promise<Readonly<Record<string, unknown>>> {
     const status = await this.#session.requests.query('cluster', {}, { signal: signalOf(options) })
     return status as Readonly<Record<string, unknown>>
   }
 
-  /** A slow disk may keep an answer for too long. The same question has the same answer, so it is asked again. */
+  /** Fetches one part, and retries after a timeout, which a slow disk may cause. The query is idempotent. */
   async #backupPart(query: Omit<Query, 'id' | 'what'>, signal: AbortSignal | undefined): Promise<BackupPart> {
     for (let tries = 1; ; tries++) {
       try {

@@ -1,15 +1,16 @@
 /**
- * Finds dead letters in all queues. Settings alone do not tell where they are: dead letters stay in their queue when the
- * setting `deadLetter` changes, or when the queue that they came from is deleted. So every queue with waiting messages is
- * queried.
+ * Finds dead letters in all queues. Settings alone do not show where they are: dead letters stay in their queue when
+ * the setting `deadLetter` changes, or when the queue that they came from is deleted. So every queue with ready
+ * messages is queried.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { DeadLetterCount, Queue, QueueFigures } from '../queue/queue.ts'
 import type { Admin } from './admin.ts'
 
+/** One row of `client.deadLetterCounts`. */
 export interface LocatedDeadLetterCount extends DeadLetterCount {
-  /** The queue in which they wait. `queue` is the one that they came from. */
+  /** The queue that holds the dead letters. `queue` is the one that they came from. */
   readonly deadLetterQueue: string
 }
 
@@ -42,14 +43,14 @@ async function countIn(queue: Queue, options: CallOptions): Promise<LocatedDeadL
     return (await queue.deadLetterCounts(options)).map((count) => ({ ...count, deadLetterQueue: queue.name }))
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
-    // A user who may not look into the default queue must not conclude that it has no dead letters.
+    // A user who may not read the default queue must not conclude that it has no dead letters.
     const isHidden = ['Forbidden', 'Precondition'].includes(error.code) && queue.name !== DEFAULT_DEAD_LETTER_QUEUE
     if (error.code === 'NotFound' || isHidden) return []
     throw error
   }
 }
 
-/** The queues that the user may see. If one answer cannot hold them all: those with waiting messages. */
+/** Lists the queues that the user may see, or only those with ready messages if one response cannot hold them all. */
 async function listQueues(admin: Admin, options: CallOptions): Promise<readonly QueueFigures[]> {
   try {
     return await admin.queues({ consistent: true, ...options })

@@ -1,4 +1,4 @@
-/** Definitions: what is set up in a cluster, to be kept in a file and set up elsewhere. */
+/** Definitions: the configuration of a cluster, in a form that can be stored in a file and imported elsewhere. */
 import { MeshError } from '../../wire/errors.ts'
 import type { DefinedQueue, Definitions as Part } from '../../wire/frames/session.ts'
 import {
@@ -22,29 +22,40 @@ import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
 import { checkPermissions } from './users.ts'
 
+/**
+ * The configuration of a cluster, without messages: the result of `exportDefinitions`, and the input of
+ * `importDefinitions`.
+ */
 export interface Definitions {
+  /** The queues, except exclusive ones. */
   readonly queues?: readonly {
+    /** The name of the queue. */
     readonly queue: string
+    /** With `false` the queue is deleted with its last consumer. Default `true`. */
     readonly durable?: boolean
-    /** As programs have declared them. */
+    /** The declared settings, without overrides. */
     readonly settings?: ChangeableSettings
-    /** Patterns of topics. */
+    /** The topic patterns that the queue is bound to. */
     readonly bindings?: readonly string[]
-    /** Bindings by which exchanges pass messages on to the queue. */
+    /** The bindings from exchanges to the queue. */
     readonly boundTo?: readonly ExchangeSource[]
   }[]
+  /** The AMQP exchanges. Each needs a `kind`. */
   readonly exchanges?: readonly (Partial<ExchangeSettings> & {
+    /** The name of the exchange. */
     readonly exchange: string
-    /** Bindings by which other exchanges pass messages on to it. */
+    /** The bindings from other exchanges to this one. */
     readonly boundTo?: readonly ExchangeSource[]
   })[]
-  /** What `setQueues` has set, in that order. */
+  /** The overrides of `setQueues`, in the order in which they were set. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
+  /** The users. `rights`, `denied` and `quotas` are as in `UserChanges`. */
   readonly users?: readonly {
+    /** The name of the user. */
     readonly user: string
-    /** A hash. An empty string takes the password away. */
+    /** The password hash, as exported. An empty string removes the password. */
     readonly password?: string
-    /** Digests by the names of the tokens. */
+    /** The digests of the tokens, as exported, by token name. */
     readonly tokens?: Readonly<Record<string, string>>
     readonly rights?: UserRights
     readonly denied?: DeniedPatterns
@@ -69,7 +80,7 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
   return { queues, ...(exchanges.length > 0 && { exchanges }), settings, users }
 }
 
-/** Throws MeshError Validation if the value is no definitions. */
+/** Throws MeshError Validation if the value is not valid definitions. */
 export function readDefinitions(value: unknown): Definitions {
   const known = ['queues', 'exchanges', 'settings', 'users']
   const { queues, exchanges, settings, users } = fieldsOf('the definitions', value, known)

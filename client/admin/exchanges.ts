@@ -1,4 +1,4 @@
-/** What operators see of exchanges. Programs of RabbitMQ's clients make them. */
+/** The types of `admin.exchanges` and `admin.route`. */
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ExchangeRow, Query } from '../../wire/frames/session.ts'
@@ -8,29 +8,31 @@ import type { ExchangeSource } from '../../wire/model/exchange.ts'
 import { checkDestination, checkTopic } from '../../wire/model/name-checks.ts'
 import { refuseUnknown } from '../base/options.ts'
 
-/** An exchange with its settings, and the bindings that lead from it. */
+/** An AMQP exchange with its settings and its outgoing bindings. */
 export interface Exchange extends ExchangeRow {}
 
+/** Options of `admin.route`. */
 export interface RouteOptions {
-  /** The message is published to this exchange. The topic is its routing key then, which may be any text. */
+  /** Routes through this exchange. The topic is then the routing key, which may be any string. */
   readonly exchange?: string
-  /** What headers exchanges compare. */
+  /** The headers of the message, which headers exchanges compare. Requires `exchange`. */
   readonly headers?: Readonly<Record<string, unknown>>
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
-/** Who gets the messages on a topic, or those with a routing key. */
+/** The result of `admin.route`: the recipients of a topic or routing key. */
 export interface TopicRoute {
   /**
-   * Each gets a copy of every message. `patterns` are its bindings to topics that match, and `boundTo` are those to exchanges.
+   * The queues that get a copy of each message. `patterns` are a queue's matching topic bindings, and `boundTo` its
+   * matching exchange bindings.
    */
   readonly queues: readonly {
     readonly queue: string
     readonly patterns: readonly string[]
     readonly boundTo?: readonly ExchangeSource[]
   }[]
-  /** One of them gets each request. `node` is undefined while the client has no connection. */
+  /** The responders that share the requests. `node` is undefined while the client has no connection. */
   readonly responders: readonly {
     /** The client's name; empty if it has none. */
     readonly client: string
@@ -39,7 +41,7 @@ export interface TopicRoute {
   }[]
 }
 
-/** Returns the question for `route`. Throws MeshError Validation. */
+/** Builds the query for `route`. Throws MeshError Validation. */
 export function readRoute(topic: string, options: RouteOptions = {}): Omit<Query, 'id' | 'what'> {
   refuseUnknown('route', options, ['exchange', 'headers', 'signal'], 'second')
   const { exchange, headers } = options

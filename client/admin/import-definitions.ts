@@ -1,6 +1,7 @@
 /**
- * Imports definitions. They may be too many for one log entry, so each part is a command of its own. The node first tries
- * all of them on a copy of what is set up. So an import that the cluster refuses changes nothing.
+ * Imports definitions. They may be too large for one log entry, so each part is a command of its own. The node first
+ * applies all of them to a copy of the configuration (a dry run), so an import that the cluster rejects changes
+ * nothing.
  */
 
 import { MeshError } from '../../wire/errors.ts'
@@ -24,7 +25,7 @@ interface Part {
   readonly command: ControlCommand
 }
 
-/** Commands that are under way at a time. */
+/** The most commands in flight at a time. */
 const COMMANDS_MAX = 100
 /** A query of the dry run takes no further command beyond this many bytes. */
 const QUERY_BYTES_MAX = 256 * 1024
@@ -36,17 +37,17 @@ export async function importDefinitions(
   settings: Settings,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  // The first user ends the access of clients without a login. So it must be an admin, and all users are set up together.
+  // Creating the first user ends anonymous access. So it must be an admin, and all users are sent together.
   const users = (definitions.users ?? []).toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
   if (users[0] !== undefined) await refuseLockout(session, users[0], signal)
   await untilSupported(definitions, session, settings, signal)
   const ask: Ask = (query) => askNewer(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
   const begun = await ask({ consistent: true }).catch((error: unknown) => {
-    // A node of an older release has no dry run, and still takes imports.
+    // A node of an older release has no dry run, and still accepts imports.
     if (error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')) return undefined
     throw error
   })
-  // A change of the client's own user may take its rights away, or end its connection.
+  // A change of the client's own user may remove its permissions, or end its connection.
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
   const [setup, logins] = [setupParts(definitions), ownLast.map(userPart)]
   if (begun !== undefined) await dryRun([...setup, ...logins], ask)
@@ -65,7 +66,7 @@ export async function importDefinitions(
 
 type Ask = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
 
-/** Rejects with the refusal of the first part that the cluster would refuse. */
+/** Rejects with the error of the first part that the cluster would reject. */
 async function dryRun(parts: readonly Part[], ask: Ask): Promise<void> {
   const encoded = parts.map(({ command }) => encode(command))
   let offset = 0
@@ -108,7 +109,7 @@ async function untilSupported(
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
 }
 
-/** All but the users. What a part names comes before it. */
+/** The commands for everything but the users, in dependency order. */
 function setupParts({ queues = [], exchanges = [], settings: overrides = [] }: Definitions): Part[] {
   const parts: Part[] = []
   const add = (noun: string, name: string, command: ControlCommand) =>
@@ -135,7 +136,7 @@ function setupParts({ queues = [], exchanges = [], settings: overrides = [] }: D
   return parts
 }
 
-/** Puts each queue after the one that gets its dead letters. So it gets all its settings in one command. */
+/** Orders each queue after its dead-letter queue, so that one command can set all its settings. */
 function deadLetterQueuesFirst(queues: readonly Queue[]): Set<Queue> {
   const byName = new Map(queues.toReversed().map((each) => [each.queue, each]))
   const ordered = new Set<Queue>()

@@ -1,4 +1,4 @@
-/** Lists of queues and connections, which the node searches, sorts and cuts, and figures of the last minutes. */
+/** The options and results of the paginated lists of queues and connections, and of `admin.history`. */
 import { MeshError } from '../../wire/errors.ts'
 import type { ConnectionRow, HistoryRow, Query, QueueActivity } from '../../wire/frames/session.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
@@ -9,8 +9,8 @@ import type { QueueFigures } from '../queue/queue.ts'
 const ROWS_MAX = 500
 
 /**
- * What the list of queues is sorted by. `published`, `delivered` and `settled` are the present rates, and `age` is that
- * of the oldest message.
+ * The sort key of `queuePage`. `published`, `delivered` and `settled` are the current rates, and `age` is that of the
+ * oldest message.
  */
 export type QueueOrder =
   | 'name'
@@ -22,6 +22,7 @@ export type QueueOrder =
   | 'delivered'
   | 'settled'
   | 'age'
+/** The sort key of `connections`. */
 export type ConnectionOrder = 'client' | 'node' | 'consumers' | 'unsettled'
 
 const queueOrders: readonly QueueOrder[] = [
@@ -38,52 +39,57 @@ const queueOrders: readonly QueueOrder[] = [
 const connectionOrders: readonly ConnectionOrder[] = ['client', 'node', 'consumers', 'unsettled']
 
 interface PageOptions {
-  /** Only rows whose names contain this text, in upper or lower case. */
+  /** Only rows whose names contain this string, ignoring case. Default: all rows. */
   readonly search?: string
-  /** Default false: the lowest first. */
+  /** With `true` the highest values come first. Default `false`. */
   readonly descending?: boolean
-  /** How many rows to leave out at the beginning. Default 0. */
+  /** The number of rows to skip. Default 0. */
   readonly offset?: number
-  /** The most rows, up to 500. Default 50. */
+  /** The most rows to return, from 0 to 500. Default 50. */
   readonly limit?: number
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
+/** Options of `admin.queuePage`. */
 export interface QueuePageOptions extends PageOptions {
-  /** Only the queue of this name. */
+  /** Only the queue of this name. Default: all queues. */
   readonly queue?: string
-  /** Default `name`. */
+  /** The sort key. Default `name`. */
   readonly sort?: QueueOrder
 }
 
-/** `search` looks at the names of clients and nodes. */
+/** Options of `admin.connections`. `search` matches the names of clients and of their nodes. */
 export interface ConnectionPageOptions extends PageOptions {
-  /** Default `client`: by the name of the client. */
+  /** The sort key. Default `client`, the name of the client. */
   readonly sort?: ConnectionOrder
 }
 
-/** A queue in a list. `bindings` are left out, since there may be many. */
+/** One row of `queuePage`. It has no `bindings`, since there may be many. */
 export interface QueueRow extends QueueFigures, QueueActivity {}
 
+/** The result of `admin.queuePage`. */
 export interface QueuePage {
-  /** How many queues fit the search. */
+  /** The number of queues that match the search, on all pages. */
   readonly total: number
+  /** The rows of this page. */
   readonly queues: readonly QueueRow[]
 }
 
 /** A client that is connected to any node of the cluster. */
 export interface Connection extends ConnectionRow {}
 
+/** The result of `admin.connections`. */
 export interface ConnectionPage {
-  /** How many connections fit the search. */
+  /** The number of connections that match the search, on all pages. */
   readonly total: number
+  /** The rows of this page. */
   readonly connections: readonly Connection[]
 }
 
-/** Figures of the whole cluster over a few seconds. Rates are messages per second. */
+/** The stats of the whole cluster over an interval of a few seconds. Rates are messages per second. */
 export interface HistoryPoint extends Omit<HistoryRow, 'atMs'> {
-  /** The end of these seconds. */
+  /** The end of the interval. */
   readonly at: Date
 }
 

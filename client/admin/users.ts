@@ -1,4 +1,4 @@
-/** The users of the cluster: who may log in, and what each may do. */
+/** Manages the users of the cluster: their credentials, permissions and quotas. */
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
@@ -17,21 +17,27 @@ import { type CallOptions, signalOf } from '../base/abort.ts'
 import { defined, refuseUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
-/** The machine version that brought users. */
+/** The machine version that introduced users. */
 const USERS_VERSION = 4
-/** The one that brought quotas and denied patterns. */
+/** The machine version that introduced quotas and denied patterns. */
 const QUOTAS_VERSION = 5
 const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)]
 
-/** What `setUser` changes. All else stays as it is. */
+/** The changes of `admin.setUser`. Fields that are not named stay as they are. */
 export interface UserChanges {
-  /** Null takes the password away. */
+  /** The new password. Null removes it. */
   readonly password?: string | null
-  /** Tokens by names of your choice, each of 16 characters or more. Null takes one away. So a token can be replaced without a gap. */
+  /**
+   * Tokens by names of your choice, up to 100, each of 16 characters or more. Null removes one. Several tokens allow a
+   * rotation without downtime.
+   */
   readonly tokens?: Readonly<Record<string, string | null>>
-  /** Each right that is named here is replaced. An empty list or `false` takes it away. */
+  /** The user's permissions. Each one that is named here is replaced. An empty list or `false` removes it. */
   readonly rights?: UserRights
-  /** Exceptions from the rights: what these patterns match is refused. Each list that is named here is replaced. */
+  /**
+   * Exceptions from the permissions: names that match these patterns are denied. Each list that is named here is
+   * replaced.
+   */
   readonly denied?: DeniedPatterns
   /** The most queues, dedup ids and connections that the user may have. Null removes a quota. Default: no limit. */
   readonly quotas?: QuotaChanges
@@ -57,7 +63,7 @@ export function checkPermissions({ rights, denied, quotas }: Limits): void {
   }
 }
 
-/** Waits until the cluster knows all that the changes name. Older rules would ignore quotas and denied patterns. */
+/** Waits until the cluster supports the quotas and denied patterns in the changes. Older versions would ignore them. */
 export async function untilLimitsApply(
   session: Session,
   settings: Settings,
@@ -121,14 +127,17 @@ async function command(session: Session, settings: Settings, signal: AbortSignal
   await session.publisher.command(command, settings.publishTimeoutMs, undefined, signal)
 }
 
-/** Until the first user is there, everybody may do everything. Then nobody else gets in, so that one must be an admin. */
+/**
+ * A cluster without users or tokens is open to all. The first user ends that, so it must be an admin who can log in.
+ */
 export async function refuseLockout(
   session: Session,
   changes: UserChanges,
   signal: AbortSignal | undefined,
 ): Promise<void> {
   const { isOpen } = await usersOf(session, signal).catch((error: unknown) => {
-    // Whoever is refused has logged in. The cluster decides on the change itself, which may be the user's own password.
+    // Forbidden means that the cluster requires a login. The change may still be allowed, such as the user's own
+    // password.
     if (error instanceof MeshError && error.code === 'Forbidden') return { isOpen: false }
     throw error
   })

@@ -1,16 +1,16 @@
 /**
  * Lets many calls share one abort signal. Each signal gets one listener, however many calls wait for it. One signal for
- * the whole process is common, and Node takes eleven listeners for a leak.
+ * the whole process is common, and Node warns of a leak from eleven listeners on.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { isOptions } from './options.ts'
 
 /**
- * The options of calls that have no others. Calls that had no options in the first release have two signatures, one of
- * them without options. So functions such as `message.ack` still fit wherever they are passed on.
+ * The options of calls that take only a signal. Some of these calls also have a signature without options, so that a
+ * function such as `message.ack` can be passed as a callback.
  */
 export interface CallOptions {
-  /** Ends the waiting. The error says whether the call may have taken effect. */
+  /** Stops the waiting with `Aborted`. The error's `outcome` says whether the call may have taken effect. */
   readonly signal?: AbortSignal
 }
 
@@ -55,8 +55,8 @@ export function aborted(signal: AbortSignal, outcome: 'unknown' | 'not-applied')
 }
 
 /**
- * Returns the signal of a call that had no options in the first release. Programs may pass it something else, as in
- * `patterns.forEach(queue.bind, queue)` or `stored.then(message.ack.bind(message))`. That has no meaning, as before.
+ * Returns the signal of a call that had no options in release 0.1.0. Applications may pass it another argument, as in
+ * `patterns.forEach(queue.bind, queue)` or `stored.then(message.ack.bind(message))`. Such an argument is ignored.
  */
 export function signalOf(options: unknown): AbortSignal | undefined {
   const signal = isOptions(options) ? (options.signal as Partial<AbortSignal> | undefined) : undefined
@@ -64,8 +64,8 @@ export function signalOf(options: unknown): AbortSignal | undefined {
 }
 
 /**
- * Calls `start`, and settles as its promise does, or rejects as soon as the signal is aborted. What was started goes on
- * then, so its outcome is unknown.
+ * Calls `start`, and settles as its promise does, or rejects as soon as the signal is aborted. The operation then
+ * continues, so its outcome is unknown.
  */
 export function abortable<T>(signal: AbortSignal | undefined, start: () => Promise<T>): Promise<T> {
   if (signal === undefined) return start()

@@ -1,6 +1,6 @@
 /**
- * Makes methods of a class work without their object, as in `const { ack } = message`. A method is bound when it is read,
- * so objects whose methods nobody reads pay nothing. It can still be replaced on one object, as spies of tests do.
+ * Makes methods of a class work without their object, as in `const { ack } = message`. A method is bound when it is
+ * read, so unused methods cost nothing. It can still be replaced on one object, as test spies do.
  */
 export function bindOnAccess<T extends object>(prototype: T, names: readonly (keyof T)[]): void {
   for (const name of names) {

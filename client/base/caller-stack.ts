@@ -1,13 +1,14 @@
 /**
- * Adds the caller to the stack of an error. The error of a refused call is created when a frame arrives or a timer fires,
- * so its own stack has only the SDK in it.
+ * Adds the caller to the stack of an error. The error of a rejected call is created when a frame arrives or a timer
+ * fires, so its own stack contains only the SDK.
  *
  * Recording a stack with each call would cost more than the call. But inside a promise callback V8 lists the async
- * functions that await the result, provided that each promise on the way has just one listener. So only failed calls pay.
+ * functions that await the result, provided that each promise in the chain has just one listener. So only failed calls
+ * have a cost.
  */
 import { MeshError } from '../../wire/errors.ts'
 
-/** A line of a stack of V8, unless it is about the event loop of Node. */
+/** Matches a V8 stack frame outside Node's internals. */
 const CALLER_FRAME = /^\s+at (?!.*node:internal)/
 
 /** The stacks that errors had before a caller was added. */

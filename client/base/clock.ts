@@ -2,19 +2,20 @@
  * Time and randomness for the client. They are passed in, so that tests control both.
  */
 
+/** The client's source of time and randomness. Pass your own to `connectWith` to control both in a test. */
 export interface Clock {
   /** Monotonic milliseconds. */
   now(): number
-  /** Wall clock. Used only for the timestamps of requests and replies. */
+  /** Milliseconds since 1970. Used only for the timestamps of requests and replies. */
   wallMs(): number
   /**
    * Calls `callback` once after `ms`. The returned function cancels the timer. A `periodic` timer belongs to a check that
    * repeats for ever; a virtual clock may postpone it while nothing else happens.
    */
   setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void
-  /** Only on a virtual clock, whose time stands still: moves it by `ms`, and resolves when the due work is done. */
+  /** Only on a virtual clock: advances it by `ms`, and resolves when the due work is done. */
   readonly advance?: ((ms: number) => Promise<void>) | undefined
-  /** Calls `callback` once, soon, after the pending events. The client gathers the output of one turn this way. */
+  /** Calls `callback` once, after the pending events. The client uses it to batch the frames of one event-loop turn. */
   defer(callback: () => void): void
   /** A random number in [0, 1). */
   random(): number
@@ -30,7 +31,7 @@ export const systemClock: Clock = {
     const timer = setTimeout(callback, Math.min(ms, TIMER_MS_MAX))
     return () => clearTimeout(timer)
   },
-  // Browsers have no setImmediate. Microtasks gather the output of one event's handlers, which is enough for a
+  // Browsers have no setImmediate. A microtask batches the frames of one event's handlers, which is enough for a
   // browser's load.
   defer:
     typeof setImmediate === 'function' ? (callback) => setImmediate(callback) : (callback) => queueMicrotask(callback),

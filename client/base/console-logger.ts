@@ -1,12 +1,12 @@
 /**
- * Writes warnings and errors to the console if the user gave no logger. A handler with a bug fails with every message,
- * so a line that repeats is only counted. The count is written with the next line after a while, or when the client
- * closes.
+ * The default logger, which writes warnings and errors to the console. A handler with a bug fails with every message,
+ * so repeated lines are only counted. The count is written with the first line after the suppression period, or when
+ * the client closes.
  */
 import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
 
-/** How long an equal line is counted and not written, milliseconds. */
+/** How long repeats of a line are suppressed, milliseconds. */
 const QUIET_MS = 10_000
 /** The most different lines within that time. Further lines are counted together. */
 const LINES_MAX = 20
@@ -14,7 +14,7 @@ const LINES_MAX = 20
 interface Line {
   readonly write: (suffix: string) => void
   readonly untilMs: number
-  /** How often the line has come again since it was written. */
+  /** The number of suppressed repeats. */
   repeats: number
 }
 
@@ -72,12 +72,12 @@ export class ConsoleLogger implements Logger {
   }
 }
 
-/** The fields that tell one problem from another. The id of a message and numbers do not. */
+/** The fields that distinguish one problem from another. Message ids and numbers do not. */
 function sameFields(fields: Readonly<Record<string, unknown>>): unknown[] {
   return Object.entries(fields).flatMap(([name, value]) => (name === 'id' || typeof value === 'number' ? [] : [value]))
 }
 
-/** A text for whatever was thrown. */
+/** Converts any value to a string, without throwing. */
 function textOf(value: unknown): string {
   try {
     return String(value)

@@ -1,7 +1,7 @@
 /**
- * One timer for many deadlines. It remembers only the earliest one. When that time comes, the owner looks through
- * everything that waits. This is rare, since most calls are done long before their deadline. So a deadline costs a
- * comparison and not a timer.
+ * One timer for many deadlines. It remembers only the earliest one. When that passes, the owner scans all its pending
+ * calls. This is rare, since most calls finish long before their deadline. So a deadline costs a comparison and not a
+ * timer.
  */
 import type { Clock } from './clock.ts'
 
@@ -33,7 +33,7 @@ export class Deadlines {
     this.#cancel = this.#clock.setTimer(Math.max(0, deadlineMs - this.#clock.now()), () => {
       this.#earliestMs = Number.POSITIVE_INFINITY
       const earliestMs = this.#expire(this.#clock.now())
-      // The callers that were just told may have added earlier deadlines.
+      // `expire` may have added earlier deadlines.
       if (earliestMs < this.#earliestMs) this.#arm(earliestMs)
     })
   }

@@ -1,22 +1,21 @@
 /**
- * Knows which messages the user's code is busy with, and for which of them the running code was called. A call that
- * closes something waits until its messages are done. But a handler that closes its own subscription would wait for
- * itself, so such a call waits only for the other messages.
+ * Tracks the messages that application code is handling, and the message on whose behalf the current code runs. `close`
+ * and `drain` wait for running handlers. A handler that closes its own subscription would deadlock, so such a call
+ * waits only for the other messages.
  *
- * Node knows for which message a call is made, however many promises lie in between. A browser knows it only up to the
- * first `await` of a handler or of a loop's body.
+ * Node tracks the current message across promises, with AsyncLocalStorage. A browser tracks it only up to the first
+ * `await` of a handler or of a loop's body.
  */
 
 import type { Trace } from '../tracing/trace-context.ts'
 
-/** One message that a handler or the body of a loop is busy with. */
+/** The handling of one message by a handler or by the body of a loop. */
 export interface Task {
   readonly tasks: Tasks
-  /** How many calls of its code wait until something is closed. */
+  /** The number of `close` or `drain` calls that this task is awaiting. */
   waits: number
   /**
-   * True if a loop has the message. A loop settles its messages by hand, so nothing more happens to the message when
-   * the loop's body ends.
+   * True if the message went to a loop. A loop settles its messages explicitly, so the end of its body settles nothing.
    */
   isLooped: boolean
   isOver: boolean
@@ -24,7 +23,7 @@ export interface Task {
   readonly trace: Trace | undefined
 }
 
-/** The number of open tasks that belong to a trace. While it is 0, publishing need not ask for whom it is called. */
+/** The number of open tasks that belong to a trace. While it is 0, a publish can skip the lookup of the context. */
 let traced = 0
 
 /** The messages of one subscription, or the requests of all responders. */
@@ -32,7 +31,7 @@ export class Tasks {
   /** The client that the messages belong to. */
   readonly client: object
   #open = 0
-  /** The number of open tasks whose code waits until something is closed. */
+  /** The number of open tasks that are awaiting a `close` or `drain`. */
   #waiting = 0
   readonly #onChange = new Set<() => void>()
 
@@ -115,7 +114,7 @@ export function handlerDone(task: Task): Promise<void> {
   return task.tasks.ended(task)
 }
 
-/** The reason why code runs: a message, perhaps within the loop or the handler of another message. */
+/** The async context of running code: its task, and the enclosing context if handlers or loops are nested. */
 export interface Purpose {
   readonly task: Task | undefined
   readonly outer: Purpose | undefined
@@ -132,7 +131,7 @@ interface NodeProcess {
   getBuiltinModule?(name: 'node:async_hooks'): { AsyncLocalStorage: new () => Context } | undefined
 }
 
-/** The replacement for browsers. It knows the purpose of code up to the first time that the code waits. */
+/** The replacement for AsyncLocalStorage in browsers. It keeps the context only up to the first `await`. */
 class Turn {
   #purpose: Purpose | undefined
 
@@ -150,7 +149,7 @@ class Turn {
     return this.#purpose
   }
 
-  /** Sets the purpose for the next step of a loop, whose promise is resolved right after this call. */
+  /** Sets the context for the next iteration of a loop, whose promise is resolved right after this call. */
   resumeWith(purpose: Purpose): void {
     queueMicrotask(() => {
       this.#purpose = purpose
@@ -171,18 +170,18 @@ export function runFor<A, R>(task: Task, handler: (argument: A) => R, argument: 
   return (context ?? turn).run({ task, outer: undefined }, handler, argument)
 }
 
-/** The messages that a `for await` loop is given, one at a time. */
+/** The context of a `for await` loop. Its task changes with each iteration. */
 export class Loop implements Purpose {
   task: Task | undefined
   outer: Purpose | undefined
   #isOver = false
 
-  /** The loop asks for its next message. Everything that the loop does from here on is for that message. */
+  /** Called by `next`. From here on the loop's code runs in this context. */
   asks(): void {
     this.task = undefined
     let outer = context?.getStore()
     for (let purpose = outer; purpose !== undefined; purpose = purpose.outer) if (purpose === this) return
-    // Code behind a loop that has ended still seems to run for that loop.
+    // Code after a loop that has ended still has that loop's context.
     while (outer instanceof Loop && outer.#isOver) outer = outer.outer
     this.outer = outer
     context?.enterWith(this)
@@ -201,7 +200,7 @@ export class Loop implements Purpose {
   }
 }
 
-/** The messages for which the running code was called. */
+/** The open tasks on whose behalf the current code runs, innermost first. */
 export function callers(): Task[] {
   const tasks: Task[] = []
   for (let purpose = (context ?? turn).getStore(); purpose !== undefined; purpose = purpose.outer) {
@@ -210,7 +209,7 @@ export function callers(): Task[] {
   return tasks
 }
 
-/** The trace of the message for which the running code was called. */
+/** The trace of the message on whose behalf the current code runs. */
 export function callersTrace(): Trace | undefined {
   return traced === 0 ? undefined : callers()[0]?.trace
 }

@@ -1,17 +1,24 @@
-/** The client's logger, and what keeps a logger of the user from disturbing the client. */
+/** The logger interface, and a wrapper that keeps the errors of an application's logger away from the client. */
 import { adaptIfPino } from '../../wire/pino-adapter.ts'
 
-/** It has the same shape as a node's logger. `console` and pino fit. */
+/**
+ * A logger for the client or a node. `console` fits. A pino logger is recognized, and gets the fields first and the
+ * error as `err`.
+ */
 export interface Logger {
+  /** Routine events, such as a handler that postponed a message. */
   debug(message: string, fields?: Readonly<Record<string, unknown>>): void
+  /** Notable events, such as a node that is stopping. */
   info(message: string, fields?: Readonly<Record<string, unknown>>): void
+  /** Problems from which the client recovers, such as a lost connection or lease. */
   warn(message: string, fields?: Readonly<Record<string, unknown>>): void
+  /** Failures, such as a handler that threw or a subscription that has ended. */
   error(message: string, fields?: Readonly<Record<string, unknown>>): void
 }
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
-/** Wraps the user's logger. If the logger throws, the line is lost and the client goes on. */
+/** Wraps the application's logger. If the logger throws, the line is lost and the client continues. */
 export function guarded(given: Logger): Logger {
   const logger = adaptIfPino(given)
   const at =

@@ -1,4 +1,4 @@
-/** The options of `connect`. They are checked once, and all defaults and bounds of the client are here. */
+/** The options of `connect`, and the validation helpers for all options of the SDK. */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Telemetry } from '../tracing/telemetry.ts'
@@ -7,58 +7,67 @@ import { ConsoleLogger } from './console-logger.ts'
 import { guarded, type Logger, silentLogger } from './logger.ts'
 import { CLIENT_TLS_OPTIONS, type ClientTlsOptions, checkClientTls } from './tls-options.ts'
 
-/** All durations in milliseconds. */
+/** Options of `connect`. An unknown option or an invalid value fails with `Validation`. */
 export interface ConnectOptions {
   /**
-   * Nodes of one cluster, `ws://host:port`, or `wss://host:port` with TLS. Any of them will do. Without servers `connect` takes those in
-   * the environment variable MESHMQ_SERVERS (separated by commas; only in Node), or else the cluster that `meshmq dev`
-   * starts on this machine.
+   * Addresses of nodes of one cluster: `ws://host:port`, or `wss://host:port` with TLS. One reachable node is enough.
+   *
+   * Default: the environment variable `MESHMQ_SERVERS` (separated by commas; only in Node), or else the cluster that
+   * `meshmq dev` starts on this machine.
    */
   readonly servers: string | readonly string[]
   /**
-   * Which server comes first, at the start and when a stopping node sends the client on. `random`: any server, so that
-   * many clients spread over the nodes. `listed`: the order of `servers`, for example with the nearest node first.
-   * After a lost connection the client always tries the next server. Default `random`.
+   * Which server is tried first, at the start and when the connected node stops. `random`: any server, so that clients
+   * spread over the nodes. `listed`: the order of `servers`, for example with the nearest node first. After a lost
+   * connection the client always tries the next server. Default `random`.
    */
   readonly serverOrder?: 'random' | 'listed'
-  /** The client's name in listings and logs of the cluster. At most 255 characters. */
+  /** The client's name in listings and logs of the cluster, up to 255 characters. Default: none. */
   readonly name?: string
+  /**
+   * The token of a user, or one of the node's tokens. Excludes `user`. By default, nodes on loopback require no login.
+   */
   readonly token?: string
-  /** For servers with `wss://`, and only in Node: whom the client trusts. */
+  /** TLS options for `wss://` servers. Only in Node: a browser fails with `Validation`. */
   readonly tls?: ClientTlsOptions
-  /** A user of the cluster, with `password`. In place of a token. */
+  /** The name of a user of the cluster. Requires `password`, and excludes `token`. */
   readonly user?: string
+  /** The password of `user`. */
   readonly password?: string
-  /** Aborts the first connect; afterwards it has no effect. */
+  /** Aborts `connect` with `Aborted`. It has no effect once the client is connected. */
   readonly signal?: AbortSignal
-  /** How long `connect` keeps trying. Default 10 000. */
+  /** How long `connect` keeps trying before it rejects, in milliseconds. Default 10,000. */
   readonly connectTimeoutMs?: number
-  /** How long publishes, settles and declarations wait before they fail. Default 30 000. */
+  /**
+   * How long publishes, acknowledgements and changes of queues wait for their outcome, in milliseconds. Default 30,000.
+   */
   readonly publishTimeoutMs?: number
-  /** How long requests and queries wait before they fail. Default 5 000. */
+  /** How long requests and queries (such as `stats`) wait for their response, in milliseconds. Default 5,000. */
   readonly requestTimeoutMs?: number
   /**
-   * Pauses between rounds over the servers. Each is random, up to `initialMs` at first, and doubles up to `maxMs`.
-   * Default 50 and 5 000; the client never gives up. False: a lost connection closes the client.
+   * The backoff between attempts to reconnect, in milliseconds. It is random: at first up to `initialMs`, and the bound
+   * doubles after each round over all servers, up to `maxMs`. Default 50 and 5,000. The client never gives up. With
+   * `false` a lost connection closes the client.
    */
   readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number } | false
   /**
-   * The most bytes of publishes without an outcome, sent or not. Beyond it a publish fails with Overloaded. Default 64
-   * MiB.
+   * The most bytes of publishes without an outcome, sent or not. Beyond it `publish` rejects with `Overloaded`, and
+   * `publishBatch` waits. Default 64 MiB.
    */
   readonly maxBufferedBytes?: number
-  /** The most publishes that are sent and have no outcome yet. Further ones wait. Default 16 384. */
+  /** The most publishes that are sent and have no outcome yet. Further ones wait in the client. Default 16,384. */
   readonly maxInFlight?: number
   /**
-   * True: a message that no queue gets fails as Unroutable, unless its own options say otherwise. Default false.
+   * The default of the publish option `requireQueue`. With `true` a message that reaches no queue fails with
+   * `Unroutable`. Default `false`.
    */
   readonly requireQueue?: boolean
   /**
-   * Gets events that no promise reports: handlers that fail, connections that are lost and restored, lost sessions.
-   * Default: warnings and errors go to the console, where equal ones are counted. False: nothing is logged.
+   * Gets events that no promise reports: failed handlers, lost and restored connections, lost sessions. With `false`
+   * nothing is logged. Default: warnings and errors go to the console, and repeated lines are only counted.
    */
   readonly logger?: Logger | false
-  /** Makes spans for a tracing system: `openTelemetry()` of `meshmq/opentelemetry`. Default: none. */
+  /** Records spans and metrics. Pass `openTelemetry()` from `meshmq/opentelemetry`. Default: none. */
   readonly telemetry?: Telemetry
 }
 
@@ -84,7 +93,7 @@ export interface Settings {
   readonly flushLogger: () => void
 }
 
-/** How long a message is extended while it is handled, unless its user says otherwise, milliseconds. */
+/** The default of `autoExtend.maxMs`, milliseconds. */
 export const EXTEND_MAX_MS = 60 * 60_000
 
 const CONNECT_OPTIONS: readonly (keyof ConnectOptions)[] = [
@@ -163,7 +172,7 @@ function isList(given: readonly string[] | Partial<ConnectOptions> | undefined):
   return Array.isArray(given)
 }
 
-/** Takes a Set as well as a list, as the first release did. */
+/** Accepts a Set as well as an array, as release 0.1.0 did. */
 function serversOf(given: string | Iterable<string>): string[] {
   const isIterable = typeof given === 'object' && Symbol.iterator in given
   const servers: unknown[] = isIterable ? [...given] : [given]
@@ -174,7 +183,7 @@ function serversOf(given: string | Iterable<string>): string[] {
   return servers
 }
 
-/** Checks a text of at most `charsMax` characters. Returns undefined for null. */
+/** Validates a string of at most `charsMax` characters. Returns undefined for null. */
 function textOf(option: string, value: string | undefined | null, charsMax = Number.POSITIVE_INFINITY) {
   if (value === undefined || value === null) return undefined
   if (typeof value !== 'string') throw new MeshError('Validation', `${option} must be a string, not a ${typeof value}`)
@@ -223,11 +232,11 @@ function serverOrderOf(value: string | undefined): Settings['serverOrder'] {
 }
 
 /**
- * Throws MeshError Validation if a call was given an option that it does not have, or a value that is no object with
- * options. Otherwise a misspelt option would be ignored, and its user would rely on it. An option that is undefined
- * counts as absent, and so does null in place of the options.
+ * Throws MeshError Validation for an unknown option, or for a value that is not an options object. Otherwise a misspelt
+ * option would be silently ignored. An option that is undefined counts as absent, and so does null in place of the
+ * options.
  *
- * `place` says for the error which argument the options are. Without it they are the only one.
+ * `position` names the argument in the error. Without it the options are the only argument.
  */
 export function refuseUnknown(
   call: string,
@@ -250,8 +259,8 @@ export function refuseUnknown(
 }
 
 /**
- * Whether the value may hold options: an object literal, or an instance of a class of the user's. A list, Date, Map,
- * AbortSignal and the like may not.
+ * Whether the value can be an options object: an object literal, or an instance of an application's class. An array,
+ * Date, Map, AbortSignal and the like cannot.
  */
 export function isOptions(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null) return false
@@ -264,12 +273,12 @@ function kindOf(value: unknown): string {
   return `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}`
 }
 
-/** What the language or the platform calls this kind of object: `Map`, `Date`, `AbortSignal`. */
+/** The built-in type tag of an object: `Map`, `Date`, `AbortSignal`. */
 function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice(8, -1)
 }
 
-/** Describes a value that a user gave, for an error. */
+/** Describes an invalid value for an error text. */
 function shown(value: unknown): string {
   return typeof value === 'number' || typeof value === 'bigint' ? String(value) : kindOf(value)
 }
@@ -332,7 +341,7 @@ export function time(name: string, value: Date | number): number {
   return Math.max(0, ms)
 }
 
-/** A date may come from another realm, such as that of a test runner. */
+/** `instanceof` would miss a date from another V8 context, such as that of a test runner. */
 function isDate(value: unknown): value is Date {
   return Object.prototype.toString.call(value) === '[object Date]'
 }

@@ -1,12 +1,12 @@
 /**
- * Turns the error of a handler into something that can travel: to the requester, or with a message that failed. A program may throw
- * anything, even a value that throws when it is read. The functions here return in every case.
+ * Serializes the error of a handler, for the requester or for the record of a failed message. An application may throw
+ * anything, even a value that throws when it is read. The functions here never throw.
  */
 import { readThrownFacts, type ThrownFacts } from '../../wire/frames/session.ts'
 import { boundedText } from '../../wire/values/truncate.ts'
 
 /**
- * The longest text of an error that travels, characters. Nodes cut texts at 4,096 characters, which leaves room for a
+ * The longest error text that is sent, characters. Nodes truncate texts at 4,096 characters, which leaves space for a
  * prefix.
  */
 const TEXT_CHARS_MAX = 4_000
@@ -26,14 +26,14 @@ export function readThrown(thrown: unknown): Thrown {
   }
 }
 
-/** Makes the same error for the requester, who gets it as `cause`. */
+/** Rebuilds the error for the requester, which gets it as `cause`. */
 export function thrownError(text: string, { name, code }: ThrownFacts = {}): Error {
   const error = new Error(text)
   if (name !== undefined) error.name = name
   return code === undefined ? error : Object.assign(error, { code })
 }
 
-/** The message of the error. Without one, the text that says most. */
+/** The message of the error. Without one, the most informative description of the value. */
 export function textOf(thrown: unknown): string {
   const message = attempt(() => property(thrown, 'message'))
   if (typeof message === 'string' && message !== '') return message

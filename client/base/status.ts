@@ -1,38 +1,39 @@
 /**
- * The events of a client that no promise reports. Anybody may follow them, or nobody: an event without a follower never
- * throws.
+ * The events of a client that no promise reports. Any number of iterators may read them. An event without a reader is
+ * dropped, and never throws.
  */
 import type { MeshError } from '../../wire/errors.ts'
 import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
 
+/** An event of `client.status()`. */
 export type Status =
   /**
-   * A session is attached through this server, for the first time or again. Without `disconnected` before it, the
-   * client has moved because its node is stopping.
+   * The client is connected through this server, for the first time or again. Without a preceding `disconnected`, the
+   * session was handed over from a stopping node.
    */
   | { readonly type: 'connected'; readonly server: string; readonly node: string; readonly session: number }
+  /** The connection to this server was lost. Pending calls keep waiting until their deadlines. */
   | { readonly type: 'disconnected'; readonly server: string; readonly error: MeshError }
   /** The next attempt starts in `delayMs`. `error` says why the last one failed. */
   | { readonly type: 'reconnecting'; readonly attempt: number; readonly delayMs: number; readonly error: MeshError }
   /**
-   * Calls that were sent and had no outcome have failed with SessionLost. Subscriptions and responders are being made
-   * again.
+   * The cluster has lost the session. Calls that were sent and had no outcome have failed with `SessionLost`.
+   * Subscriptions and responders are being set up again.
    */
   | { readonly type: 'sessionLost' }
   /**
-   * This client no longer holds messages that it had not settled. The signals of their handlers are aborted. Messages
-   * that are lost together are reported together: there are `count` of them, and `topic` and `id` are those of the
-   * first.
+   * The leases of unsettled messages were lost, and their signals are aborted. Messages that are lost together are
+   * reported together: there are `count` of them, and `topic` and `id` are those of the first.
    */
   | { readonly type: 'leaseLost'; readonly topic: string; readonly id: string; readonly count: number }
-  /** A consumer got nothing for a minute, although its queue had messages for it. The client attaches again. */
+  /** A consumer got nothing for a minute, although its queue had ready messages. The client reconnects. */
   | { readonly type: 'stalled'; readonly queue: string }
   /** A subscription has ended, and delivers no more messages. */
   | { readonly type: 'subscriptionEnded'; readonly pattern: string; readonly error: MeshError }
   /** A responder has ended, and gets no more requests. */
   | { readonly type: 'responderEnded'; readonly pattern: string; readonly error: MeshError }
-  /** The last event. Without `error` the user has closed the client. */
+  /** The last event. Without `error` the application has closed the client. */
   | { readonly type: 'closed'; readonly error?: MeshError }
 
 export interface LostMessage {
@@ -40,7 +41,7 @@ export interface LostMessage {
   readonly id: string
 }
 
-/** The most statuses that a slow follower may be behind. Beyond it the oldest ones are dropped. */
+/** The most events that are buffered for a slow reader. Beyond it the oldest ones are dropped. */
 const BACKLOG_MAX = 256
 
 export class StatusFeed {
@@ -48,7 +49,7 @@ export class StatusFeed {
   readonly #logger: Logger
   readonly #followers = new Set<Follower>()
   #last: Status | undefined
-  /** The messages that were lost in this turn. */
+  /** The messages that were lost in this event-loop turn. */
   #lost: (LostMessage & { count: number }) | undefined
 
   constructor(clock: Clock, logger: Logger) {
@@ -56,7 +57,7 @@ export class StatusFeed {
     this.#logger = logger
   }
 
-  /** This client no longer holds the message. */
+  /** Records a lost lease. All losses of one event-loop turn become one event. */
   leaseLost({ topic, id }: LostMessage): void {
     if (this.#lost !== undefined) {
       this.#lost.count++
@@ -82,8 +83,8 @@ export class StatusFeed {
   }
 
   /**
-   * Follows the events from now on, until the client is closed or the loop is left. Several followers are independent
-   * of each other.
+   * Returns an iterator of the events from now on, until the client is closed or the loop is left. Iterators are
+   * independent of each other.
    */
   follow(): AsyncIterableIterator<Status> {
     const follower = new Follower(() => this.#followers.delete(follower))

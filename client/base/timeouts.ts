@@ -1,4 +1,4 @@
-/** Ways of waiting. */
+/** Helpers for waiting on promises. */
 import type { Clock } from './clock.ts'
 
 /** Resolves when the promise has settled, or after `ms`. Never rejects. */
@@ -14,12 +14,12 @@ export function within(clock: Clock, ms: number, promise: Promise<unknown>): Pro
 }
 
 /**
- * The most steps that a promise may take through the functions of its caller. In a browser `defer` alone is only one
- * step.
+ * The most microtasks that a result may need to pass through the caller's async functions. In a browser `defer` alone
+ * is only one microtask.
  */
 const CALLER_STEPS = 10
 
-/** Resolves after the code that awaits a promise which resolves now has gone on. */
+/** Resolves after the caller that awaits the current operation has resumed. */
 export async function callerGoneOn(clock: Clock): Promise<void> {
   for (let i = 0; i < CALLER_STEPS; i++) await undefined
   await new Promise<void>((resolve) => clock.defer(resolve))

@@ -1,16 +1,17 @@
-/** The options of a client for TLS. Only Node has them: a browser decides itself whom it trusts. */
+/** The client's TLS options. They exist only in Node, since a browser uses its own trust store. */
 import { MeshError } from '../../wire/errors.ts'
 
-/** Certificates and keys are the contents of PEM files, not their paths. */
+/** TLS options of a client in Node. Certificates and keys are the contents of PEM files, not their paths. */
 export interface ClientTlsOptions {
-  /** The authorities whose servers the client trusts. Default: those that Node trusts. */
+  /** The certificate authorities (CAs) to trust. Default: those that Node trusts, including `NODE_EXTRA_CA_CERTS`. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[]
-  /** A certificate of the client, for a proxy that asks for one. Nodes do not. */
+  /** A client certificate, for a proxy that requires one. Nodes do not. Requires `key`. */
   readonly cert?: string | Uint8Array
+  /** The private key of `cert`. */
   readonly key?: string | Uint8Array
   /** The name that the certificate of the server must have. Default: the host in its address. */
   readonly servername?: string
-  /** False: any certificate is accepted, also one of an attacker. Only for tests. Default true. */
+  /** With `false` any certificate is accepted, even an attacker's. Use it only in tests. Default `true`. */
   readonly rejectUnauthorized?: boolean
 }
 

@@ -1,11 +1,11 @@
 /**
- * Promises that users often do not await, such as that of an ack. If such a promise fails and nobody awaits it, a Node
- * process must not end; the logger gets the failure instead. If somebody awaits the promise, they get the rejection,
- * and nothing is logged.
+ * Promises that applications often do not await, such as that of an ack. An unhandled rejection of such a promise is
+ * logged, and does not end a Node process. If the promise is awaited, the caller gets the rejection, and nothing is
+ * logged.
  *
- * Calls that a program depends on, such as `subscribe`, are vital. If a vital call fails and nobody awaits it, the
- * process ends as usual, since the program would run on without doing its work. The exceptions are failures because the
- * client was closed or the call aborted. The user wanted that, so it is only logged.
+ * Calls that an application depends on, such as `subscribe`, are *critical*. Their unhandled rejections end the process
+ * as usual, since the application would otherwise run on without doing its work. Failures because the client was closed
+ * or the call aborted are only logged, since the application caused them.
  */
 import { throwWithCaller } from './caller-stack.ts'
 import type { Clock } from './clock.ts'
@@ -41,7 +41,7 @@ interface Failure {
   readonly isVital: boolean
 }
 
-/** Gathers the failures of one turn, so that ten thousand failures of one kind become one line. */
+/** Aggregates the failures of one event-loop turn, so that ten thousand failures of one kind become one log line. */
 export class FloatingPromises {
   readonly #clock: Clock
   readonly #logger: Logger
@@ -52,7 +52,7 @@ export class FloatingPromises {
     this.#logger = logger
   }
 
-  /** Returns the same promise, which nobody has to await. `what` names the call that it comes from. */
+  /** Wraps a promise that the application need not await. `what` names the call in the log. */
   watch<T>(what: string, given: Promise<T>, isVital: boolean): Promise<T> {
     const promise = new Floating<T>((resolve) => resolve(given))
     promise.onFailure((error) => {

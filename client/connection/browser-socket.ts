@@ -28,14 +28,14 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
     },
     close: () => socket.close(1000),
     terminate() {
-      // A page cannot cut a connection. It stops listening, and the browser closes the socket in its own time.
+      // A page cannot abort a connection. It stops listening, and the browser closes the socket eventually.
       socket.close(1000)
       queueMicrotask(() => end('terminated'))
     },
   }
 }
 
-/** The reason why a socket never opened. A browser tells the page nothing about that. */
+/** The text for a socket that never opened. A browser does not expose the cause. */
 function neverOpened(): string {
   const origin = globalThis.location?.origin
   const page = origin === undefined ? 'this page' : `pages from ${origin}`

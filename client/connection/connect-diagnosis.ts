@@ -1,4 +1,4 @@
-/** Explains why a socket never opened: who answered there, and what the user can check. */
+/** Explains why a socket never opened, and what the user can check. */
 
 import { errorText } from '../../wire/error-text.ts'
 
@@ -38,7 +38,7 @@ const certificateProblems: Readonly<Record<string, string>> = {
   CERT_SIGNATURE_FAILURE: untrusted,
 }
 
-/** What is wrong between a caller and a server that speak TLS, or of which only one does. Undefined: something else. */
+/** Explains a TLS error, including TLS on only one side. Returns undefined for any other error. */
 export function tlsProblem(error: Error & { readonly code?: string }): string | undefined {
   const { code = '', message } = error
   if (Object.hasOwn(certificateProblems, code)) return `${certificateProblems[code]} (${code})`
@@ -49,7 +49,7 @@ export function tlsProblem(error: Error & { readonly code?: string }): string | 
   return undefined
 }
 
-/** An error of the network. Its code is used if that says more than its text. */
+/** Explains a network error. Its code is used if it has no text. */
 export function networkProblem(error: Error & { readonly code?: string }): string {
   const { code = '' } = error
   const text = errorText(error) || code || 'no connection'

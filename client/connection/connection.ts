@@ -1,10 +1,10 @@
 /**
  * Keeps the client connected to one of its servers, one socket after another. It performs the handshake, reconnects
- * over the server list with random pauses (full jitter), and moves to another server before the connected node stops.
- * dialer.ts opens the sockets, and handover.ts carries out the move. The connection handles hello, welcome, goodbye, fault
- * and heartbeat frames. All other frames go to its user.
+ * over the server list with exponential backoff and full jitter, and hands the session over to another server before
+ * the connected node stops. dialer.ts opens the sockets, and handover.ts carries out the handover. The connection
+ * handles hello, welcome, goodbye, fault and heartbeat frames, and passes all others to the session.
  *
- * Only the server list, and the reason why each server failed last, outlive a socket.
+ * Only the server list and each server's last error outlive a socket.
  */
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
@@ -26,17 +26,16 @@ import type { OpenSocket } from './socket.ts'
 /** Time from hello to welcome, milliseconds. An election fits into it. */
 const WELCOME_MS = 5_000
 /**
- * The same time while some servers have not been asked yet. A server that accepts connections and never answers must
- * not keep the client from the others.
+ * The same while some servers have not been tried yet. A server that accepts connections and never responds must not
+ * keep the client from the others.
  */
 const FIRST_WELCOME_MS = 2_000
-/** The same time while the node has to check a password, which takes long, and several may wait for that. */
+/** The same when the node has to verify a password. That is slow, and other logins may be queued. */
 const PASSWORD_MS = 15_000
 /** A connection that lived shorter than this does not reset the count of failed attempts, milliseconds. */
 const STABLE_MS = 2_000
 /**
- * The shortest heartbeat interval that a node may ask for, milliseconds. With a shorter one its clients would do
- * nothing else.
+ * The shortest heartbeat interval that the client accepts, milliseconds. A shorter one would keep it permanently busy.
  */
 const HEARTBEAT_MS_MIN = 10
 /** Faults after which another attempt cannot help. */
@@ -44,24 +43,24 @@ const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'Limi
 /** Faults about a frame that the client has sent. */
 const REFUSALS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 
-/** The owner of the connection. The connection asks it for a hello, and reports to it what happens. */
+/** The callbacks of the connection, which the session implements. */
 export interface ConnectionUser {
   /** Returns the hello for a socket that has just opened. */
   hello(): Hello
-  /** May throw MeshError Protocol; the socket is then given up. */
+  /** May throw MeshError Protocol; the socket is then dropped. */
   attached(welcome: Welcome): void
   /**
    * A frame has arrived on an attached socket. `isFormer` is true for the socket that the client has moved away from.
    * An error thrown here ends the socket, not the client.
    */
   receive(frame: Uint8Array, isFormer: boolean): void
-  /** Send nothing more. Call `done` when everything that only this attachment can answer is answered. */
+  /** Pauses all sending. Calls `done` when the responses that only this attachment can give have arrived. */
   silence(done: () => void): void
-  /** Send again. `inDoubt` is true if another node may have taken the session over. */
+  /** Resumes sending. `wasHelloSent` is true if another node may have taken the session over. */
   speak(inDoubt: boolean): void
-  /** Send no new requests. Call `done` when the client and the node have answered each other everything. */
+  /** Stops sending requests. Calls `done` when all requests in both directions have their replies. */
   rest(done: () => void): void
-  /** The node has ended the attachment because of a frame that this client sent. `detached` follows. */
+  /** Called when the node has ended the attachment because it rejected a frame of this client. `detached` follows. */
   refused(error: MeshError): void
   detached(): void
   /** The session of the last hello no longer exists. The next hello opens a new one. */
@@ -85,7 +84,7 @@ export class Connection {
   #line: Line | undefined
   readonly #former: FormerLine
   #move: Move | undefined
-  /** True if the node is stopping and no other server takes the client. */
+  /** True if the node is stopping and no other server accepts the client. */
   #isLeaving = false
   #server = 0
   /** Attempts since the last stable connection. */
@@ -94,7 +93,7 @@ export class Connection {
   #attachedMs = 0
   /** When the last attachment was lost; undefined while the client is attached. */
   #lostMs: number | undefined
-  /** Why each server failed. Empty once attached. */
+  /** The last error of each server. Empty once attached. */
   readonly #failures = new Failures()
   #cancelTimer = () => {}
   readonly #liveness: Liveness
@@ -130,7 +129,7 @@ export class Connection {
     this.#line!.send(frame)
   }
 
-  /** Frames that were sent leave now, and not at the end of the turn. */
+  /** Writes the batched frames now, and not at the end of the event-loop turn. */
   flush(): void {
     this.#line?.flush()
   }
@@ -145,7 +144,7 @@ export class Connection {
     return this.#failures.problem
   }
 
-  /** Gives the socket up and goes to the next server. */
+  /** Drops the socket and tries the next server. */
   reset(error: MeshError): void {
     if (this.#state !== 'closed' && this.#state !== 'waiting') this.#lost(error, 'terminate')
   }
@@ -286,8 +285,8 @@ export class Connection {
   }
 
   /**
-   * The node will stop soon, so the client moves to another server. The first one to try is chosen at random, so that
-   * not all clients move to the same server.
+   * Starts a handover, because the node will stop soon. The first server to try is chosen at random, so that not all
+   * clients move to the same one.
    */
   #goodbye({ graceMs }: Goodbye): void {
     if (this.#state !== 'attached' || this.#move !== undefined || this.#isLeaving) return
@@ -337,7 +336,9 @@ export class Connection {
     line.handTo(this.#hearing())
   }
 
-  /** No other server takes the client. It finishes what is under way, and then waits for the servers to come back. */
+  /**
+   * Called when no other server accepts the client. It drains its pending calls, disconnects, and keeps reconnecting.
+   */
   #stranded(): void {
     this.#move = undefined
     // Without reconnects the client ends with this socket, so it stays connected for as long as it can.
@@ -359,7 +360,7 @@ export class Connection {
       this.#lostMs = this.#clock.now()
       this.#user.detached()
     }
-    // The user may have closed the client in response to `detached`.
+    // The application may have closed the client in response to `detached`.
     if (this.#state === 'closed') return next?.line.drop('close')
     if (next === undefined) return this.#retry(wasAttached, error, 1)
     this.#take(next.line)
@@ -377,10 +378,9 @@ export class Connection {
     this.#attempts += tried
     this.#server = (this.#server + tried) % servers.length
     const { initialMs, maxMs } = reconnect === false ? { initialMs: 0, maxMs: 0 } : reconnect
-    // A stopping node knows that others serve, so the client tries the next server at once. If all servers are
-    // stopping, it pauses.
+    // After a stopping node the client tries the next server at once. It backs off only if all servers are stopping.
     const isAtOnce = error.code === 'Draining' && this.#attempts % servers.length !== 0
-    // Full jitter: clients that lost the same node do not come back at the same moment.
+    // Full jitter: clients that lost the same node do not reconnect at the same moment.
     const delayMs = isAtOnce ? 0 : this.#clock.random() * Math.min(maxMs, initialMs * 2 ** round)
     this.#state = 'waiting'
     this.#feed.tell({ type: 'reconnecting', attempt: this.#attempts, delayMs, error })

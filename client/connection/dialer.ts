@@ -1,16 +1,18 @@
 /**
- * Opens one socket to one of the servers. If a server does not answer soon, the next one is tried beside it, and so on.
- * The first socket that opens is taken, and the others are closed. So a host that accepts connections and stays silent
- * costs a moment, and not all the time that the caller has.
+ * Opens one socket to one of the servers. If a server does not respond soon, the next one is tried in parallel, and so
+ * on. The first socket that opens wins, and the others are closed. So a host that accepts connections and never
+ * responds costs half a second, not the caller's whole timeout.
  *
  * Only sockets race, not hellos: a hello takes over the client's session, so only one server may get it. connection.ts
- * makes the pauses between rounds over the servers.
+ * handles the backoff between rounds over the servers.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Line, LineUser } from './server-socket.ts'
 
-/** After this time a silent server gets a rival, milliseconds. TLS and the upgrade take up to four round trips. */
+/**
+ * After this time the next server is tried in parallel, milliseconds. TLS and the upgrade take up to four round trips.
+ */
 const RIVAL_MS = 500
 /** How long a socket may take to open, milliseconds. */
 const OPEN_MS = 5_000
@@ -18,12 +20,12 @@ const OPEN_MS = 5_000
 export interface DialUser {
   /** May throw MeshError if the address cannot be opened at all. This ends the dialling. */
   dial(server: number, user: LineUser): Line
-  /** This socket is open, and all others are closed. */
+  /** Called with the winning socket. All others are closed. */
   opened(line: Line): void
   failed(server: number, error: MeshError): void
-  /** So many servers were tried, and each has failed. `error` is the error of the last one. */
+  /** Called when all `tried` servers have failed. `error` is the last one's error. */
   over(tried: number, error: MeshError): void
-  /** The address of this server cannot be opened at all. */
+  /** Called when the address of this server is invalid. */
   impossible(server: number, error: MeshError): void
 }
 

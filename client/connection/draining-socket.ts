@@ -1,14 +1,11 @@
-/**
- * The socket that the client has moved away from. Its node may still send frames, until it closes the socket or the
- * time is up.
- */
+/** The old socket after a handover. The client keeps reading it until its node closes it or a timeout passes. */
 import { FrameKind } from '../../wire/frame.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Line } from './server-socket.ts'
 
 /** How long the client listens to the socket if the node does not close it, milliseconds. */
 const FORMER_MS = 10_000
-/** Frames about the socket that they arrive on. On the former socket they mean nothing. */
+/** Frames that concern only the socket on which they arrive. They are ignored on the old socket. */
 const LINE_FRAMES: readonly number[] = [
   FrameKind.heartbeat,
   FrameKind.fault,
@@ -31,7 +28,7 @@ export class FormerLine {
     this.#onBadFrame = onBadFrame
   }
 
-  /** Listens to this socket, in place of the one before. */
+  /** Starts to read this socket, and closes the previous one. */
   listenTo(line: Line): void {
     this.end()
     this.#line = line

@@ -1,21 +1,21 @@
 /**
- * Waits until the cluster supports a feature. While nodes of an older release are members, the cluster follows older
- * rules. A call that needs newer rules waits until they are in force, so that a service of the new release may start
- * before the last old node is gone.
+ * Waits until the cluster supports a feature. While nodes of an older release are members, the cluster runs an older
+ * machine version. A call that needs a newer one waits until it is in force, so that a service of the new release may
+ * start during a rolling upgrade.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 
-/** Pause between two questions, milliseconds. */
+/** Time between two polls while a call waits, milliseconds. */
 const PAUSE_MS = 500
-/** Pause between two questions of a client that goes on with the older rules meanwhile, milliseconds. */
+/** Time between two polls while the client falls back to the older version, milliseconds. */
 const LOOK_MS = 30_000
 
 export interface MachineVersionHost {
   readonly clock: Clock
-  /** Returns what the client's node reports of its cluster. Rejects after `timeoutMs` at the latest. */
+  /** Queries the cluster status from the client's node. Rejects after `timeoutMs` at the latest. */
   status(timeoutMs: number): Promise<unknown>
 }
 
@@ -41,8 +41,8 @@ export class MachineVersion {
   }
 
   /**
-   * The same as `isInForce`, for a caller that goes on with the older rules until the newer ones are in force. That may
-   * happen while this client is attached, and nobody tells it. So the cluster is asked now and then.
+   * The same as `isInForce`, for a caller that has a fallback. The cluster sends no notice when it is upgraded, so this
+   * method also polls its version periodically.
    */
   isUsable(version: number): boolean {
     if (this.isInForce(version)) return true
@@ -57,14 +57,14 @@ export class MachineVersion {
     return false
   }
 
-  /** A node has reported this version. The calls that waited for it go on in their order. */
+  /** Records the version that a node has reported. The calls that waited for it continue in their order. */
   learn(version: number): void {
     if (version <= this.#inForce) return
     this.#inForce = version
     for (const call of this.#waiting.keys()) if (call.version <= version) call.goOn()
   }
 
-  /** The session is lost. The next one may belong to another cluster. */
+  /** Resets the version after a lost session. The next session may belong to another cluster. */
   forget(): void {
     this.#inForce = FIRST_MACHINE_VERSION
   }
@@ -105,15 +105,15 @@ export class MachineVersion {
     return this.#waiting.size > 0
   }
 
-  /** Resolves when the calls that wait now have gone on or failed. */
+  /** Resolves when the calls that wait now have continued or failed. */
   async rested(): Promise<void> {
     await Promise.allSettled(this.#waiting.values())
   }
 }
 
 /**
- * Resolves when the rules of this version are in force, with the milliseconds that are left until the deadline. Rejects
- * at the deadline: with Unsupported, or with the reason why no node answers.
+ * Polls until this version is in force, and resolves with the milliseconds that are left. Rejects at the deadline: with
+ * Unsupported, or with the error of the last query.
  */
 export async function untilSupported(
   host: MachineVersionHost,
@@ -131,7 +131,7 @@ export async function untilSupported(
   }
 }
 
-/** Asks once. Returns why the rules cannot be used now, or undefined if they are in force. */
+/** Polls once. Returns undefined if the version is in force, and otherwise the error. */
 async function problemWith(
   host: MachineVersionHost,
   version: number,
@@ -153,7 +153,7 @@ function versionIn({ machine }: Status): number {
   return machine?.version ?? FIRST_MACHINE_VERSION
 }
 
-/** The part of the node's report that is read here. Nodes of the first release report no `machine`. */
+/** The part of the node's status that is read here. Nodes of release 0.1.0 report no `machine`. */
 interface Status {
   readonly machine?: { readonly version?: number; readonly waitsFor?: readonly string[] } | undefined
 }

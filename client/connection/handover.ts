@@ -1,17 +1,17 @@
 /**
- * Moves the client from a node that is about to stop to another one. The old socket serves meanwhile, so no call fails
- * or ends with an unknown outcome:
+ * Hands the session over from a node that is about to stop to another one. The old socket stays in use meanwhile, so no
+ * call fails or ends with an unknown outcome:
  *
- * 1. The client opens a socket to another server. Everything else goes on as before.
- * 2. The client sends nothing more. The old node answers the settles, and `parted` says that it has taken in everything
- *    else.
- * 3. `hello` on the new socket names the deliveries that the client holds. From here on nothing is handed out, since
+ * 1. The client opens a socket to another server. Everything else continues as before.
+ * 2. The client pauses sending. The old node confirms the settles, and `parted` says that it has accepted all other
+ *    frames.
+ * 3. `hello` on the new socket lists the deliveries that the client holds. From here on nothing is dispatched, since
  *    messages that still arrive are not in this list.
- * 4. After `welcome` the client uses the new socket. It listens to the old one until the node closes it
+ * 4. After `welcome` the client uses the new socket. It reads the old one until the node closes it
  *    (draining-socket.ts).
  *
- * If a server does not take the client, the old socket serves again, and the next server is tried. No server is tried
- * twice.
+ * If a server does not accept the client, sending resumes on the old socket, and the next server is tried. No server is
+ * tried twice.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
@@ -20,34 +20,31 @@ import type { Clock } from '../base/clock.ts'
 import { meshErrorOf } from '../base/errors.ts'
 import type { Line, LineUser } from './server-socket.ts'
 
-/**
- * Time from the start of an attempt to its welcome, milliseconds. It is short, since the old socket does not serve for
- * long.
- */
+/** Time from the start of an attempt to its welcome, milliseconds. It is short, since the old node will stop soon. */
 const ATTEMPT_MS = 2_000
 /**
- * How long the cluster may take to answer what is under way, milliseconds. If it takes longer, for example because of
- * an election, the move goes on, and settles without an answer are sent again.
+ * How long step 2 may take, milliseconds. If it takes longer, for example because of an election, the handover
+ * continues, and unconfirmed settles are resent.
  */
 const SILENCE_MS = 1_000
 
 export interface MoveHost {
   /** Opens a socket. May throw MeshError. */
   dial(server: number, user: LineUser): Line
-  /** Send nothing more. Call `done` when everything that needs the old node's answer has it. */
+  /** Pauses all sending. Calls `done` when the responses that only the old node can give have arrived. */
   silence(done: () => void): void
   /**
-   * The attempt has failed, so the old socket serves again. If `greeted` is true, another node may have taken the
-   * session over.
+   * Resumes sending on the old socket after a failed attempt. If `wasHelloSent` is true, another node may have taken
+   * the session over.
    */
   speak(greeted: boolean): void
-  /** Says on the old socket that the client leaves. */
+  /** Sends `leave` on the old socket. */
   leave(): void
   hello(): Hello
-  /** The new socket has got its welcome, which is the frame `welcome`. From now on it is the client's socket. */
+  /** Called with the new socket and its `welcome` frame. From now on it is the client's socket. */
   arrived(line: Line, welcome: Uint8Array): void
   failed(server: number, error: MeshError): void
-  /** No server has taken the client. */
+  /** Called when no server has accepted the client. */
   stranded(): void
 }
 
@@ -87,12 +84,12 @@ export class Move {
     }
   }
 
-  /** The old node has taken in everything that was sent to it. */
+  /** Handles `parted`: the old node has accepted every frame that was sent to it. */
   parted(): void {
     if (this.#stage === 'silent') this.#greet()
   }
 
-  /** The old socket is gone. Returns the new one, if there is one: it is now the only socket of the client. */
+  /** Ends the handover, because the old socket is gone. Returns the new socket, if there is one. */
   release(): { readonly line: Line; readonly stage: Stage } | undefined {
     const { line, stage } = { line: this.#line, stage: this.#stage }
     this.#servers.length = 0

@@ -1,4 +1,4 @@
-/** Keeps an attached socket alive, and notices when the node at the other end is gone. */
+/** Sends heartbeats on an attached socket, and detects a dead node. */
 import type { Clock } from '../base/clock.ts'
 
 /** The node counts as gone after this many half heartbeat intervals without a frame. */
@@ -14,12 +14,12 @@ export class Liveness {
     this.#clock = clock
   }
 
-  /** A frame has arrived. */
+  /** Records that a frame has arrived. */
   heard(): void {
     this.#heard = true
   }
 
-  /** A frame was sent. */
+  /** Records that a frame was sent. */
   spoke(): void {
     this.#spoke = true
   }

@@ -1,7 +1,7 @@
 /**
- * A clock whose timers are not late as long as a node sends frames. Browsers fire the timers of a hidden tab only once
- * a minute, but they still read its sockets. So each frame fires the timers that are overdue. This way the client goes
- * on extending its messages and sending heartbeats.
+ * A clock whose timers stay on time in hidden browser tabs, as long as a node sends frames. Browsers fire the timers of
+ * a hidden tab only once a minute, but they still read its sockets. So each frame fires the overdue timers, and the
+ * client keeps renewing its leases and sending heartbeats.
  */
 import type { Clock } from '../base/clock.ts'
 import type { OpenSocket } from './socket.ts'
@@ -63,7 +63,7 @@ export class PunctualClock implements Clock {
     return cancel
   }
 
-  /** Returns the same sockets. Their frames also fire overdue timers. */
+  /** Wraps `openSocket`, so that incoming frames also fire overdue timers. */
   wokenBy(openSocket: OpenSocket): OpenSocket {
     return (url, handlers) =>
       openSocket(url, {

@@ -1,13 +1,13 @@
-/** Remembers why each server failed last, and sums it up in one error. */
+/** Remembers the last error of each server, and combines them into one error. */
 import { MeshError } from '../../wire/errors.ts'
 
 /** The most servers whose failures an error lists. */
 const LISTED_MAX = 5
 
 export class Failures {
-  /** The latest failure stands last. */
+  /** In the order of the failures, the latest last. */
   readonly #byServer = new Map<number, MeshError>()
-  /** The last error of a server that had no majority. It explains more than the silence that may follow. */
+  /** The last NoQuorum error. It explains more than the timeouts that may follow. */
   #noQuorum: MeshError | undefined
 
   add(server: number, error: MeshError): void {

@@ -1,6 +1,6 @@
 /**
- * One socket to one of the servers, from its opening to its end. A client usually has one. While it moves from a
- * stopping node to another one, it has two. connection.ts and handover.ts interpret the frames.
+ * One socket to one of the servers, from its opening to its end. A client usually has one, and two during a handover.
+ * connection.ts and handover.ts interpret the frames.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { shownServer } from './server-url.ts'
@@ -14,7 +14,7 @@ export interface LineUser {
 }
 
 export class Line {
-  /** Number of the server in the client's list. */
+  /** The index of the server in the client's list. */
   readonly server: number
   /** Its address without secrets, for errors and logs. */
   readonly url: string
@@ -41,7 +41,7 @@ export class Line {
     }
   }
 
-  /** From now on this user hears the socket. */
+  /** Replaces the callbacks. */
   handTo(user: LineUser): void {
     this.#user = user
   }
@@ -65,7 +65,7 @@ export class Line {
     return this.#socket.soon !== undefined
   }
 
-  /** Ends the socket. From now on nobody hears it. */
+  /** Ends the socket. No callback is called afterwards. */
   drop(how: 'close' | 'terminate' | 'none'): void {
     this.#user = undefined
     if (how !== 'none') this.#socket[how]()

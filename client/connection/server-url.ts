@@ -1,4 +1,4 @@
-/** Reads the addresses of servers, and shows them without their secrets. */
+/** Parses the addresses of servers, and redacts their secrets. */
 import { MeshError } from '../../wire/errors.ts'
 
 /** The full address for clients. The path is /client unless the user gave another one. Throws MeshError Validation. */

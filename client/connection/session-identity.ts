@@ -1,4 +1,4 @@
-/** The session and the attachment that this client has at the moment, as the last welcome named them. */
+/** The ids of the client's current session and attachment, from the last welcome. */
 
 /** The only Raft group of the cluster. Log frames, ids and confirms name it. */
 export const GROUP = 0
@@ -13,18 +13,18 @@ export class Identity {
 
   /**
    * The prefix of message ids: the label of the cluster, if it has one, and the group. It never changes during a
-   * session. So a message that is delivered again keeps its id, whichever node delivers it.
+   * session, so a redelivered message keeps its id, whichever node delivers it.
    */
   idPrefix = `${GROUP}-`
 
-  /** The id of a message that this session published, or another one. */
+  /** The id of a message. By default it is one that this session published. */
   messageId(sequence: number, session = this.session): string {
     return `${this.idPrefix}${session}-${sequence}`
   }
 
-  /** A welcome has arrived. `cluster` is the label that it names. */
+  /** Records the fields of a welcome. `cluster` is the cluster's label. */
   attached(session: number, epoch: number, cluster: string | undefined): void {
-    // Nodes of release dd7a707 name no label. The client then keeps the prefix that it has.
+    // Nodes of release 0.1.0 send no label. The client then keeps its prefix.
     if (session !== this.session && typeof cluster === 'string') this.idPrefix = `${cluster}-${GROUP}-`
     this.session = session
     this.epoch = epoch

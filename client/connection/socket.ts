@@ -1,26 +1,31 @@
 /**
- * The socket, as the client sees it: whole binary frames, an open and a close. There are adapters for the ws package
- * (ws-socket.ts), for a browser's WebSocket (browser-socket.ts), and for a node in the same process.
+ * The client's transport interface. It has implementations for the ws package (ws-socket.ts), for a browser's WebSocket
+ * (browser-socket.ts), and for a node in the same process.
  */
 
+/** A custom transport for `connectWith`. It carries whole binary frames, reliably and in order. */
 export interface Socket {
-  /** Bytes that have arrived so far, those of an unfinished frame included. Absent where the platform does not tell. */
+  /** The bytes received so far, including those of an incomplete frame. Absent if the platform does not report them. */
   readonly bytesRead?: number | undefined
-  /** Never throws. Does nothing after the close. From now on the frame's bytes belong to the socket. */
+  /** Sends a frame. Never throws, and does nothing after the close. The socket takes ownership of the bytes. */
   send(frame: Uint8Array): void
-  /** Writes the frames that were sent. Only a socket that gathers the frames of a turn has this method. */
+  /** Writes the batched frames. Only a socket that batches the frames of an event-loop turn has this method. */
   flush?(): void
-  /** Calls back after the running code, and before the next event. The frames that the callback sends leave at once. */
+  /**
+   * Calls back after the running code, and before the next event. Frames that the callback sends are written at once.
+   */
   soon?(callback: () => void): void
-  /** Closes in an orderly way: frames that were sent still leave. `onClose` follows. */
+  /** Closes gracefully: pending frames are written first. `onClose` follows. */
   close(): void
   /** Ends the socket at once, for a peer that no longer answers. `onClose` follows. */
   terminate(): void
 }
 
+/** The events that a custom transport reports to the client. */
 export interface SocketHandlers {
+  /** Called when the socket is open. */
   onOpen(): void
-  /** Never called before `onOpen`. The bytes do not change as long as somebody holds them. */
+  /** Called for each frame, never before `onOpen`. The transport must not change the bytes afterwards. */
   onFrame(frame: Uint8Array): void
   /** Called once, after all other events, even if the socket never opened. */
   onClose(reason: string): void

@@ -1,10 +1,10 @@
 /**
- * What a subscription has in the cluster: a queue, a consumer and a binding. A claim makes them when the subscription
- * begins, and again after each lost session. If a step fails, no consumer is left behind that nobody reads.
+ * Creates the resources that a subscription needs in the cluster: a queue, a consumer and a binding. They are created
+ * when the subscription starts, and again after each lost session. A failed step leaves no orphaned consumer.
  *
- * All commands leave in the turn of the call, so that messages which the client publishes afterwards find the binding.
- * The consumer is made before the binding. From then on the cluster reports when the queue is deleted, so no other
- * queue of the same name can take its place unnoticed.
+ * All commands are sent in the event-loop turn of the call, so that messages which the client publishes afterwards find
+ * the binding. The consumer is created before the binding. From then on the cluster reports the deletion of the queue,
+ * so another queue of the same name cannot replace it unnoticed.
  */
 
 import { nanoid } from 'nanoid'
@@ -21,7 +21,7 @@ export interface ClaimSettings {
   readonly pattern: string
   /** False: the queue must exist, and gets no binding. */
   readonly binds: boolean
-  /** Undefined: a queue that belongs to this session alone. */
+  /** Undefined for a queue that is private to this session. */
   readonly queue: string | undefined
 }
 
@@ -44,7 +44,7 @@ export interface QueueFacts {
   readonly bindings: readonly string[]
 }
 
-/** How often in a row the queue may be deleted while it is being claimed. */
+/** The most attempts of a setup whose queue is deleted meanwhile. */
 const ATTEMPTS_MAX = 5
 
 export class Claim {
@@ -54,15 +54,15 @@ export class Claim {
   readonly #standing: Standing
   #queue: string
   /**
-   * The settings to declare the queue with. Undefined if the queue must exist, or if somebody else declared it and its
+   * The settings to declare the queue with. Undefined if the queue must exist, or if it was declared elsewhere and its
    * settings are not known yet.
    */
   #declaration: Partial<Pick<QueueFacts, 'durable' | 'exclusive'>> | undefined
   #isMade = false
-  /** Aborts the commands of the first time. Later the subscription is closed instead. */
+  /** Aborts the commands of the first setup. A later abort closes the subscription instead. */
   #signal: AbortSignal | undefined
 
-  /** `onFailure` is called if the claim cannot be made again. */
+  /** `onFailure` is called if the setup fails after a lost session. */
   constructor(settings: ClaimSettings, consumer: Consumer, host: ClaimHost, onFailure: (error: MeshError) => void) {
     this.#settings = settings
     this.#consumer = consumer
@@ -73,7 +73,7 @@ export class Claim {
     else if (settings.binds) this.#declaration = {}
   }
 
-  /** Resolves when the queue is bound and messages may come. Rejects with the cluster's refusal, or at the deadline. */
+  /** Resolves when the queue is bound and the consumer exists. Rejects with the cluster's error, or at the deadline. */
   async make(signal: AbortSignal | undefined): Promise<void> {
     this.#signal = signal
     try {
@@ -90,8 +90,8 @@ export class Claim {
   }
 
   /**
-   * The cluster has ended the consumer, so there is nothing to cancel. Returns false if the claim is still being made;
-   * it then continues with a new consumer.
+   * Called when the cluster has cancelled the consumer. Returns false if the setup is still running; it then continues
+   * with a new consumer.
    */
   cancelled(error: MeshError): boolean {
     if (this.#isMade) this.#standing.end()
@@ -99,27 +99,25 @@ export class Claim {
     return this.#isMade
   }
 
-  /** The client is closed. */
+  /** Ends the consumer locally, without any command. */
   abandon(error: MeshError): void {
     this.#standing.end()
     this.#part(error)
   }
 
   /**
-   * Gives the consumer up, and its messages go back to the queue. Never rejects: if the commands fail, the end of the
-   * session has the same effect.
+   * Cancels the consumer, which requeues its messages. Never rejects: if the commands fail, the end of the session has
+   * the same effect.
    */
   async drop(error: MeshError, timeoutMs: number): Promise<void> {
     this.#standing.end()
     const isMade = this.#consumer.incarnation !== undefined
     const commands = this.#part(error)
-    // If the consumer is still being made, the answer to `consume` cancels it.
+    // If the consumer is still being created, it is cancelled when the result of `consume` arrives.
     if (isMade) await this.#tell(commands, timeoutMs)
   }
 
-  /**
-   * Makes the claim. If the queue is deleted meanwhile, it is declared again, since a subscription wants it to exist.
-   */
+  /** Runs the setup. If the queue is deleted meanwhile, it is declared again. */
   async #makeOnce(): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -141,8 +139,8 @@ export class Claim {
       binds ? this.#command({ type: 'bind', queue: this.#queue, pattern }) : undefined,
     ])
     const refusal = reasonOf(declaring)
-    // If the declaration is refused for its settings, the queue exists. The other two commands show whether this
-    // session may use it.
+    // Precondition means that the queue exists with other settings. The other two commands show whether this session
+    // may use it.
     const isDeclared = refusal === undefined || refusal.code === 'Precondition'
     const problem = reasonOf(consuming) ?? reasonOf(binding) ?? this.#absence()
     if (problem === undefined) {
@@ -161,9 +159,9 @@ export class Claim {
   }
 
   /**
-   * Makes the consumer. Commands that were not sent before a session was lost are sent under the next session. So a
+   * Creates the consumer. Commands that were unsent when a session was lost are sent under the next session, so a
    * consumer that exists belongs to the current session. If its queue was lost with the former session, `consume` is
-   * refused, and the claim starts again.
+   * rejected, and the setup starts again.
    */
   async #consume(): Promise<void> {
     const { settings, timeout } = this.#consumer
@@ -172,7 +170,7 @@ export class Claim {
     await this.#command(command, ({ consumer, visibilityTimeoutMs, reportsStarts }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
       if (isLate || this.#standing.isOver) {
-        // The caller has given up waiting, so nobody would read this consumer's messages.
+        // The caller has stopped waiting, so the consumer would be orphaned.
         this.#host.command({ type: 'cancel', consumer }, this.#host.commandTimeoutMs).catch(() => {})
         return
       }
@@ -188,9 +186,9 @@ export class Claim {
   }
 
   /**
-   * Asks for the settings of a queue that somebody else declared. An exclusive queue disappears with its session, and
-   * one that is not durable with its last consumer. After a lost session such a queue is declared again with the same
-   * settings. Until these are known, the queue is not declared.
+   * Queries the settings of a queue that was declared elsewhere. An exclusive queue is deleted with its session, and a
+   * non-durable one with its last consumer. After a lost session such a queue is declared again with the same settings.
+   * Until these are known, the queue is not declared.
    */
   #learnDeclaration(queue: string): void {
     this.#declaration = undefined
@@ -200,7 +198,7 @@ export class Claim {
     this.#host.factsOf(queue).then(learn, () => {})
   }
 
-  /** Lets go of everything that the consumer holds. Returns the commands that clean up in the cluster. */
+  /** Ends the consumer locally. Returns the commands that clean up in the cluster. */
   #part(error: MeshError): ControlCommand[] {
     const { incarnation, touched } = this.#consumer
     this.#host.dismiss(this.#consumer)

@@ -1,14 +1,15 @@
 /**
- * A consumer of a queue, through all its incarnations. It keeps its deliveries, buffered or handed out, until each is
- * settled or lost (lease-renewal.ts decides how long that is). It is the last stop on the way of a message.
+ * The client's side of one consumer of a queue. Each time that the cluster creates the consumer anew, it gets a new
+ * number, its *incarnation*. This class tracks each delivery, buffered or dispatched, until it is settled or lost.
+ * lease-renewal.ts renews the leases.
  *
  * Invariants:
  * 1. `open` holds every delivery of the current incarnation that is neither settled nor lost, in order of number.
- * 2. From a hello on nothing is handed out. After the re-attachment, buffered messages are handed out only when the
- *    cluster has confirmed that this client still holds them.
- * 3. A delivery that arrives after a hello is not in the hello's list of held deliveries, so the new attachment gives
- *    it back to the queue.
- * 4. A message is not handed out if too little of its lease may be left. The cluster is asked for more time first.
+ * 2. Nothing is dispatched after a hello was sent. After the re-attachment, buffered messages are dispatched only when
+ *    the cluster has confirmed that this client still holds them.
+ * 3. A delivery that arrives after a hello is not in the hello's list of held deliveries, so the new attachment
+ *    requeues it.
+ * 4. A message is not dispatched if too little of its lease may be left. The lease is renewed first.
  */
 
 import { Deque } from '../../wire/collections/deque.ts'
@@ -28,24 +29,21 @@ export interface ConsumerSettings extends LeaseSettings {
   readonly prefetch: number
 }
 
-/** The user of a consumer: it hands out the messages, and hears of events. */
+/** Implemented by the owner of a consumer: a subscription, a receive, or an adapter's consumer. */
 export interface ConsumerUser {
-  /**
-   * Keeps a message that has arrived until somebody takes it. Without this method the consumer buffers its messages
-   * itself.
-   */
+  /** Buffers a delivery that has arrived. Without this method the consumer uses its own buffer. */
   keep?(delivery: Delivery): void
-  /** There may be a message to take. */
+  /** Called when `take` may return a message. */
   ready(): void
-  /** This client no longer holds a message that was handed out. */
+  /** Called when the lease of a dispatched message is lost. */
   lost(delivery: Delivery): void
-  /** The cluster has ended the consumer. */
+  /** Called when the cluster has cancelled the consumer. */
   cancelled(error: MeshError): void
-  /** A receive has got `count` deliveries, and gets no more. */
+  /** Reports the total number of deliveries of a receive. */
   received?(count: number): void
-  /** The consumer gets no more messages until `resume` is called. */
+  /** Called when the cluster has suspended the consumer. It gets no more messages until `resume` is called. */
   suspended?(): void
-  /** The client is attached again. Deliveries that were assigned before do not arrive any more. */
+  /** Called after a re-attachment. Deliveries that were assigned before it no longer arrive. */
   attached?(): void
 }
 
@@ -57,7 +55,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   readonly #clock: Clock
   readonly #leases: Leases
   readonly #user: ConsumerUser
-  /** The number that the cluster gave this consumer; undefined while the cluster has no such consumer. */
+  /** The number that the cluster gave this consumer; undefined while the consumer does not exist there. */
   #incarnation: number | undefined
   #queue = ''
   readonly #open = new NumberTable<Delivery>()
@@ -65,16 +63,16 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #handed = 0
   #lastDelivery = 0
   #isAttached = false
-  /** Invariant 2: the cluster has not confirmed yet what this client holds. */
+  /** Invariant 2: the cluster has not yet confirmed the deliveries that this client holds. */
   #isInDoubt = false
-  /** Rises with each cause of doubt, so that the answer to an earlier question does not end a later doubt. */
+  /** Rises whenever a new confirmation is needed, so that the response to an earlier renewal does not count. */
   #doubts = 0
-  /** Invariant 3: the number of the last delivery that the pending hello can name. */
+  /** Invariant 3: the number of the last delivery that the pending hello can list. */
   #heldUpTo = Number.POSITIVE_INFINITY
   #isStopped = false
   #reportsStarts = false
   #isSuspended = false
-  /** True while the cluster is being asked for more time for the buffered messages. */
+  /** True while a renewal of the buffered messages' leases is pending. */
   #isRenewing = false
   #idle: (() => void)[] = []
 
@@ -109,7 +107,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#open.size
   }
 
-  /** Whether the consumer holds nothing and would take messages. */
+  /** Whether the consumer has no open deliveries and is able to take messages. */
   get isIdle(): boolean {
     return this.#isAttached && !this.#isStopped && !this.#isSuspended && this.#open.size === 0
   }
@@ -118,7 +116,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#reportsStarts
   }
 
-  /** Whether the cluster sends no messages, because a delivery timed out or buffered ones were returned. */
+  /** Whether the cluster has stopped delivering, because a delivery timed out or the buffer was returned. */
   get isSuspended(): boolean {
     return this.#isSuspended
   }
@@ -127,18 +125,20 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#isStopped
   }
 
-  /** The number of messages that are handed out and neither settled nor lost. */
+  /** The number of dispatched messages that are neither settled nor lost. */
   get handed(): number {
     return this.#handed
   }
 
-  /** The visibility timeout, as the commands to the cluster name it. */
+  /** The visibility timeout, as fields of the commands `consume` and `receive`. */
   get timeout(): { readonly visibilityTimeoutMs: number; readonly isDefaultTimeout?: true } {
     const { visibilityTimeoutMs, isDefaultTimeout } = this.settings
     return isDefaultTimeout ? { visibilityTimeoutMs, isDefaultTimeout } : { visibilityTimeoutMs }
   }
 
-  /** The cluster has made this consumer. If the user gave no visibility timeout, the queue's own comes with the answer. */
+  /**
+   * Starts an incarnation. `visibilityTimeoutMs` is the queue's setting, which is sent if the application gave none.
+   */
   begin(incarnation: number, queue: string, visibilityTimeoutMs: unknown, reportsStarts = false): void {
     this.#reportsStarts = reportsStarts
     if (typeof visibilityTimeoutMs === 'number') this.settings.visibilityTimeoutMs = visibilityTimeoutMs
@@ -152,8 +152,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * The deliveries that somebody has in hand, or had in hand and settled without a confirmation. The others come to the
-   * next consumer as if this one had never got them.
+   * The dispatched deliveries that are still open, and those whose settles are unconfirmed. When the consumer is
+   * cancelled, all others are requeued without counting as an attempt.
    */
   get touched(): [first: number, count: number][] {
     if (this.#incarnation === undefined) return []
@@ -166,7 +166,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#open.values()
   }
 
-  /** Returns the next message to hand out, if there is one. `waiting` must begin with a message of this consumer. */
+  /** Returns the next message to dispatch, if there is one. `waiting` must begin with a message of this consumer. */
   take(waiting = this.#buffer): Delivery | undefined {
     if (this.#isInDoubt || this.#isStopped) return undefined
     const nowMs = this.#clock.now()
@@ -184,10 +184,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return undefined
   }
 
-  /**
-   * Takes the deliveries of a frame. Those that were seen before are dropped, since nodes may send deliveries again
-   * (trap 34).
-   */
+  /** Accepts the deliveries of a frame. Duplicates are dropped, since nodes may resend deliveries (trap 34). */
   deliver(rows: readonly IncomingDelivery[]): void {
     const arrived: Delivery[] = []
     for (const row of rows) {
@@ -203,12 +200,12 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#user.ready()
   }
 
-  /** The cluster has said how many deliveries there are. It says so only for a receive. */
+  /** Handles the notice with the total number of deliveries, which only a receive gets. */
   received(count: number): void {
     this.#user.received?.(count)
   }
 
-  /** The cluster has suspended the consumer. */
+  /** Handles the notice that the cluster has suspended the consumer. */
   suspended(): void {
     this.#isSuspended = true
     this.#user.suspended?.()
@@ -241,7 +238,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return settled
   }
 
-  /** Settles a message for a handler. Nobody waits for the answer, so there is no promise. */
+  /** Settles a message without a promise, for callers that do not wait for the confirmation. */
   settleQuietly(delivery: Delivery, ending: Ending): void {
     delivery.markSettled()
     this.#release(delivery)
@@ -299,7 +296,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return joined([...runsOf(open), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
-  /** A hello was sent that names only deliveries which have arrived so far. */
+  /** Records that a hello was sent. It lists only the deliveries that have arrived so far. */
   greeted(): void {
     this.#doubts++
     this.#isInDoubt = true
@@ -313,7 +310,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#leases.pause()
   }
 
-  /** The cluster has answered the hello. Every delivery that the hello did not name has gone back to the queue. */
+  /** Handles the welcome. The cluster has requeued every delivery that the hello did not list. */
   attached(): void {
     const error = new MeshError('LeaseLost', 'the delivery arrived while the client was moving to another node')
     for (const delivery of this.#open.values()) {
@@ -324,8 +321,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /**
-   * Continues on the current attachment, whichever that is by now. Asks the cluster to extend the deliveries that are
-   * held. If one of them went back to the queue meanwhile, the answer reports it as stale.
+   * Continues on the current attachment, old or new, and renews the leases of the open deliveries. The response reports
+   * those that were requeued meanwhile as stale.
    */
   goOn(): void {
     this.#isAttached = true
@@ -337,7 +334,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     const doubts = ++this.#doubts
     this.#leases.start()
     const isExtended = this.settings.extendMaxMs > 0
-    // If the user never extends messages that are being handled, this question must not extend them either.
+    // With `autoExtend: false` this renewal must not extend messages that are being handled.
     const asked = this.#open.values().filter(({ handedMs }) => isExtended || handedMs === undefined)
     void this.#leases.renew(asked).then(() => {
       if (!this.#isAttached || doubts !== this.#doubts) return
@@ -346,7 +343,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     })
   }
 
-  /** The cluster has reported that this client no longer holds these deliveries. */
+  /** Marks deliveries as lost that the cluster has reported as stale. */
   stale(first: number, count: number): void {
     const error = timedOut()
     for (const delivery of this.#open.values()) {
@@ -355,7 +352,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#afterSettle()
   }
 
-  /** The incarnation is over, and everything that it held is lost. */
+  /** Ends the incarnation. All its open deliveries are lost. */
   end(error: MeshError): void {
     for (const delivery of this.#open.values()) this.#lose(delivery, error)
     this.#buffer.clear()
@@ -367,18 +364,18 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#tellIdle()
   }
 
-  /** Hands out no more messages. Those that are handed out can still be settled. */
+  /** Stops dispatching. Messages that are already dispatched can still be settled. */
   stop(): void {
     this.#isStopped = true
   }
 
-  /** Whether somebody other than `taker` has messages in hand that came through this consumer. */
+  /** Whether any other subscriber is handling a message that this consumer delivered. */
   isInHandsBeside(taker: DeliveryTaker): boolean {
     for (const { taker: each } of this.#open.values()) if (each !== undefined && each !== taker) return true
     return false
   }
 
-  /** Gives back the messages that `taker` has in hand and will not settle any more. */
+  /** Requeues the messages of a closed subscriber. */
   giveBackOf(taker: DeliveryTaker, error: MeshError): void {
     for (const delivery of this.#open.values()) {
       if (delivery.taker !== taker) continue
@@ -396,14 +393,14 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#afterSettle()
   }
 
-  /** Resolves when every message that was handed out is settled or lost. */
+  /** Resolves when every dispatched message is settled or lost. */
   async finished(): Promise<void> {
     if (this.#handed > 0) await new Promise<void>((resolve) => this.#idle.push(resolve))
   }
 
   /**
-   * Asks the cluster for more time for the buffered messages. Behind slow ones they may have waited so long that they
-   * have gone back to the queue.
+   * Renews the leases of the buffered messages. Behind slow handlers they may have waited so long that the cluster has
+   * already requeued them.
    */
   async #renewBuffer(): Promise<void> {
     if (this.#isRenewing) return
@@ -431,8 +428,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #lose(delivery: Delivery, error: MeshError): void {
     this.#release(delivery)
     delivery.lose(error)
-    // The user does not know of messages that were only buffered, and messages that the user gave up by closing are not
-    // reported as lost.
+    // Not reported as lost: messages that the application never saw, and those that it gave up by closing.
     if (delivery.handedMs === undefined || delivery.isExpired || error.code === 'Closed') return
     this.#user.lost(delivery)
   }
@@ -452,7 +448,7 @@ function timedOut(): MeshError {
   )
 }
 
-/** Turns rising numbers into runs of consecutive ones. */
+/** Turns ascending numbers into runs of consecutive ones. */
 function runsOf(numbers: Iterable<number>): [first: number, count: number][] {
   const runs: [number, number][] = []
   for (const number of numbers) {

@@ -1,16 +1,15 @@
 /**
- * Decides how long this client holds the deliveries of one consumer. It asks the cluster for more time while messages
- * wait here or are handled, and says whether enough time is left to hand one out. If its timer fires late, as in a
- * hidden browser tab, it asks for longer extensions.
+ * Renews the leases of one consumer's deliveries while they are buffered or being handled, and checks that enough of a
+ * lease is left before a message is dispatched. If the renewal timer fires late, as in a hidden browser tab, it
+ * requests longer leases.
  *
- * The cluster counts a timeout as a failure only if it knows that a handler had the message. So handlers that take long
- * are reported with the extensions. A handler that blocks the event loop lets no report out, so a redelivered message is
- * reported before its handler starts. First deliveries cost nothing that way.
+ * The cluster counts a timeout as a failure only if a handler is known to have started. So the starts of slow handlers
+ * are reported with the renewals. A handler that blocks the event loop prevents that report, so a redelivery is
+ * reported before its handler starts. First deliveries need no extra frame this way.
  *
  * Invariants:
- * 1. An extension never shortens a time that was asked for before.
- * 2. Until `sureUntilMs` the cluster keeps the delivery for this client. The time is counted from before the question
- *    was sent.
+ * 1. A renewal never shortens a lease that was requested before.
+ * 2. The lease is valid at least until `confirmedUntilMs`, which is counted from before the renewal was sent.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
@@ -20,38 +19,35 @@ import { Deadlines } from '../base/deadlines.ts'
 import type { Delivery, LeaseSettings } from '../message/message.ts'
 import type { Settles } from './settle-sender.ts'
 
-/** The number of extensions within one visibility timeout. */
+/** The number of renewals within one visibility timeout. */
 const TICKS_PER_TIMEOUT = 3
-/** A tick that took this many times its interval is late. Nobody knows then when the next one comes. */
+/** A tick that took this many times its interval is late, and the time of the next one is unpredictable. */
 const LATE_FACTOR = 1.2
 /** The longest extension because of late ticks, milliseconds. Browsers fire the timers of hidden tabs once a minute. */
 const LATE_EXTENSION_MS_MAX = 120_000
-/**
- * A message is handed out only while this share of its time is left, so that an extension which is sent now arrives in
- * time.
- */
+/** A message is dispatched only while this share of its lease is left, so that a renewal sent now arrives in time. */
 const ENOUGH = 1 / 4
 /**
- * For messages that are not extended while they are handled: if more than this share of the time has passed before the
- * handler starts, the message gets its whole time again.
+ * With `autoExtend: false`: if more than this share of the lease has passed before the handler starts, the message gets
+ * a full lease again.
  */
 const WAITED = 1 / 100
 
-/** The consumer that has the deliveries. */
+/** What lease renewal needs from its consumer. */
 export interface LeaseHolder {
   /** The number that the cluster gave the consumer. Defined whenever there are open deliveries. */
   readonly incarnation: number | undefined
   /** The highest delivery number so far. */
   readonly lastDelivery: number
-  /** Whether the cluster takes reports of the deliveries that handlers have started. */
+  /** Whether the cluster accepts reports of started handlers. */
   readonly reportsStarts: boolean
   /** The deliveries that are neither settled nor lost, in order of number. */
   openDeliveries(): Iterable<Delivery>
-  /** The time of this delivery is over, though its handler is still running. */
+  /** Called when the lease of a dispatched, unsettled delivery has expired by the client's clock. */
   expired(delivery: Delivery): void
   /** Forgets a delivery whose lease has expired. */
   discard(delivery: Delivery): void
-  /** Gives back the messages that no handler has got. */
+  /** Requeues the messages that have not been dispatched. */
   returnBuffered(): void
 }
 
@@ -62,7 +58,7 @@ export class Leases {
   readonly #holder: LeaseHolder
   readonly #ends: Deadlines
   #lastTickMs = 0
-  /** Deliveries up to this number have been here for a whole tick. */
+  /** Deliveries up to this number arrived before the previous tick. */
   #tickMark = 0
   #cancelTick: (() => void) | undefined
   /** The oldest buffered delivery as of the last tick, and since when it has been the oldest. */
@@ -76,12 +72,12 @@ export class Leases {
     this.#ends = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
   }
 
-  /** Deliveries are numbered from 1 again. */
+  /** Resets the state for a new incarnation, whose deliveries are numbered from 1. */
   begin(): void {
     this.#tickMark = 0
   }
 
-  /** Deliveries have come. */
+  /** Starts the leases of new deliveries. */
   arrived(deliveries: readonly Delivery[]): void {
     const untilMs = this.#clock.now() + this.#settings.visibilityTimeoutMs
     for (const delivery of deliveries) {
@@ -95,7 +91,7 @@ export class Leases {
     return sureUntilMs - nowMs >= this.#settings.visibilityTimeoutMs * ENOUGH
   }
 
-  /** Gives the handler the whole visibility timeout from now on, however long the message has waited here. */
+  /** Gives the handler a full visibility timeout from now on, however long the message was buffered. */
   handOut(delivery: Delivery, nowMs: number): void {
     const { extendMaxMs, visibilityTimeoutMs } = this.#settingsOf(delivery)
     delivery.handedMs = nowMs
@@ -105,11 +101,11 @@ export class Leases {
       }
       this.#ends.add(delivery.askedUntilMs)
     }
-    // Without `lease` no subscription gets the message: it is only taken to be sent back.
+    // Without `lease` no subscription gets the message: it leaves the buffer only to be requeued.
     if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) this.#settles.sendNow()
   }
 
-  /** Extends a delivery at the user's request. The delivery then stays open even if this client loses its connection. */
+  /** Extends a lease at the application's request. The delivery then stays open even if the connection is lost. */
   async extend(delivery: Delivery, ms: number): Promise<void> {
     const nowMs = this.#clock.now()
     await this.#settles.settle(this.#extension(delivery, ms, nowMs, SettleOutcome.kept))
@@ -117,8 +113,8 @@ export class Leases {
   }
 
   /**
-   * Asks the cluster whether this client still holds these deliveries, and extends them. Resolves when the cluster has
-   * answered, or when no answer can come. Lost deliveries are reported as stale.
+   * Renews the leases of these deliveries. Resolves when the cluster has responded, or when no response can arrive. The
+   * response reports lost deliveries as stale.
    */
   async renew(deliveries: readonly Delivery[], forMs = this.#settings.visibilityTimeoutMs): Promise<void> {
     const last = deliveries[deliveries.length - 1]
@@ -130,20 +126,20 @@ export class Leases {
     try {
       await this.#settles.settle(this.#renewal(last, forMs, nowMs))
     } catch (error) {
-      // Only the last delivery was lost. The cluster has answered for the others.
+      // LeaseLost concerns only the last delivery. The response covers the others too.
       if ((error as MeshError).code !== 'LeaseLost') return
     }
     for (const delivery of deliveries) delivery.sureUntilMs = Math.max(delivery.sureUntilMs, nowMs + forMs)
   }
 
-  /** Extends deliveries regularly from now on. */
+  /** Starts the periodic renewal. */
   start(): void {
     this.#cancelTick?.()
     this.#lastTickMs = this.#clock.now()
     this.#cancelTick = this.#clock.setTimer(this.#tickMs, () => this.#tick())
   }
 
-  /** Stops the extensions while the client is not attached. */
+  /** Stops the renewal while the client is not attached. */
   pause(): void {
     this.#cancelTick?.()
     this.#cancelTick = undefined
@@ -205,7 +201,7 @@ export class Leases {
     return true
   }
 
-  /** If the buffer stands still for longer than a handler may take, its messages should go to other clients. */
+  /** Returns the buffer to the queue if its oldest message has waited longer than a handler may take. */
   #limitBuffering(nowMs: number): void {
     for (const delivery of this.#holder.openDeliveries()) {
       if (delivery.handedMs !== undefined) continue
@@ -219,8 +215,8 @@ export class Leases {
   }
 
   /**
-   * The settings that apply to a delivery. It may be in the hands of a subscription other than the one that its
-   * consumer belongs to.
+   * The settings that apply to a delivery. It may have been dispatched to a subscription other than that of its
+   * consumer.
    */
   #settingsOf({ lease }: Delivery): LeaseSettings {
     return lease ?? this.#settings
@@ -240,7 +236,7 @@ export class Leases {
     return false
   }
 
-  /** The settle that extends a delivery to `ms` from now, or to the time that was asked for before, if that is later. */
+  /** Builds the settle that extends a lease to `ms` from now, or to the end requested before, if that is later. */
   #extension(delivery: Delivery, ms: number, nowMs: number, outcome: SettleOutcome = SettleOutcome.extended) {
     const standsMs = Math.min(Math.ceil(delivery.askedUntilMs - nowMs), limits.delayMsMax)
     const isLonger = delivery.askedUntilMs > nowMs + ms
@@ -250,8 +246,8 @@ export class Leases {
   }
 
   /**
-   * Reports messages that were handled for too long. Nobody extends these messages, so only the client's clock tells
-   * when their time is over.
+   * Reports dispatched messages whose leases have expired, and returns the next expiry. These leases are no longer
+   * renewed, so no response of the cluster would report them as stale.
    */
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY

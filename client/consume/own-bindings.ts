@@ -1,7 +1,7 @@
 /**
- * The bindings that this client itself made with `queue.bind`. If a program binds a queue to several patterns and
- * subscribes with one of them, it wants the messages of all these bindings. So these messages go to its subscriptions
- * too.
+ * The bindings that this client itself created with `queue.bind`. An application that binds a queue to several patterns
+ * and subscribes with one of them expects the messages of all these bindings, so they are dispatched to its
+ * subscriptions too.
  */
 import { topicMatches } from '../../wire/model/topic-match.ts'
 
@@ -27,12 +27,12 @@ export class OwnBindings {
     this.#onChange(queue)
   }
 
-  /** The queue is deleted. */
+  /** Removes the bindings of a deleted queue. */
   forget(queue: string): void {
     if (this.#byQueue.delete(queue)) this.#onChange(queue)
   }
 
-  /** Returns the binding that brings messages of this topic, if there is one. */
+  /** Returns a binding that matches the topic, if there is one. */
   bringing(queue: string, topic: string): string | undefined {
     for (const pattern of this.#byQueue.get(queue) ?? []) if (topicMatches(pattern, topic)) return pattern
     return undefined

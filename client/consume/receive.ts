@@ -1,10 +1,9 @@
 /**
- * Receives: a queue is asked once for its messages. The cluster makes a consumer for each receive, which takes messages
- * once (`receive` in wire/frames/control.ts). That consumer may end before any of its messages has reached this client,
- * for example because the connection was lost. Then another consumer is made, since the first one has left nothing
- * behind.
+ * Implements `queue.receive`. The cluster creates a one-shot consumer for each call (`receive` in
+ * wire/frames/control.ts). That consumer may end before any of its messages has reached this client, for example
+ * because the connection was lost. The command is then repeated, which is safe because its messages were requeued.
  *
- * Every message that a receive gets is either handed out or goes back to its queue.
+ * Every message that a receive gets is either returned to the caller or requeued.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
@@ -21,32 +20,32 @@ import type { OnResult } from '../publish/pending-items.ts'
 import { Consumer, type ConsumerSettings, type ConsumerUser } from './consumer.ts'
 import type { ClaimHost } from './consumer-setup.ts'
 
+/** Options of `queue.receive`. An unknown option or an invalid value fails with `Validation`. */
 export interface ReceiveOptions {
-  /** The most messages to take. Default 1. */
+  /** The most messages to take, from 1 to 1,000. Default 1. */
   readonly max?: number
-  /** How long to wait for the first message if there is none, milliseconds. Default 0. */
+  /**
+   * How long to wait for the first message if none is ready (long polling), in milliseconds, up to a day. Default 0.
+   */
   readonly waitMs?: number
   /**
-   * A message whose holder is silent for this long is delivered again, milliseconds. Default: the setting of the queue
-   * (`declare`), or else 30 000.
+   * The length of a message's lease, in milliseconds, up to a day. A message that is neither settled nor extended
+   * within this time is redelivered. Default: the queue's `visibilityTimeoutMs`, or else 30,000.
    */
   readonly visibilityTimeoutMs?: number
   /**
-   * As for a subscription: the client extends the messages that it handed out until they are settled, for `maxMs` at
-   * most (default: one hour). False: never.
+   * The client renews the lease of each returned message until it is settled, for at most `maxMs` milliseconds.
+   * Default: one hour. With `false` a message has one visibility timeout.
    */
   readonly autoExtend?: { readonly maxMs: number } | false
-  /** Ends the waiting. Messages that the call may have taken come again. */
+  /** Aborts the call with `Aborted`. Messages that the call may have taken are redelivered. */
   readonly signal?: AbortSignal
 }
 
-/**
- * When the client is drained: how long the cluster may take to take back the messages that a receive still holds,
- * milliseconds.
- */
+/** How long `drain` waits for the confirmation of a receive's settles, milliseconds. */
 const CANCEL_TIMEOUT_MS = 2_000
 
-/** All receives of a client that wait or hold messages. */
+/** All receives of a client that are pending or have unsettled messages. */
 export class Receives {
   readonly #host: ClaimHost
   readonly #all = new Set<Receive>()
@@ -76,8 +75,8 @@ export class Receives {
   }
 
   /**
-   * Ends all waiting, and waits until every message that was handed out is settled. Resolves with the number of
-   * messages that were not.
+   * Fails all pending receives, and waits until every returned message is settled. Resolves with the number of messages
+   * that are still unsettled at the deadline.
    */
   async finish(timeoutMs: number): Promise<number> {
     this.#closed ??= new MeshError('Closed', 'the client is draining')
@@ -86,7 +85,7 @@ export class Receives {
     return counts.reduce((sum, count) => sum + count, 0)
   }
 
-  /** The client is closed. */
+  /** Ends all receives locally, because the client is closed. */
   abandon(error: MeshError): void {
     this.#closed ??= error
     for (const receive of [...this.#all]) receive.abandon(error)
@@ -128,7 +127,7 @@ function readSettings(queue: string, schema: StandardSchema | undefined, given: 
 }
 
 class Receive implements ConsumerUser {
-  /** Resolves with the messages that the queue had. */
+  /** The result of the call. */
   readonly messages: Promise<Message[]>
   readonly #queue: string
   readonly #settings: Settings
@@ -139,12 +138,9 @@ class Receive implements ConsumerUser {
   readonly #deadlineMs: number
   readonly #cancelDeadline: () => void
   #unwatch = () => {}
-  /** The number of deliveries that the consumer has got; undefined until it is known. */
+  /** The total number of deliveries; undefined until the cluster has reported it. */
   #count: number | undefined
-  /**
-   * True if no more deliveries arrive than those that are here. The others went back to the queue when the client was
-   * attached again.
-   */
+  /** True if no further deliveries will arrive, because a re-attachment has requeued those that were in transit. */
   #isCut = false
   #isAnswered = false
   #resolve!: (messages: Message[] | Promise<Message[]>) => void
@@ -166,12 +162,12 @@ class Receive implements ConsumerUser {
     const { signal } = settings
     if (signal === undefined) return
     this.#unwatch = onAbort(signal, () => {
-      // Without a consumer, the command is aborted, and its error says whether it was sent.
+      // Before the consumer exists, the signal aborts the command, whose error says whether it was sent.
       if (this.#consumer.incarnation !== undefined) this.#fail(aborted(signal, 'unknown'))
     })
   }
 
-  /** Asks the cluster, for the first time or again. */
+  /** Sends the `receive` command, for the first time or again. */
   ask(): void {
     this.#count = undefined
     this.#isCut = false
@@ -185,7 +181,7 @@ class Receive implements ConsumerUser {
       this.#begin(consumer, visibilityTimeoutMs)
     }
     this.#host.command(command, timeoutMs, begin, this.#settings.signal).catch((error: unknown) => {
-      // Messages that the consumer may have got went back to the queue with the session.
+      // The end of the session has requeued any messages that the consumer got.
       if (error instanceof MeshError && error.code === 'SessionLost' && !this.#isAnswered) this.ask()
       else this.#fail(error as MeshError)
     })
@@ -203,8 +199,7 @@ class Receive implements ConsumerUser {
     if (this.#consumer.size === 0) return this.#askAnew()
     const messages = this.#takeAll()
     if (messages.length > 0) this.#answer(messages)
-    // If the consumer is empty, its messages have gone back meanwhile. Otherwise the cluster has yet to confirm that
-    // they are still held.
+    // An empty consumer has lost its messages meanwhile. Otherwise the confirmation of their leases is still pending.
     else if (this.#consumer.size === 0) this.#askAnew()
   }
 
@@ -217,8 +212,8 @@ class Receive implements ConsumerUser {
   }
 
   /**
-   * The cluster no longer has this consumer. If its queue is gone, the next request to the cluster says so. Settles
-   * under way may have ended the consumer, so nobody can tell whether they were applied.
+   * Called when the consumer no longer exists in the cluster. If its queue was deleted, the repeated command reports
+   * that. Pending settles may themselves have ended the consumer, so their outcome is unknown.
    */
   cancelled({ message }: MeshError): void {
     this.#part(new MeshError('LeaseLost', `the receive is over: ${message}`))
@@ -230,7 +225,7 @@ class Receive implements ConsumerUser {
     const wasMade = this.#consumer.incarnation !== undefined
     this.#part(error)
     if (this.#isAnswered) this.#onEnd()
-    // If the consumer was not made yet, the command fails together with the session.
+    // If the consumer was not created yet, the command fails together with the session.
     else if (wasMade) this.ask()
   }
 
@@ -253,7 +248,7 @@ class Receive implements ConsumerUser {
 
   #begin(incarnation: number, visibilityTimeoutMs: unknown): void {
     if (this.#isAnswered) {
-      // The caller has given up waiting.
+      // The caller has stopped waiting.
       this.#tellCancelled(incarnation)
       return
     }
@@ -271,12 +266,12 @@ class Receive implements ConsumerUser {
     return taken
   }
 
-  /** Sends back the messages that arrive after the answer was given. */
+  /** Requeues messages that arrive after the call has returned. */
   #sendBack(): void {
     for (const delivery of this.#takeAll()) this.#consumer.settleQuietly(delivery, givenBack)
   }
 
-  /** All messages of the consumer were lost before they could be handed out. */
+  /** Starts over, because all messages of the consumer were lost before they could be returned. */
   #askAnew(): void {
     this.#cancel(new MeshError('LeaseLost', 'the deliveries went back to their queue'))
     this.ask()
@@ -311,8 +306,8 @@ class Receive implements ConsumerUser {
   }
 
   /**
-   * The cluster ends the consumer by itself when the last delivery is settled. Until the cluster has confirmed that,
-   * the deliveries count as held.
+   * The cluster ends the consumer by itself when the last delivery is settled. Until that settle is confirmed, the
+   * deliveries count as held.
    */
   async #endWhenSettled(isWhole: boolean): Promise<void> {
     await this.#consumer.finished()

@@ -1,15 +1,15 @@
 /**
- * Something that the cluster keeps for one session alone: a consumer or a responder. It is made when its user asks for
- * it, and again after each lost session, until it is over. After a session loss a command may fail only because an
- * earlier step was lost too. Then all steps are repeated.
+ * A resource that the cluster keeps for one session: a consumer or a responder. It is created on request, and again
+ * after each lost session, until it is closed. After a session loss a command may fail only because an earlier step was
+ * lost too, so all steps are then repeated.
  */
 import { MeshError } from '../../wire/errors.ts'
 
 export class Standing {
   readonly #makeOnce: () => Promise<void>
-  /** Called if it cannot be made again. */
+  /** Called if the resource cannot be created again after a lost session. */
   readonly #onFailure: (error: MeshError) => void
-  /** Sessions lost since the beginning. */
+  /** The number of sessions lost so far. */
   #losses = 0
   #isMaking = false
   #isOver = false
@@ -19,12 +19,12 @@ export class Standing {
     this.#onFailure = onFailure
   }
 
-  /** True if nobody wants it any more. If it is being made, it must be given up again. */
+  /** True once the resource is closed. A creation that is still running must then be undone. */
   get isOver(): boolean {
     return this.#isOver
   }
 
-  /** Rejects with the cluster's refusal, or at the deadline. */
+  /** Creates the resource. Rejects with the cluster's error, or at the deadline. */
   make(): Promise<void> {
     return this.#makeUntilMade((error, isLost) => isLost && error.code !== 'Closed' && error.code !== 'Aborted')
   }

@@ -1,8 +1,8 @@
 /**
- * Sends the settles of deliveries to the cluster. Settles are gathered into runs and frames, kept until the cluster has
- * confirmed them, and sent again on each new attachment. Sending a settle twice is harmless, since it names the
- * consumer's incarnation and the delivery. If the delivery is no longer open, the settle fails with LeaseLost and the
- * outcome `unknown`, because an earlier copy of the same settle may have arrived (trap 40).
+ * Sends the settles of deliveries to the cluster. Settles are batched into runs and frames, kept until the cluster has
+ * confirmed them, and resent on each new attachment. A settle is idempotent, since it names the consumer's incarnation
+ * and the delivery. If the delivery is no longer open, the settle fails with LeaseLost and the outcome `unknown`,
+ * because an earlier copy of the same settle may have been applied (trap 40).
  */
 
 import { MeshError } from '../../wire/errors.ts'
@@ -16,13 +16,13 @@ import type { Message } from '../message/message.ts'
 import type { Ending } from '../message/settlement.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 
-/** How a delivery ends, or how long it is extended. */
+/** The settlement or lease extension of one delivery. */
 export interface Settle extends Ending {
   readonly consumer: number
   readonly delivery: number
 }
 
-/** The machine version that knows failures, messages that are postponed, and errors of handlers. */
+/** The machine version that introduced the outcomes `failed` and `postponed`, and error texts in settles. */
 const FAILURES_VERSION = 4
 
 export interface SettleCallbacks {
@@ -32,7 +32,7 @@ export interface SettleCallbacks {
   seen(): number
 }
 
-/** The bytes of an item in a frame, and of the length of its error. */
+/** The bytes of an item in a frame, including the length field of its error. */
 const ITEM_BYTES = 34
 
 /** A caller that waits for one settle. */
@@ -44,11 +44,11 @@ interface Waiter {
   isOver: boolean
 }
 
-/** The settles that are gathered until one flush, and are under way after it. As a rule they fit into one frame. */
+/** The settles of one flush. They usually fit into one frame. */
 class Batch {
   readonly waiters: Waiter[] = []
   readonly stale: SettledNotice['stale'][number][] = []
-  /** Called when the cluster has answered for the whole batch. */
+  /** Called when the cluster has confirmed the whole batch. */
   readonly onAnswer: (() => void)[] = []
   framesOpen = 0
 }
@@ -82,7 +82,7 @@ export class Settles {
     return this.#host.identity.idPrefix
   }
 
-  /** Tells a tracing system, if there is one, that a handler or the user settles a message. */
+  /** Reports a settle to the telemetry, if there is one. */
   trace(message: Message, outcome: SettleOutcome, settled: Promise<void> | undefined): void {
     const { telemetry } = this.#host
     if (telemetry === undefined) return
@@ -91,7 +91,7 @@ export class Settles {
     telemetry.settle(operation, message, settled)
   }
 
-  /** Adds a settle for which nobody waits. */
+  /** Adds a settle whose confirmation no caller awaits. */
   add(settle: Settle): void {
     const { consumer, delivery, outcome, ms, error } = this.#understood(settle)
     const last = this.#items[this.#items.length - 1]
@@ -111,13 +111,13 @@ export class Settles {
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
   }
 
-  /** Lets a suspended consumer take messages again. */
+  /** Resumes a suspended consumer. */
   resume(consumer: number): void {
     if (this.#items.length === 0) this.#host.wake()
     this.#items.push({ consumer, firstDelivery: 1, count: 0, outcome: SettleOutcome.resumed, ms: 0 })
   }
 
-  /** Sends what has gathered before the caller goes on, and not at the end of the event-loop turn. */
+  /** Flushes the pending settles immediately, and not at the end of the event-loop turn. */
   sendNow(): void {
     this.#host.sendNow()
   }
@@ -136,7 +136,7 @@ export class Settles {
     return this.#host.mayFloat(what, promise)
   }
 
-  /** Sends the settles that wait. Only allowed while attached. */
+  /** Sends the pending settles. Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#resend) {
       this.#resend = false
@@ -159,14 +159,13 @@ export class Settles {
   }
 
   /**
-   * Sends a frame that settles nothing. It tells the cluster which outcomes were seen when no other frame is there to
-   * do so. Its answer means nothing.
+   * Sends an empty settle frame, to acknowledge outcomes (`seen`) when no other frame is due. Its response is ignored.
    */
   tellSeen(send: (frame: Uint8Array) => void): void {
     send(this.#encode(++this.#lastTag, []))
   }
 
-  /** Handles the answer to a frame. If a node sent a frame twice, the second answer means nothing. */
+  /** Handles the response to a frame. A duplicate response is ignored. */
   settled({ tag, stale }: SettledNotice): void {
     const frame = this.#frames.get(tag)
     if (frame === undefined) return
@@ -188,7 +187,7 @@ export class Settles {
     this.#resend = true
   }
 
-  /** The consumer no longer exists. None of its deliveries is open, so settles for them mean nothing. */
+  /** Drops the pending settles of a consumer that no longer exists, and fails their callers. */
   forget(consumer: number, error: MeshError): void {
     this.#items = this.#items.filter((item) => item.consumer !== consumer)
     if (this.#items.length === 0) for (const tell of this.#gathering.onAnswer.splice(0)) tell()
@@ -226,18 +225,18 @@ export class Settles {
     return runs
   }
 
-  /** Resolves when the cluster has answered for everything settled so far. */
+  /** Resolves when the cluster has confirmed every settle so far, including unsent ones. */
   async barrier(): Promise<void> {
     const batches = this.#items.length === 0 ? [...this.#underWay] : [...this.#underWay, this.#gathering]
     await Promise.all(batches.map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
-  /** Resolves when the cluster has answered for everything sent so far. */
+  /** Resolves when the cluster has confirmed every settle that was sent so far. */
   async answered(): Promise<void> {
     await Promise.all([...this.#underWay].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
-  /** While the cluster follows the rules of the first release, the outcomes and fields of that release are sent. */
+  /** Downgrades a settle to the outcomes and fields of release 0.1.0 while the cluster runs that machine version. */
   #understood(settle: Settle): Settle {
     const { outcome, error } = settle
     if (outcome <= SettleOutcome.extended && error === undefined) return settle
@@ -265,14 +264,14 @@ export class Settles {
       else if (waiter.deadlineMs < earliestMs) earliestMs = waiter.deadlineMs
     }
     const { code, message } = this.#host.problem()
-    // The settle is sent in any case: what the caller has decided about a delivery is not taken back.
+    // The settle is still sent after the deadline: a caller's decision about a delivery is never withdrawn.
     const problem = `settle: no answer before the deadline; ${message}`
     for (const waiter of due) fail(waiter, new MeshError(code, problem, { outcome: 'unknown' }))
     return earliestMs
   }
 }
 
-/** The outcomes of the first release that come closest to newer ones. */
+/** The outcomes of release 0.1.0 that come closest to newer ones. */
 const formerOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
   [SettleOutcome.postponed]: SettleOutcome.released,
   [SettleOutcome.failed]: SettleOutcome.released,
@@ -302,9 +301,9 @@ function fail(waiter: Waiter, error: MeshError): void {
 }
 
 /**
- * Merges settles into as few items as possible, since handlers that run side by side finish in any order. Extensions
- * come first: a delivery that is extended and settled in one turn was extended before. Shorter extensions come before
- * longer ones, so that the longest counts.
+ * Merges settles into as few items as possible, since concurrent handlers finish in any order. Extensions come first: a
+ * delivery that is extended and settled in one flush was extended first. Shorter extensions come before longer ones, so
+ * that the longest counts.
  */
 function merge(items: Mutable<SettleItem>[]): SettleItem[] {
   items.sort(

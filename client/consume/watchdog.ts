@@ -1,19 +1,18 @@
 /**
- * Checks consumers that hold nothing and get nothing. If their queue has waiting messages all the while, something
- * between this client and the cluster has forgotten them, even if the connection looks alive. A new attachment repairs
- * that.
+ * Detects stalled consumers: they are idle although their queue has ready messages. Some component between this client
+ * and the cluster has then lost track of them, even if the connection seems healthy. A new attachment repairs that.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Consumer } from './consumer.ts'
 
 /** Time between two checks, milliseconds. */
 const LOOK_MS = 30_000
-/** The client acts when this many checks in a row find the same consumer without messages. */
+/** A consumer counts as stalled after this many consecutive failed checks. */
 const STRIKES_MAX = 2
 
 export interface WatchdogHost {
   consumers(): Iterable<Consumer>
-  /** Returns the number of messages of the queue that wait for a consumer. Rejects if nobody can tell. */
+  /** Queries the queue's number of ready messages. Rejects if the query fails. */
   ready(queue: string): Promise<number>
   stalled(queue: string): void
 }
@@ -26,7 +25,7 @@ interface Look {
 export class Watchdog {
   readonly #clock: Clock
   readonly #host: WatchdogHost
-  /** The consumers that held nothing at the last check. */
+  /** The consumers that were idle at the last check. */
   #looks = new Map<Consumer, Look>()
   #cancel = () => {}
 
@@ -35,7 +34,7 @@ export class Watchdog {
     this.#host = host
   }
 
-  /** Begins the checks, after each new attachment. */
+  /** Starts the checks. Called after each new attachment. */
   start(): void {
     this.stop()
     this.#cancel = this.#clock.setTimer(LOOK_MS, () => this.#look(), 'periodic')
@@ -61,7 +60,7 @@ export class Watchdog {
 
   #suspect(consumer: Consumer, look: Look): void {
     const decide = (ready: number) => {
-      // A message that arrived while the question was under way clears the consumer.
+      // A message that arrived during the query shows that the consumer works.
       const isPassedOver = ready > 0 && consumer.isIdle && consumer.lastDelivery === look.lastDelivery
       look.strikes = isPassedOver ? look.strikes + 1 : 0
       if (look.strikes < STRIKES_MAX || this.#looks.get(consumer) !== look) return

@@ -1,4 +1,4 @@
-/** Turns what a user publishes, requests or replies into the bytes of a message. */
+/** Validates and encodes the messages that an application publishes, requests or replies with. */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { encodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
@@ -7,8 +7,8 @@ import { isOptions } from '../base/options.ts'
 import { type Trace, withTrace } from '../tracing/trace-context.ts'
 
 /**
- * Throws MeshError Validation, which names the place of a value that cannot be sent (`body.items[3].done is a
- * function`), or PayloadTooLarge. The message continues the trace, unless its own headers name another one.
+ * Throws MeshError PayloadTooLarge, or Validation with the path of a value that cannot be encoded (`body.items[3].done
+ * is a function`). The message continues the trace, unless its own headers name another one.
  */
 export function encodeChecked(
   body: unknown,
@@ -23,7 +23,7 @@ export function encodeChecked(
   return message
 }
 
-/** The same for a request or a reply, which may be less long. */
+/** The same for a request or a reply, which has a lower size limit. */
 export function encodeVolatile(body: unknown, options: MessageProperties | undefined, trace?: Trace): Uint8Array {
   return encodeChecked(body, options, trace, limits.smallMessageBytesMax)
 }
@@ -53,7 +53,7 @@ function pickProperties(options: MessageProperties, trace: Trace | undefined): M
   }
 }
 
-/** A content type says how to read bytes. Any other body arrives as the value that it is. */
+/** A content type applies only to bytes. Any other body keeps its type without one. */
 function checkTyped(body: unknown, contentType: string): void {
   checkText('contentType', contentType)
   if (body instanceof Uint8Array) return

@@ -1,6 +1,6 @@
 /**
- * The parts of a message that can be read from its bytes. Body and properties are decoded when they are first read, so
- * a message that is only passed on or acknowledged costs no decoding.
+ * The body and properties of a message. They are decoded on first access, so a message that is only forwarded or
+ * acknowledged costs no decoding.
  */
 
 import { errorText } from '../../wire/error-text.ts'
@@ -16,7 +16,7 @@ export abstract class Content {
   #bytes: Uint8Array
   #parts: { readonly body: Uint8Array; readonly properties: MessageProperties | undefined } | undefined
   #body: unknown = notDecoded
-  /** Why the body does not fit the schema of its receiver. */
+  /** The validation error, if the body does not match the receiver's schema. */
   #misfit: MeshError | undefined
 
   abstract readonly id: string
@@ -28,7 +28,7 @@ export abstract class Content {
     this.#bytes = bytes
   }
 
-  /** Forgets the message's bytes. Nothing of them can be read after that. */
+  /** Releases the message's bytes. Body and properties cannot be read afterwards. */
   protected forgetBytes(): void {
     this.#bytes = nothing
     this.#parts = undefined
@@ -77,7 +77,7 @@ export abstract class Content {
     return this.#read().properties?.replyTo ?? undefined
   }
 
-  /** Why the message cannot be decoded, or does not fit its schema; undefined if all is well. Decodes the whole message. */
+  /** The decoding or validation error of the message, if any. Reading this decodes the whole message. */
   get problem(): MeshError | undefined {
     try {
       void this.body
@@ -88,8 +88,8 @@ export abstract class Content {
   }
 
   /**
-   * Checks the body, and replaces it by the value that the schema makes of it. If the body does not fit, `problem` says
-   * so from then on. Returns a promise if the validator is asynchronous.
+   * Validates the body, and replaces it with the schema's output. If the body is invalid, `problem` returns the error
+   * from then on. Returns a promise if the validator is asynchronous.
    */
   fit(schema: StandardSchema): Promise<void> | undefined {
     if (this.problem !== undefined) return undefined
@@ -104,8 +104,7 @@ export abstract class Content {
   }
 
   /**
-   * For JSON.stringify and for loggers that use it. A value that has no form in JSON is shown in the nearest form that
-   * JSON has.
+   * For JSON.stringify and for loggers that use it. Values that JSON lacks are converted to their nearest JSON form.
    */
   toJSON(): Record<string, unknown> {
     const { body, ...fields } = this.#shown()
@@ -146,8 +145,8 @@ export abstract class Content {
 }
 
 /**
- * Checks the bodies. Messages that do not fit stay in the list, so that the program can look at them or reject them.
- * Reading their `body` throws the error.
+ * Validates the bodies. Invalid messages stay in the list, so that the application can inspect or reject them. Reading
+ * their `body` throws the error.
  */
 export function fitted<M extends Content>(messages: M[], schema: StandardSchema | undefined): M[] | Promise<M[]> {
   const checking = schema === undefined ? [] : messages.map((message) => message.fit(schema))

@@ -1,6 +1,4 @@
-/**
- * Messages, as handlers and iterators get them, and what can be done with them.
- */
+/** The `Message` that handlers and iterators get, and its two implementations: deliveries, and requests or replies. */
 
 import type { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -15,115 +13,142 @@ import { Content } from './lazy-content.ts'
 import type { RetrySettings } from './retry.ts'
 import { accepted, type Ending, type NackOptions, nackEnding, type RejectOptions, rejectEnding } from './settlement.ts'
 
-/** The type of a body if the program names none. As with JSON.parse, TypeScript then allows any use of the body. */
+/**
+ * The type of a body if the application names none. As with `JSON.parse`, TypeScript then allows any use of the body.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: programs that name no type could do nothing with an `unknown` body
 export type Body = any
 
-/** The times that a message left a queue as a dead letter for one reason. All but `count` is about the last time. */
+/**
+ * A record of a message being dead-lettered from one queue for one reason. All fields but `count` describe the latest
+ * time.
+ */
 export interface DeadLetter {
   /** The queue that the message left. */
   readonly queue: string
   /**
-   * `rejected` by a handler, `failed` as often as `maxAttempts` of the queue says, `expired` because of its age, or
-   * pushed out because of the `length` of the queue.
+   * - `rejected`: a consumer rejected the message.
+   * - `failed`: it reached the queue's `maxAttempts`.
+   * - `expired`: its time to live ended.
+   * - `length`: the queue was over its length limit.
    */
   readonly reason: DeathReason
   /** How often that queue had delivered the message. */
   readonly attempts: number
-  /** How often it left that queue for this reason. */
+  /** How often the message was dead-lettered from that queue for this reason. */
   readonly count: number
+  /** When the message was dead-lettered. */
   readonly timestamp: Date
   /** The text of the last error, if a handler gave one. */
   readonly error?: string
 }
 
+/**
+ * A delivered message, a request or a reply. Queues deliver at-least-once: the same message may arrive again, with the
+ * same `id` and a higher `attempt`.
+ */
 export interface Message<T = unknown> {
   /**
-   * The same id as the publisher's `PubAck.id`, for each attempt and each queue. It consists of the cluster's label,
-   * the group, the session and the sequence.
+   * The id that `publish` returned. It is the same for each attempt and in each queue, so it can serve as an
+   * idempotency key. It consists of the cluster's label, the group, the session and the sequence.
    */
   readonly id: string
+  /** The topic that the message was published to. For `queue.send` it is the name of the queue. */
   readonly topic: string
-  /** The exchange of AMQP that the message was published to, with `topic` as its routing key. Undefined for others. */
+  /** The AMQP exchange that the message was published to, with `topic` as its routing key. Otherwise undefined. */
   readonly exchange: string | undefined
   /**
-   * The value that was published. If its publisher sent bytes and named JSON, text or MessagePack as their
-   * `contentType`, this is the decoded value. Only a BigInt that a number can hold exactly arrives as a number (`5n` as
-   * 5). Byte arrays in the body are views of `raw`. Throws MeshError Protocol if the body cannot be decoded;
-   * subscriptions hand out no such message.
+   * The value that was published. Bytes with a `contentType` of JSON, text or MessagePack arrive decoded. A BigInt that
+   * a number can hold exactly arrives as a number (`5n` as 5). Byte arrays in the body are views of `raw`.
+   *
+   * Reading it throws `Protocol` if the body cannot be decoded, and `Validation` if it does not match the schema.
+   * Subscriptions never deliver such a message; `receive` and `peek` do.
    */
   readonly body: T
-  /** The body as it was sent, still encoded. With a `contentType` these are the bytes that its publisher gave. */
+  /** The body as it was sent, still encoded. With a `contentType` these are the publisher's bytes. */
   readonly raw: Uint8Array
-  /** Values of any kind that a body can have. Most are strings. */
+  /** The headers as published, or an empty object. Values can have any type that a body can have. */
   readonly headers: Headers
-  /** The MIME type that the publisher named, such as `application/json`. Undefined for messages with other bodies than bytes. */
+  /**
+   * The MIME type that the publisher named, such as `application/json`. Only bodies that were sent as bytes have one.
+   */
   readonly contentType: string | undefined
-  /** How often a handler may have had this message from this queue before, plus one. */
+  /** The number of this delivery from this queue, starting at 1. Above 1, a handler may have had the message before. */
   readonly attempt: number
-  /** How the message became a dead letter, the latest time first. Empty for most messages. */
+  /** The message's dead-letter records, the latest first. Empty if it never was a dead letter. */
   readonly deadLetters: readonly DeadLetter[]
-  /** The key that it was published with. */
+  /** The ordering key that the message was published with. */
   readonly key: string | undefined
-  /** The priority that it was published with, or 4. */
+  /** The priority that the message was published with, from 0 to 255. Default 4. */
   readonly priority: number
   /**
-   * Only for queues with `singleActive`: rises each time another consumer takes over, so a database can refuse what a
-   * former one still writes.
+   * Only for queues with `singleActive`: a number that rises each time another consumer becomes active. A database can
+   * use it to reject late writes of a former consumer.
    */
   readonly fencingToken: number | undefined
-  /** When the cluster accepted the message. */
+  /** When the cluster accepted the message. Timestamps go back if the cluster's clock is set back by more than 2 s. */
   readonly timestamp: Date
+  /** The `correlationId` that the message was published with. */
   readonly correlationId: string | undefined
+  /** The `replyTo` that the message was published with. */
   readonly replyTo: string | undefined
-  /** Aborted when this client no longer holds the message. Another client may then handle it too. */
+  /**
+   * Aborted when the message's lease is lost, so that the handler can stop. Another consumer may then get the message.
+   */
   readonly signal: AbortSignal
   /**
-   * The message is done. Like the other three calls, `ack` resolves when the cluster has applied it. It rejects with
-   * LeaseLost if the delivery was no longer open, and with another error at the client's `publishTimeoutMs`. A message
-   * can be settled only once: a second time is a TypeError. Requests and replies have nothing to settle, so for them
-   * the call resolves at once. Each of the four takes a `signal`, which ends the waiting; the message stays settled.
+   * Acknowledges the message, which removes it from the queue.
+   *
+   * These rules also apply to `nack`, `reject` and `extend`:
+   * - The call resolves when the cluster has applied it. It need not be awaited; a failure is then logged.
+   * - It rejects with `LeaseLost` if the lease has ended, with `SessionLost` if the session has, and with `NoQuorum` or
+   *   `Connection` after the client's `publishTimeoutMs`.
+   * - A message can be settled only once. A further call rejects with a `TypeError`.
+   * - For requests and replies the call does nothing and resolves at once.
    */
   ack(): Promise<void>
+  /** The same with a `signal`, which stops the waiting. The message stays settled. */
   ack(options: CallOptions): Promise<void>
   /**
-   * Puts the message back to its place in the queue, after `delayMs`. This is a failure, as if the handler had thrown,
-   * unless `failed` is false. Without `delayMs` the pause is the one after a failed handler: that of `retry` of the
-   * subscription or of the queue, or else none the first time, then 100 ms, doubling up to 30 s.
+   * Requeues the message at its original position, to be redelivered after `delayMs` or the usual backoff. This counts
+   * as a failure, as if the handler had thrown, unless `failed` is false. Rejects like `ack`, and with `Validation` for
+   * invalid options.
    */
   nack(options?: NackOptions): Promise<void>
-  /** This queue never delivers the message again. It becomes a dead letter. */
+  /** Makes the message a dead letter, so that this queue does not deliver it again. Rejects like `ack`. */
   reject(): Promise<void>
+  /** The same with a reason, which is stored with the dead letter, or with a `signal`. */
   reject(options: RejectOptions): Promise<void>
   /**
-   * Keeps the message for this client for `ms` from now on, or longer if it would be kept longer anyway, whatever
-   * happens to the client. The client extends its messages by itself as long as it can.
+   * Extends the lease to at least `ms` milliseconds from now, up to a day. It then lasts even if the connection is
+   * lost. A lease is never shortened. Most handlers need no such call, because of `autoExtend`. Rejects like `ack`, and
+   * with `Validation` for an invalid `ms`.
    */
   extend(ms: number, options?: CallOptions): Promise<void>
 }
 
-/** How long a message stays with its handler, and when it is delivered again. */
+/** The lease and backoff settings of a consumer or subscription. */
 export interface LeaseSettings extends RetrySettings {
-  /** If the user gave no timeout, the queue's own replaces this one when the consumer is made. */
+  /** If the application gave no timeout, the queue's setting replaces this value when the consumer is created. */
   visibilityTimeoutMs: number
   readonly isDefaultTimeout: boolean
-  /** How long a message is extended while it is handled, milliseconds; 0: not at all. */
+  /** How long the lease is renewed while the message is handled, milliseconds; 0: not at all. */
   readonly extendMaxMs: number
 }
 
-/** The subscription that has a delivery in hand. */
+/** The subscription to which a delivery was dispatched. */
 export interface DeliveryTaker {
-  /** The delivery is settled or lost. */
+  /** Called when the delivery is settled or lost. */
   letGo(delivery: Delivery): void
   /** The lease of the delivery has expired by the client's clock. The delivery stays open. */
   expired(delivery: Delivery): void
 }
 
-/** The consumer through which a delivery came. Settles of the delivery go to it. */
+/** What a delivery needs from the consumer that received it. */
 export interface DeliveryHolder {
-  /** Takes the first message of a line that begins with a message of this holder. */
+  /** Takes the first message of a buffer, which must begin with a message of this consumer. */
   take(waiting: Deque<Delivery>): Delivery | undefined
-  /** Whether the holder hands out nothing more. The messages that wait then go back to the queue. */
+  /** Whether the consumer has stopped dispatching. Its buffered messages are then about to be requeued. */
   readonly isStopped: boolean
   settleQuietly(delivery: Delivery, ending: Ending): void
   /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
@@ -132,19 +157,19 @@ export interface DeliveryHolder {
   readonly idPrefix: string
   settle(delivery: Delivery, ending: Ending): Promise<void>
   extend(delivery: Delivery, ms: number): Promise<void>
-  /** Whether this holder settles its messages through `settles`. */
+  /** Whether this consumer uses this settle sender, and so belongs to the same client. */
   isOf(settles: object): boolean
-  /** The delivery, as a transaction names it. */
+  /** The reference to the delivery in a transaction frame. */
   ackOf(delivery: Delivery): DeliveryAck
-  /** A transaction has acknowledged the message. */
+  /** Called when a transaction has acknowledged the message. */
   settled(delivery: Delivery): void
-  /** The pauses before the message comes again after a failure. */
+  /** The backoff settings for a redelivery after a failure. */
   retryOf(delivery: Delivery): RetrySettings
-  /** Returns the same promise, which nobody has to await (client/base/unawaited-promises.ts). */
+  /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
   mayFloat(what: string, promise: Promise<void>): Promise<void>
 }
 
-/** `refusal` says why the message was not acknowledged. */
+/** `rejection` is the reason why the message was not acknowledged. */
 type AfterTransaction = (refusal: MeshError | undefined) => void
 
 const nothing = new Uint8Array(0)
@@ -155,7 +180,7 @@ export class Delivery extends Content implements Message {
   readonly holder: DeliveryHolder
   /** The message as it arrived. */
   row: IncomingDelivery
-  /** The subscription that has the message in hand. */
+  /** The subscription to which the message was dispatched. */
   taker: DeliveryTaker | undefined
   /** The settings of that subscription. Undefined: those of the consumer apply. */
   lease: LeaseSettings | undefined
@@ -166,22 +191,22 @@ export class Delivery extends Content implements Message {
   #afterTransaction: AfterTransaction[] = []
   #controller: AbortController | undefined
   /**
-   * When the message was handed out; undefined while it is buffered. This time and the next ones are by the client's
+   * When the message was dispatched; undefined while it is buffered. This time and the next ones are by the client's
    * clock.
    */
   handedMs: number | undefined
-  /** Rises with each message that arrives for the subscriptions of the queue. */
+  /** The message's position in the order of arrival, over all consumers that this client has on the queue. */
   arrival = 0
-  /** This client holds the message at least until this time. */
+  /** The lease is valid at least until this time. */
   sureUntilMs = 0
-  /** The latest end that was asked for, whether or not the cluster has answered. */
+  /** The latest end of the lease that was requested, whether or not the cluster has confirmed it. */
   askedUntilMs = 0
   /**
-   * True if, by the client's clock, the time is over while the message is still handled. The cluster may still accept a
-   * settle.
+   * True if the lease has expired by the client's clock while the message is being handled. The cluster may still
+   * accept a settle.
    */
   isExpired = false
-  /** True once the cluster was told that a handler has the message. */
+  /** True once the start of a handler was reported to the cluster. */
   isStartReported = false
 
   static {
@@ -196,7 +221,7 @@ export class Delivery extends Content implements Message {
     this.#idPrefix = holder.idPrefix
   }
 
-  /** The message was passed on, and can now only be settled. So its bytes need no memory any more. */
+  /** Releases the bytes of a message that an adapter has forwarded. It can still be settled. */
   passedOn(): void {
     this.row = { ...this.row, message: nothing }
     this.forgetBytes()
@@ -247,8 +272,8 @@ export class Delivery extends Content implements Message {
   }
 
   /**
-   * Whether the other message is handed out first if both wait for a handler. Undefined if their keys take turns: the
-   * one that came first is handed out first then.
+   * Whether the other message is dispatched first if both are buffered. Undefined for different keys of equal priority,
+   * which are dispatched in the order of arrival.
    */
   isBehind(other: Delivery): boolean | undefined {
     const isSameKey = this.key !== undefined && this.key === other.key
@@ -289,12 +314,12 @@ export class Delivery extends Content implements Message {
     return this.#attempt('extend', () => this.holder.extend(this, delay('ms', ms)), signalOf(options))
   }
 
-  /** Settles the message in any way that the cluster knows. */
+  /** Settles the message with any outcome of the protocol. */
   end(ending: Ending): Promise<void> {
     return this.#settle('settle', () => ending, undefined)
   }
 
-  /** The holder has settled the message itself. The user can no longer settle it. */
+  /** Records that the SDK has settled the message, so the application no longer can. */
   markSettled(): void {
     this.#state = 'settled'
   }
@@ -310,7 +335,7 @@ export class Delivery extends Content implements Message {
     return this.holder.ackOf(this)
   }
 
-  /** The transaction was applied, or `refusal` says why not. A message of a refused transaction is open again. */
+  /** Records the transaction's outcome. After a `rejection` the message is open again. */
   decided(refusal: MeshError | undefined): void {
     if (this.#state !== 'enlisted') return
     this.#state = refusal === undefined ? 'settled' : 'open'
@@ -332,7 +357,7 @@ export class Delivery extends Content implements Message {
     for (const tell of this.#afterTransaction.splice(0)) tell(refusal)
   }
 
-  /** This client no longer holds the message. */
+  /** Marks the lease as lost, and aborts the message's signal. */
   lose(error: MeshError): void {
     if (this.#state !== 'open' && this.#state !== 'enlisted') return
     this.#state = error
@@ -340,13 +365,13 @@ export class Delivery extends Content implements Message {
     this.#tellDecided(error)
   }
 
-  /** Tells the handler to stop. A settle may still arrive in time. */
+  /** Aborts the message's signal, and leaves the message open. A settle may still arrive in time. */
   warn(error: MeshError): void {
     this.#controller ??= new AbortController()
     this.#controller.abort(error)
   }
 
-  /** `readEnding` throws if the user passed an invalid option. The message can still be settled then. */
+  /** `readSettlement` throws if the application passed an invalid option. The message then stays open. */
   #settle(what: string, readEnding: () => Ending, signal: AbortSignal | undefined): Promise<void> {
     const settle = () => {
       const ending = readEnding()
@@ -374,7 +399,7 @@ export class Delivery extends Content implements Message {
   }
 }
 
-/** The clock of the cluster is read in milliseconds, and programs get dates. */
+/** Converts dead-letter records from their wire form, with times in milliseconds, to the public form with dates. */
 export function deadLettersOf(deaths: readonly Death[] = []): DeadLetter[] {
   return deaths.map(({ queue, reason, attempts, count, wallMs, error }) => {
     return { queue, reason, attempts, count, timestamp: new Date(wallMs), ...(error !== undefined && { error }) }

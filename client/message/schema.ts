@@ -1,6 +1,6 @@
 /**
- * Checks bodies with the user's schema. Any library will do that implements Standard Schema, such as zod, valibot and
- * arktype: its schemas have the field `~standard`. The validator of a schema may be asynchronous.
+ * Validates bodies with the application's schema. Any library that implements Standard Schema works, such as zod,
+ * valibot and arktype: its schemas have the field `~standard`. A validator may be asynchronous.
  */
 import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -9,8 +9,12 @@ import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 import { isThenable } from '../base/timeouts.ts'
 
-/** A schema that takes a `Given` and makes a `T` of it. Most schemas change nothing, and both types are the same. */
+/**
+ * A schema of any library that implements Standard Schema, such as zod, valibot or arktype. `Given` is its input type
+ * and `T` its output type. They differ only if the schema transforms values.
+ */
 export interface StandardSchema<T = unknown, Given = T> {
+  /** The properties that Standard Schema defines. `validate` may be asynchronous. */
   readonly '~standard': {
     readonly version: 1
     readonly vendor: string
@@ -26,13 +30,13 @@ interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-/** What a schema says of a body: the value that it makes of it, or why the body does not fit. */
+/** The result of validating a body: the schema's output, or the error. */
 export type Verdict = { readonly value: unknown; readonly error?: undefined } | { readonly error: MeshError }
 
-/** The most problems of one body that an error lists. */
+/** The most issues of one body that an error lists. */
 const ISSUES_SHOWN = 3
 
-/** Throws MeshError Validation if the value is given and is no schema. */
+/** Throws MeshError Validation if the value is defined and is not a schema. */
 export function checkSchema(call: string, schema: unknown): void {
   if (schema === undefined) return
   const standard = (schema as Partial<StandardSchema> | null)?.['~standard']
@@ -40,7 +44,7 @@ export function checkSchema(call: string, schema: unknown): void {
   throw new MeshError('Validation', `${call} needs a schema with '~standard', such as those of zod, valibot or arktype`)
 }
 
-/** Checks a body. The error names the places of the body that do not fit, and `whose` body it is. */
+/** Validates a body. The error lists the invalid paths, and names the message as `subject`. */
 export function judge(schema: StandardSchema, body: unknown, whose: string): Verdict | Promise<Verdict> {
   const read = (result: SchemaResult<unknown>): Verdict =>
     result.issues === undefined ? { value: result.value } : { error: misfit(whose, result.issues) }
@@ -57,7 +61,7 @@ export function judge(schema: StandardSchema, body: unknown, whose: string): Ver
 }
 
 /**
- * Checks a body that is about to be sent. Throws MeshError Validation if it does not fit. Returns a promise if the
+ * Validates a body that is about to be sent. Throws MeshError Validation if it is invalid. Returns a promise if the
  * validator is asynchronous.
  */
 export function checkFit(schema: StandardSchema, body: unknown, whose: string): Promise<Verdict> | undefined {
@@ -69,7 +73,7 @@ export function checkFit(schema: StandardSchema, body: unknown, whose: string): 
 
 /**
  * Waits for an asynchronous validator before a message is sent. Resolves with the milliseconds that are left of
- * `timeoutMs`. Rejects with Validation if the body does not fit, with Timeout at the deadline, and with Aborted.
+ * `timeoutMs`. Rejects with Validation if the body is invalid, with Timeout at the deadline, and with Aborted.
  */
 export function untilFit(
   fitting: Promise<Verdict>,

@@ -1,7 +1,7 @@
 /**
- * How a delivery ends: what the cluster is told when a handler has returned or thrown, and when the user settles the
- * message. A failure counts for `maxAttempts` of the queue. Its error travels along, and stays with the message if that
- * becomes a dead letter.
+ * Builds the settlement of a delivery, after a handler has returned or thrown, or when the application calls `nack` or
+ * `reject`. A failure counts towards the queue's `maxAttempts`. Its error text is sent along, and is stored with the
+ * message if that becomes a dead letter.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
@@ -10,23 +10,26 @@ import { delay, isOptions, refuseUnknown } from '../base/options.ts'
 import { textOf } from '../base/serialize-error.ts'
 import { type RetrySettings, retryPauseMs } from './retry.ts'
 
-/** The longest text of an error that stays with a message, characters. */
+/** The longest error text that is stored with a message, characters. */
 const ERROR_CHARS_MAX = 1_000
 
-/** A handler throws this error when trying again is useless. The message is then rejected, and becomes a dead letter. */
+/**
+ * Throw this from a handler when a retry cannot succeed. The message is rejected, and becomes a dead letter at once.
+ */
 export class PermanentError extends Error {
   override readonly name = 'PermanentError'
 }
 
 /**
- * A handler throws this error when it cannot work on the message now, for example because a service has answered 429.
- * The message comes again after `ms`, and this is no failure. Throws MeshError Validation if `ms` is no length of time
- * up to a day.
+ * Throw this from a handler that cannot process the message now, for example after an HTTP 429. The message is
+ * redelivered after `ms`, and the attempt does not count as a failure.
  */
 export class RetryAfterError extends Error {
   override readonly name = 'RetryAfterError'
+  /** The delay before the redelivery, in milliseconds. */
   readonly ms: number
 
+  /** Throws `Validation` unless `ms` is from 0 to a day, in milliseconds. */
   constructor(ms: number, message = `not now: the message comes again after ${ms} ms`, options?: ErrorOptions) {
     super(message, options)
     this.ms = delay('ms', ms)
@@ -35,47 +38,52 @@ export class RetryAfterError extends Error {
 
 export interface Ending {
   readonly outcome: SettleOutcome
-  /** The pause before the message comes again, milliseconds. */
+  /** The delay before the redelivery, milliseconds. */
   readonly ms: number
   readonly error?: string | undefined
 }
 
+/** Options of `message.nack`. */
 export interface NackOptions {
   /**
-   * The pause before the message comes again, milliseconds. Default: the pause after a failed handler. With 0 the
-   * message is back at once, before all messages that stand behind it.
+   * The delay before the redelivery, in milliseconds, up to a day. With 0 the message is ready at once, ahead of all
+   * later messages.
+   *
+   * Default: the backoff after a failed handler. That is `retry` of the subscription or of the queue, or else none
+   * after the first attempt, then 100 ms, doubling up to 30 s.
    */
   readonly delayMs?: number
-  /** False: this is no failure, and does not count for `maxAttempts` of the queue. */
+  /** With `false` the attempt does not count towards the queue's `maxAttempts`. Default `true`. */
   readonly failed?: boolean
-  /** Why the message could not be handled. If it becomes a dead letter, the text stays with it. */
+  /** The reason for the failure. If the message becomes a dead letter, up to 1,000 characters are stored with it. */
   readonly error?: string | Error
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. The message stays settled. */
   readonly signal?: AbortSignal
 }
 
+/** Options of `message.reject`. */
 export interface RejectOptions {
-  /** Why the message is rejected. The text stays with the dead letter. */
+  /** The reason for the rejection. Up to 1,000 characters are stored with the dead letter. */
   readonly error?: string | Error
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. The message stays settled. */
   readonly signal?: AbortSignal
 }
 
 const NACK_OPTIONS: readonly (keyof NackOptions)[] = ['delayMs', 'failed', 'error', 'signal']
 
 export const accepted: Ending = { outcome: SettleOutcome.accepted, ms: 0 }
-/** The message goes back without a fault of its handler, which may not even have had it. */
+/** Requeues the message at once without counting a failure. */
 export const givenBack: Ending = { outcome: SettleOutcome.postponed, ms: 0 }
 
-/** Errors for which a handler is not to blame. */
+/** Errors that do not count as a failure of the handler that throws them. */
 const excused = new WeakSet<object>()
 
-/** If a handler throws this error, the message comes again without a failure. */
+/** Marks an error so that the attempt does not count as a failure if a handler throws it. */
 export function excuse(error: MeshError): void {
   excused.add(error)
 }
 
-/** The ending after the handler threw this. */
+/** The settlement for a handler that threw this value. */
 export function thrownEnding(thrown: unknown, attempt: number, retry: RetrySettings): Ending {
   if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, error: shortText(thrown) }
   if (thrown instanceof RetryAfterError) return { outcome: SettleOutcome.postponed, ms: thrown.ms }
@@ -97,15 +105,15 @@ export function nackEnding(options: NackOptions | undefined, attempt: number, re
     : withError({ outcome: SettleOutcome.released, ms }, text)
 }
 
-/** Programs may pass `reject` something that is no options, as in `stored.then(message.reject.bind(message))`. */
+/** Ignores an argument that is not an options object, as in `stored.then(message.reject.bind(message))`. */
 export function rejectEnding(options: unknown): Ending {
   const error = isOptions(options) ? options.error : undefined
   return withError({ outcome: SettleOutcome.rejected, ms: 0 }, error === undefined ? undefined : shortText(error))
 }
 
 /**
- * The message goes back to its queue, which says when it comes again. If the queue has no rule for that, or if the user
- * gave the subscription pauses of its own, the pause is the client's.
+ * Requeues the message with the queue's backoff. The client's backoff applies instead if the queue has no rule, or if
+ * the subscription has its own `retry`.
  */
 function failure(attempt: number, retry: RetrySettings, error: string | undefined): Ending {
   const outcome = retry.isOwnRetry ? SettleOutcome.released : SettleOutcome.failed
@@ -116,7 +124,7 @@ function withError(ending: Ending, error: string | undefined): Ending {
   return error === undefined ? ending : { ...ending, error }
 }
 
-/** What is kept of an error that somebody threw. */
+/** The text of a thrown value, truncated for storage. */
 export function shortText(thrown: unknown): string {
   return boundedText(textOf(thrown), ERROR_CHARS_MAX)
 }

@@ -1,14 +1,16 @@
-/** Topics that know the type of their bodies, and perhaps check them. */
+/** Typed topics, with an optional schema. */
 import { checkOldPattern } from '../../wire/model/name-checks.ts'
 import type { Body } from './message.ts'
 import { checkSchema, type StandardSchema } from './schema.ts'
 
 /**
- * A topic or a pattern with the type of its bodies. Handlers get a `T`. Publishers give a `Given`, which is another type
- * only if the schema changes values.
+ * A topic or a pattern with the type of its bodies, created by `topic()`. Handlers get a `T`. Publishers pass a
+ * `Given`, which is another type only if the schema transforms values.
  */
 export interface Topic<T = Body, Given = T> {
+  /** The topic or pattern. */
   readonly name: string
+  /** Validates each body when it is sent and when it arrives. */
   readonly schema?: StandardSchema<T, Given> | undefined
 }
 
@@ -17,14 +19,13 @@ export type BodyFor<To> = To extends { readonly schema?: StandardSchema<Body, in
   ? Given
   : unknown
 
-/** The same type. But TypeScript does not guess `T` from a value of this type, so the topic alone decides. */
+/** The same type, but excluded from inference (like `NoInfer`), so that the topic alone determines `T`. */
 export type Exactly<T> = [T][T extends unknown ? 0 : never]
 
 /**
- * Makes a topic that `publish`, `request`, `subscribe` and `respond` take in place of its name. With a schema, each body
- * is checked when it is sent and when it arrives. Without one, only TypeScript checks the type:
- * `topic<Order>('orders.created')`. Throws MeshError Validation for an invalid name, and for a schema without
- * `~standard`.
+ * Creates a typed topic, which `publish`, `request`, `subscribe` and `respond` accept in place of a name. With a
+ * schema, each body is validated when it is sent and when it arrives. Without one, only TypeScript checks the type:
+ * `topic<Order>('orders.created')`. Throws `Validation` for an invalid name, and for a schema without `~standard`.
  */
 export function topic<T = Body, Given = T>(name: string, schema?: StandardSchema<T, Given>): Topic<T, Given> {
   checkOldPattern(name)
@@ -32,7 +33,7 @@ export function topic<T = Body, Given = T>(name: string, schema?: StandardSchema
   return { name, schema }
 }
 
-/** Returns the parts of a topic that a call was given. A value that is no topic stands for its own name. */
+/** Normalizes the topic argument of a call. A value that is not an object is taken as the name. */
 export function partsOf(given: string | Topic): Topic {
   return typeof given === 'object' && given !== null ? given : { name: given }
 }

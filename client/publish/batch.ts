@@ -6,21 +6,30 @@ import type { PubAck } from './pending-items.ts'
 import { MESSAGE_OPTIONS, type MessageOptions } from './publish-options.ts'
 import type { Publisher } from './publisher.ts'
 
-/** One message of a batch. */
+/** One message of `publishBatch`, with the same options as in `publish`. */
 export interface BatchMessage<To extends string | Topic = string | Topic> extends MessageOptions {
+  /** The topic to publish to, as a name or a typed topic. */
   readonly topic: To
+  /** The body, as in `publish`. */
   readonly body: BodyFor<To>
 }
 
-/** What became of one message of a batch: its id, or the error with which `publish` would have failed. */
+/** The result for one message of a batch: its id, or the error with which `publish` would have failed. */
 export type BatchResult =
   | (PubAck & { readonly error?: undefined })
   | { readonly id?: undefined; readonly error: MeshError }
 
+/** Options of `client.publishBatch`. */
 export interface PublishBatchOptions {
-  /** Ends the waiting. Messages that were already sent may still be stored (outcome `unknown`). */
+  /**
+   * Stops the waiting. Unsent messages get the error `Aborted` with the outcome `not-applied`. Messages that were
+   * already sent may still be stored (outcome `unknown`).
+   */
   readonly signal?: AbortSignal
-  /** Instead of the client's `publishTimeoutMs`. Each message has this time from the moment when it leaves the batch. */
+  /**
+   * How long to wait for the outcome of each message, in milliseconds, from the moment when it enters the client's
+   * buffer. Default: the client's `publishTimeoutMs`.
+   */
   readonly timeoutMs?: number
 }
 
@@ -28,7 +37,7 @@ const BATCH_OPTIONS: readonly (keyof PublishBatchOptions)[] = ['signal', 'timeou
 
 const MESSAGE_FIELDS: readonly (keyof BatchMessage)[] = ['topic', 'body', ...MESSAGE_OPTIONS]
 
-/** Rejects only with Validation, if the arguments are no batch. */
+/** Rejects only with Validation, if the arguments are not a batch. */
 export async function publishBatch(
   publisher: Publisher,
   messages: readonly BatchMessage[],
@@ -43,7 +52,7 @@ export async function publishBatch(
   let problem: MeshError | undefined
   for (const message of messages) {
     if (problem === undefined && publisher.isBusy) problem = await publisher.untilIdle(timeoutMs, signal)
-    // The messages that are left would wait in vain, too.
+    // After one wait for buffer space has failed, the remaining messages fail with the same error.
     results.push(problem === undefined ? publishOne(publisher, message, timeoutMs, signal) : { error: problem })
   }
   return Promise.all(results)

@@ -1,6 +1,6 @@
 /**
- * Publishes and control commands that somebody waits for. Each has a promise, which is settled once, by whatever comes
- * first.
+ * Publishes and control commands that wait for their outcome. Each has a promise, which is settled once: by the
+ * outcome, the deadline, an abort or the closing of the client.
  */
 
 import type { MeshError } from '../../wire/errors.ts'
@@ -11,24 +11,23 @@ import { rejectWithCaller } from '../base/caller-stack.ts'
 import type { Identity } from '../connection/session-identity.ts'
 import type { Outgoing } from './sequencer.ts'
 
+/** The confirmation of a publish: a majority of the nodes has the message on disk. */
 export interface PubAck {
   /**
    * The same as `message.id` wherever the message is delivered. It consists of the cluster's label, the group, the
-   * session and the sequence. Clusters that were founded with release dd7a707 have no label.
+   * session and the sequence. Clusters that were bootstrapped with release 0.1.0 have no label.
    */
   readonly id: string
-  /**
-   * True: the cluster remembered the `dedupId`, and has not stored this message. `id` is that of the first message.
-   */
+  /** True if the message was deduplicated by its `dedupId`, and not stored. `id` is then that of the first message. */
   readonly duplicate?: true
 }
 
 export type Result = NonNullable<OutcomeNotice['result']>
 
-/** `isLate` is true if the command has failed at its deadline, so that nobody waits for the result any more. */
+/** `isLate` is true if the command's promise has already failed, at its deadline or by an abort. */
 export type OnResult = (result: Result, isLate: boolean) => void
 
-/** A message that is ready to be sent. */
+/** An encoded message with its destination. */
 export interface Packed {
   /** A topic, or one queue (wire/model/destination.ts). */
   readonly destination: string
@@ -80,7 +79,7 @@ export class PublishItem implements Outgoing {
   }
 }
 
-/** A result names the first message with the same `dedupId`. */
+/** Builds the confirmation. Only a duplicate has a `result`, which identifies the first message with its `dedupId`. */
 export function ackOf(identity: Identity, sequence: number, result: Result | undefined): PubAck {
   if (result === undefined) return { id: identity.messageId(sequence) }
   return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true }

@@ -1,4 +1,4 @@
-/** A transaction on its way: messages and acknowledgements that travel in one frame, and are applied together or not at all. */
+/** A transaction that waits for its outcome. Its messages and acks are sent in one frame, and applied atomically. */
 import { MeshError } from '../../wire/errors.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
@@ -8,19 +8,21 @@ import { excuse } from '../message/settlement.ts'
 import { ackOf, type Packed, type Result } from './pending-items.ts'
 import type { Outgoing } from './sequencer.ts'
 
+/** Options of `client.transaction`. */
 export interface TransactionOptions {
-  /** Ends the waiting. A transaction that was already sent may still be applied (outcome `unknown`). */
+  /** Stops the waiting with `Aborted`. A transaction that was already sent may still be applied (outcome `unknown`). */
   readonly signal?: AbortSignal
-  /** Instead of the client's `publishTimeoutMs`. */
+  /** How long to wait for the outcome, in milliseconds. Default: the client's `publishTimeoutMs`. */
   readonly timeoutMs?: number
 }
 
+/** The result of a committed transaction. */
 export interface TransactionResult {
   /** The ids of the published messages, in the order of the calls. */
   readonly ids: readonly string[]
 }
 
-/** What the frame of a transaction is made of. */
+/** The contents of a transaction's frame. */
 export interface TransactionContent {
   readonly builder: PublishFrameBuilder
   /** Number of published messages. The frame has one empty message if there are none. */
@@ -28,8 +30,8 @@ export interface TransactionContent {
   /** The keys of those messages. */
   readonly keys: readonly string[]
   /**
-   * Called once, when the cluster has applied the transaction, or when it is certain that this will not happen. `refusal`
-   * says why.
+   * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is
+   * the reason in that case.
    */
   readonly decided: (refusal: MeshError | undefined) => void
 }
@@ -63,7 +65,7 @@ export class TransactionItem implements Outgoing {
   message: Uint8Array | undefined
   /** Undefined once a frame holds the messages. */
   builder: PublishFrameBuilder | undefined
-  /** Each stands for one sequence of the frame. */
+  /** One item for each sequence of the frame. */
   readonly parts: readonly Outgoing[]
   readonly charge: number
   readonly deadlineMs: number
@@ -99,10 +101,10 @@ export class TransactionItem implements Outgoing {
     if (error !== undefined) this.refused(error)
   }
 
-  /** The cluster has applied the message at this place, and so all of them. */
+  /** Records that the message at this index was applied, and with it the whole transaction. */
   applied(place: number, sequence: number, result: Result | undefined): void {
     this.#ids[place] ??= ackOf(this.#identity, sequence, result).id
-    // Messages with a known id are reported before the others.
+    // Duplicates are reported before the other messages.
     if (this.#isDecided || this.#ids.includes(undefined)) return
     this.#decide(undefined)
     if (this.isOver) return
@@ -110,13 +112,13 @@ export class TransactionItem implements Outgoing {
     this.#resolve({ ids: this.#ids.slice(0, this.#messages) as string[] })
   }
 
-  /** The cluster has refused the transaction, or has lost the session. */
+  /** Called when the cluster has rejected the transaction, or has lost the session. */
   refused(error: MeshError): void {
     this.#decide(error)
     this.fail(error)
   }
 
-  /** Nobody waits any longer. Unless the transaction was never sent, the cluster may still apply it. */
+  /** Rejects the promise. Unless the transaction was never sent, the cluster may still apply it. */
   fail(error: MeshError): void {
     if (error.outcome === 'not-applied') this.#decide(error)
     if (this.isOver) return
@@ -127,7 +129,7 @@ export class TransactionItem implements Outgoing {
   #decide(refusal: MeshError | undefined): void {
     if (this.#isDecided) return
     this.#isDecided = true
-    // The handler has done its work, and the cluster has no room for the result.
+    // A full disk or queue is no failure of the handler that made the transaction.
     if (refusal?.code === 'DiskFull' || refusal?.code === 'QueueFull') excuse(refusal)
     this.#tellDecided(refusal)
   }

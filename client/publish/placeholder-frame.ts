@@ -1,6 +1,6 @@
 /**
- * Makes the frames that the client sends in place of a log frame which the node will never take. The sequences of that
- * frame must be used up all the same, so that the frames behind it can follow.
+ * Builds replacements for a log frame that the node will never accept. The sequences of that frame must still be used
+ * up, so that later frames can follow without a gap.
  */
 import { viewOf } from '../../wire/frame.ts'
 import { PublishFrameBuilder, readPublishFrame } from '../../wire/frames/publish.ts'
@@ -9,7 +9,7 @@ import { encodeMessage } from '../../wire/message/message.ts'
 
 type Stamp = Parameters<PublishFrameBuilder['finish']>[0]
 
-/** A frame that uses up one sequence and has no effect, since the cluster refuses a message without a topic. */
+/** A frame that uses up one sequence and has no effect, since the cluster rejects a message without a topic. */
 export function emptyFrame(stamp: Stamp): Uint8Array {
   return frameOf('', encodeMessage(null, undefined), stamp)
 }

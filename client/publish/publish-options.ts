@@ -1,59 +1,67 @@
-/** What a program may say about a message that it publishes, and what of that the cluster reads. */
+/** The options of a published message, and their conversion to the attributes that the cluster reads. */
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
 import { delay, flag, positive, time, wholeNumber } from '../base/options.ts'
 
-/** The options that belong to the message. Each call that publishes has them. */
+/** The options of a message. `publish`, `send`, `publishBatch` and transactions all accept them. */
 export interface MessageOptions {
-  /** Values of any kind that a body can have. */
+  /** Metadata beside the body. Values can have any type that a body can have. */
   // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
   readonly headers?: Readonly<Record<string, any>>
   /**
-   * The MIME type of a body that is bytes. Consumers get the value if it is JSON (`application/json`), text (`text/plain`)
-   * or MessagePack (`application/msgpack`), and the bytes if it is another type.
+   * The MIME type of a body that is bytes; with any other body the call fails with `Validation`. Consumers get the
+   * decoded value for JSON (`application/json`), text (`text/plain`) and MessagePack (`application/msgpack`), and the
+   * bytes for other types.
    */
   readonly contentType?: string
+  /** Passed to consumers unchanged, for applications that relate messages to each other. */
   readonly correlationId?: string
+  /** Passed to consumers unchanged, for applications that name a destination for a response. */
   readonly replyTo?: string
   /**
-   * Each queue hands out the messages with the same key one after the other, in order, and those with other keys beside
-   * them. A text of up to 255 bytes.
+   * The ordering key, a string of up to 255 bytes. Each queue delivers the messages of one key in order, one at a time
+   * unless its `perKey` says otherwise. Messages with different keys are handled concurrently.
    */
   readonly key?: string
-  /** Each queue hands out messages with a higher priority first. From 0 to 255; default 4. */
+  /** Each queue delivers messages with a higher priority first. From 0 to 255. Default 4. */
   readonly priority?: number
-  /** The message comes to its queues only after this time, up to a year. Milliseconds. */
+  /** The message becomes ready only after this many milliseconds, up to a year. Excludes `deliverAt`. Default 0. */
   readonly delayMs?: number
   /**
-   * The message comes to its queues at this time, up to a year ahead: a date, or milliseconds since 1970. The clocks of
-   * the cluster's nodes count. A time in the past means now.
+   * The message becomes ready at this time, up to a year ahead: a date, or milliseconds since 1970. The clocks of the
+   * cluster's nodes count. A time in the past means now. Excludes `delayMs`.
    */
   readonly deliverAt?: Date | number
   /**
-   * A message that has been in a queue for this long becomes a dead letter there, unless the queue has a shorter `ttlMs`.
-   * Milliseconds, up to a year.
+   * The time to live in milliseconds, up to a year. A message that has been in a queue for this long becomes a dead
+   * letter there. If the queue has a `ttlMs` too, the shorter one applies. Default: the queue's `ttlMs`.
    */
   readonly ttlMs?: number
   /**
-   * True: if no queue is bound to the topic, the call fails as Unroutable. Otherwise such a message is confirmed, and
-   * nobody gets it. Default: what the client was connected with, else false.
+   * With `true` the call fails with `Unroutable` if no queue is bound to the topic. With `false` such a message is
+   * confirmed and discarded. Default: the client's `requireQueue`.
    */
   readonly requireQueue?: boolean
   /**
-   * Your own id for the message, up to 255 bytes. If a message with this id has gone to the same topic or queue within
-   * `dedupMs`, this one is not stored. The call then resolves with the id of the first one, and `duplicate` is true.
+   * An id of your choice that makes the publish idempotent, up to 255 bytes. If a message with this id was published to
+   * the same topic or queue within `dedupMs`, this one is not stored. The call then resolves with the id of the first
+   * one, and `duplicate` is true.
    */
   readonly dedupId?: string
-  /** How long the cluster remembers `dedupId`, up to seven days. Milliseconds. Default five minutes. */
+  /**
+   * The deduplication window: how long the cluster remembers `dedupId`, in milliseconds, up to seven days. Requires
+   * `dedupId`. Default 300,000 (five minutes).
+   */
   readonly dedupMs?: number
 }
 
+/** Options of `client.publish` and `queue.send`. An unknown option or an invalid value fails with `Validation`. */
 export interface PublishOptions extends MessageOptions {
-  /** Ends the waiting. A message that was already sent may still be stored (outcome `unknown`). */
+  /** Stops the waiting with `Aborted`. A message that was already sent may still be stored (outcome `unknown`). */
   readonly signal?: AbortSignal
-  /** Instead of the client's `publishTimeoutMs`. */
+  /** How long to wait for the outcome, in milliseconds. Default: the client's `publishTimeoutMs`. */
   readonly timeoutMs?: number
 }
 
@@ -75,8 +83,8 @@ export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [
 export const PUBLISH_OPTIONS: readonly (keyof PublishOptions)[] = [...MESSAGE_OPTIONS, 'signal', 'timeoutMs']
 
 /**
- * Returns undefined if the message has no attributes, as most messages. `requiresQueue` applies if the options do not say
- * it. Throws MeshError Validation.
+ * Returns undefined if the message has no attributes, which is the common case. `requiresQueue` is the default of
+ * `requireQueue`. Throws MeshError Validation.
  */
 export function attributesOf(
   options: MessageOptions | undefined,

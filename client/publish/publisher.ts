@@ -1,6 +1,6 @@
 /**
- * Publishes and control commands as promises, each of which settles by its deadline. This is the first stop on the way
- * of a message: it is checked and encoded here, once, and then waits for the end of the turn.
+ * The entry point of publishes, transactions and control commands. It validates and encodes each message once, enforces
+ * the buffer limit and the deadlines, and passes the item to the sequencer, which sends it with the next flush.
  */
 
 import { MeshError } from '../../wire/errors.ts'
@@ -32,9 +32,9 @@ import { type Outgoing, Sequencer } from './sequencer.ts'
 import type { SessionContext } from './session-context.ts'
 import { KnownNames } from './topic-check-cache.ts'
 
-/** The part of the client's buffer that a batch may fill. The rest is for calls that do not wait for room. */
+/** The share of the client's buffer that a batch may fill. The rest is for calls that fail if the buffer is full. */
 const BATCH_SHARE = 0.5
-/** The cost of a message beside its bytes: promise, record, columns. */
+/** The memory that a pending message takes in addition to its bytes. */
 const MESSAGE_OVERHEAD_BYTES = 256
 
 /** The machine versions that introduced message attributes, messages above 1 MiB, `send` and transactions. */
@@ -184,7 +184,7 @@ export class Publisher {
     return item.promise
   }
 
-  /** Whether any publish waits for its outcome, or for its turn to be sent. */
+  /** Whether any publish is unsent or has no outcome yet. */
   get hasPublishes(): boolean {
     return this.#preparing.size > 0 || this.sequencer.hasPublishes
   }
@@ -195,7 +195,7 @@ export class Publisher {
     await this.sequencer.barrier()
   }
 
-  /** Publishes at once, unless the message has to wait for something. */
+  /** Enqueues the message at once, unless a precondition is still pending. */
   #submit(
     message: Packed,
     timeoutMs: number,
@@ -211,8 +211,8 @@ export class Publisher {
   }
 
   /**
-   * Publishes once the schema has accepted the body, the cluster supports the call, and earlier messages with the same key
-   * are on their way.
+   * Enqueues the message once its body is validated, the cluster supports the call, and earlier messages with the same
+   * key are enqueued.
    */
   #putLater(
     message: Packed,
@@ -231,7 +231,9 @@ export class Publisher {
     return this.prepared(putting).catch(throwWithCaller)
   }
 
-  /** Waits before something is sent that takes so many bytes. Resolves with the milliseconds that are left. */
+  /**
+   * Waits for the preconditions of an item, and reserves `charge` bytes meanwhile. Resolves with the milliseconds left.
+   */
   #wait(
     charge: number,
     timeoutMs: number,
@@ -257,7 +259,7 @@ export class Publisher {
     })
   }
 
-  /** Lets `close` wait for publishes that the sequencer does not know yet. */
+  /** Tracks a publish that has not reached the sequencer yet, so that `close` waits for it. */
   prepared<T>(publishing: Promise<T>): Promise<T> {
     this.#preparing.add(publishing)
     const forget = () => void this.#preparing.delete(publishing)
@@ -270,7 +272,7 @@ export class Publisher {
     return this.#charged >= this.#settings.maxBufferedBytes * BATCH_SHARE
   }
 
-  /** Waits until the client is no longer busy. Resolves with the error if that lasts too long. */
+  /** Waits until the buffer has space for a batch. Resolves with an error after a timeout, an abort or a close. */
   async untilIdle(timeoutMs: number, signal: AbortSignal | undefined): Promise<MeshError | undefined> {
     const deadlineMs = this.#clock.now() + timeoutMs
     let cancelAbort = () => {}
@@ -297,8 +299,8 @@ export class Publisher {
   }
 
   /**
-   * Undefined if the cluster already takes messages of this size. The rules that it waits for have the attributes of
-   * messages and `send` too.
+   * Returns undefined if the cluster already accepts messages of this size. The machine version that it waits for also
+   * includes message attributes and `send`.
    */
   #untilTaken({ length }: Uint8Array): Wait | undefined {
     const limit = limits.smallMessageBytesMax
@@ -314,7 +316,7 @@ export class Publisher {
     }
   }
 
-  /** Undefined if the cluster already knows everything that the message needs. */
+  /** Returns undefined if the cluster already supports every feature that the message uses. */
   #untilSupported({ bytes, attributes }: Packed): Wait | undefined {
     const untilTaken = this.#untilTaken(bytes)
     if (untilTaken !== undefined || attributes === undefined || this.#rules.isInForce(ATTRIBUTES_VERSION)) {
@@ -330,7 +332,7 @@ export class Publisher {
     return (timeoutMs, signal) => this.#rules.until(version, feature, timeoutMs, signal)
   }
 
-  /** `isAdmitted`: the buffer has room for the message, as was found before. */
+  /** `isAdmitted` skips the check of the buffer limit, which the caller has already made. */
   #put(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
@@ -345,7 +347,7 @@ export class Publisher {
     return item.promise
   }
 
-  /** The error if the buffer has no room for so many bytes. An empty buffer takes any message. */
+  /** Returns Overloaded if this many bytes would exceed the buffer limit. An empty buffer accepts any message. */
   #overload(charge: number): MeshError | undefined {
     const { maxBufferedBytes } = this.#settings
     if (this.#charged === 0 || this.#charged + charge <= maxBufferedBytes) return undefined
@@ -370,7 +372,7 @@ export class Publisher {
     return item.promise.catch(throwWithCaller)
   }
 
-  /** Fails everything, and takes nothing more. */
+  /** Fails all pending items, and rejects later calls. */
   close(error: (isSent: boolean) => MeshError): void {
     this.#closed ??= error(false)
     this.#deadlines.stop()
@@ -410,8 +412,8 @@ export class Publisher {
 }
 
 /**
- * Why the cluster could not read the command. Its frame is made only when it is sent, and an error there would reach
- * nobody.
+ * Returns the error if the command cannot be encoded. Encoding happens only at the flush, where an error could not
+ * reach the caller.
  */
 function commandProblem(command: ControlCommand): MeshError | undefined {
   for (const [field, value] of leavesOf(command)) {

@@ -1,18 +1,17 @@
 /**
- * Gives publishes and control commands their sequences, in the order of the calls, and keeps each frame until all its
- * outcomes are known. An item that was sent keeps its sequence. It is sent again, unchanged, on each new attachment
- * until the cluster has judged it, even if nobody waits for it any more (trap 48).
+ * Assigns sequences to publishes and control commands in the order of the calls, and keeps each frame until all its
+ * outcomes are known. A sent item keeps its sequence, by which the cluster deduplicates it. It is resent unchanged on
+ * each new attachment until it has an outcome, even after its call has timed out (trap 48).
  *
  * Invariants:
  * 1. Frames cover consecutive sequences that end at `lastSequence`. Every sequence up to `seen` has a known outcome.
- * 2. An item gets its sequence when its frame is first sent, never before. So an item that was not sent can still be
- *    withdrawn.
+ * 2. An item gets its sequence when its frame is first sent, never before. So an unsent item can still be withdrawn.
  *
- * A node that refuses a frame ends the attachment, and does not say which frame it was. From then on the frames are
- * sent one at a time until all are judged. If a frame ends the next attachment as well, it is the refused one, and its
- * calls fail.
+ * A node that rejects a frame ends the attachment without identifying the frame. The sequencer then *probes*: it sends
+ * the frames one at a time until all have their outcomes. A frame that ends the next attachment as well is the rejected
+ * one, and its calls fail.
  *
- * publisher.ts takes care of the deadlines.
+ * publisher.ts enforces the deadlines.
  */
 
 import { Deque } from '../../wire/collections/deque.ts'
@@ -27,33 +26,33 @@ import { meshErrorOf } from '../base/errors.ts'
 import { GROUP, type Identity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
-/** The most bytes in frames without an outcome. A socket that stands still may hold as much. */
+/** The most bytes in frames without an outcome. A stalled socket may buffer as much. */
 const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024
 
 /** The most withdrawn items that may stay in the queue of unsent items. */
 const WITHDRAWN_MAX = 1024
 
-/** A publish or a control command on its way. */
+/** A pending publish, transaction or control command. */
 export interface Outgoing {
   readonly command: ControlCommand | undefined
   readonly topic: string
   /** The encoded message. Undefined once a frame holds it, or once the publish was withdrawn before it was sent. */
   message: Uint8Array | undefined
   readonly attributes: MessageAttributes | undefined
-  /** Of a transaction: its own frame, until that is sent. */
+  /** Only for a transaction: its own frame, until that is sent. */
   builder?: PublishFrameBuilder | undefined
-  /** Of a transaction: an item for each sequence of that frame. */
+  /** Only for a transaction: an item for each sequence of that frame. */
   readonly parts?: readonly Outgoing[]
   /** The bytes that the item counts against the client's buffer. */
   readonly charge: number
   readonly deadlineMs: number
-  /** True if nobody waits for the item any more. */
+  /** True once the item's promise is settled. */
   readonly isOver: boolean
-  /** Its place among all items that were ever pushed. Only the sequencer writes it. */
+  /** The item's position among all items that were ever pushed. Only the sequencer writes it. */
   ordinal: number
   /**
-   * The cluster has judged the item. Without `error` it was applied. This may be called several times; only the first
-   * call counts.
+   * Reports the item's outcome. Without `error` it was applied. This may be called several times; only the first call
+   * counts.
    */
   judged(sequence: number, error: MeshError | undefined, result: OutcomeNotice['result']): void
 }
@@ -63,7 +62,7 @@ interface SentFrame {
   readonly items: readonly Outgoing[]
   readonly bytes: Uint8Array
   readonly isControl: boolean
-  /** The items are judged together, and cannot travel alone. */
+  /** The items are applied atomically, so the frame cannot be split. */
   readonly isTransaction?: true
   /** How many of the items have an outcome. */
   judged: number
@@ -80,22 +79,22 @@ export class Sequencer {
   #inFlight = 0
   #inFlightBytes = 0
   #charged = 0
-  /** True if this attachment has not yet got the frames that an earlier one had. */
+  /** True if the frames of an earlier attachment have yet to be resent on this one. */
   #resend = false
-  /** True if the node has refused one of the frames. */
+  /** True from the rejection of a frame until all sent frames have their outcomes. */
   #isDoubting = false
-  /** The one frame that was sent on this attachment since a frame was refused. */
+  /** While probing: the one frame that was sent on this attachment. */
   #doubted: SentFrame | undefined
   #pushed = 0
   /**
-   * The sequences whose outcomes the cluster keeps until a frame says that they were seen. They ascend, except for
-   * outcomes that came twice.
+   * The sequences whose outcomes the cluster retains until a frame acknowledges them (`seen`). They ascend, except for
+   * outcomes that arrived twice.
    */
   #kept: number[] = []
   /** The number of outcomes since the sequence `#countedFrom`. */
   #outcomes = 0
   #countedFrom = 0
-  /** Up to this sequence fewer messages may be in flight (`#window`). */
+  /** Up to this sequence the window is reduced (`#window`). */
   #limitedUntil = 0
   readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
   #onProgress: (() => void)[] = []
@@ -115,8 +114,8 @@ export class Sequencer {
   }
 
   /**
-   * True while frames are sent one at a time. Nothing else may be sent then: the next refusal would not tell which
-   * frame was refused.
+   * True while frames are sent one at a time. No other frame may be sent then, or the next rejection would be
+   * ambiguous.
    */
   get isDoubting(): boolean {
     return this.#isDoubting
@@ -161,8 +160,8 @@ export class Sequencer {
   }
 
   /**
-   * True if the cluster keeps so many outcomes for this client that it may soon judge nothing more. A frame must then
-   * say that they were seen.
+   * True if the cluster retains so many outcomes for this client that it may soon stop applying its frames. A frame
+   * must then acknowledge them.
    */
   get owesSeen(): boolean {
     return this.#kept.length >= outcomeFlow.reportedFrom && this.#kept[0]! <= this.seen
@@ -174,13 +173,13 @@ export class Sequencer {
     this.#unsent.push(item)
   }
 
-  /** Takes back an item that was not sent and is over. */
+  /** Removes an unsent item whose call has failed. */
   withdraw(item: Outgoing): void {
     item.message = undefined
     item.builder = undefined
     this.#charged -= item.charge
     this.#withdrawn++
-    // Items that are over are skipped when their turn comes. In a long outage it may never come, and they must not pile up.
+    // A flush skips withdrawn items. During a long outage there is no flush, and they must not pile up.
     if (this.#withdrawn >= WITHDRAWN_MAX || this.#withdrawn >= this.#unsent.size) {
       this.#unsent.keep((each) => !each.isOver)
       this.#withdrawn = 0
@@ -188,7 +187,7 @@ export class Sequencer {
     this.#tellBarriers()
   }
 
-  /** Sends as much as there is room for. Only allowed while attached. */
+  /** Sends as many items as the window allows. Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#isDoubting) {
       const oldest = this.#frames.first
@@ -208,14 +207,14 @@ export class Sequencer {
     }
   }
 
-  /** The node has ended the attachment because of a frame. */
+  /** Called when the node has ended the attachment because it rejected a frame. */
   refused(error: MeshError): void {
     const oldest = this.#frames.first
     if (oldest !== undefined && oldest === this.#doubted) this.#replace(oldest, error)
     this.#isDoubting = true
   }
 
-  /** Every publish up to `upTo` is judged. The refusals among them were reported before. */
+  /** Confirms every publish up to `upTo`. Rejections among them were reported before. */
   confirm(upTo: number): void {
     if (upTo > this.#lastSequence) throw new MeshError('Protocol', 'the node confirmed a sequence that was never sent')
     for (const frame of this.#frames) {
@@ -239,15 +238,14 @@ export class Sequencer {
   }
 
   /**
-   * The client is attached again. Everything up to `lastSequence` is judged; `outcomes` lists those that are not plain
-   * success.
+   * Called after a re-attachment. Every sequence up to `lastSequence` has an outcome; `outcomes` lists those that are
+   * not plain success.
    */
   attached(lastSequence: number, outcomes: readonly OutcomeNotice[]): void {
     if (lastSequence > this.#lastSequence)
       throw new MeshError('Protocol', 'the node knows sequences that were never sent')
     for (const notice of outcomes) this.outcome(notice)
-    // Frames of the earlier attachment, which said what was seen, may not have arrived. The cluster still keeps exactly
-    // these outcomes.
+    // Acknowledgements on the earlier attachment may have been lost. The cluster still retains exactly these outcomes.
     this.#kept = outcomes.map(({ sequence }) => sequence)
     for (const frame of this.#frames) if (frame.first <= lastSequence) this.#judge(frame, lastSequence)
     this.#trim()
@@ -255,10 +253,7 @@ export class Sequencer {
     this.#doubted = undefined
   }
 
-  /**
-   * The session is gone, and nobody will ever know what became of the items that were sent. The others wait for the
-   * next session.
-   */
+  /** Fails the sent items, whose outcomes are lost with the session. Unsent items wait for the next session. */
   sessionLost(error: MeshError): void {
     const frames = [...this.#frames]
     this.#frames.clear()
@@ -275,7 +270,7 @@ export class Sequencer {
     this.#tellBarriers()
   }
 
-  /** Nothing will be judged any more, so nobody needs to wait for it. */
+  /** Resolves all barriers, since no further outcomes will arrive. */
   end(): void {
     for (const { resolve } of this.#barriers.splice(0)) resolve()
     this.tellProgress()
@@ -313,8 +308,8 @@ export class Sequencer {
   }
 
   /**
-   * The node will never take this frame, so its call fails. If the frame has several messages, each first gets a frame
-   * of its own.
+   * Replaces a frame that the node will never accept, and fails its call. A frame with several messages is first split
+   * into one frame for each.
    */
   #replace(frame: SentFrame, error: MeshError): void {
     const { first, items, isControl, isTransaction, bytes } = frame
@@ -404,7 +399,7 @@ export class Sequencer {
     this.#tellBarriers()
   }
 
-  /** There may be room for further items. */
+  /** Wakes the callers that wait for buffer space. */
   tellProgress(): void {
     if (this.#onProgress.length > 0) for (const tell of this.#onProgress.splice(0)) tell()
   }

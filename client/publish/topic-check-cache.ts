@@ -1,4 +1,4 @@
-/** Checks names, and remembers those that were checked, since a service publishes to few topics, often. */
+/** Validates topic names, and caches the valid ones, since most applications publish to a few topics many times. */
 const KNOWN_NAMES_MAX = 1024
 
 export class KnownNames {

@@ -4,22 +4,21 @@ import type { FoundMessage } from '../../wire/frames/session.ts'
 import { type DeadLetter, deadLettersOf } from '../message/message.ts'
 import type { Session } from '../session.ts'
 
-/** A message in one queue. */
+/** The state of a message in one queue. */
 export interface MessageCopy {
+  /** The name of the queue. */
   readonly queue: string
-  /**
-   * `waiting`: for a consumer, or for its turn. `delayed`: its time has not come. `held`: a consumer works on it.
-   */
+  /** `waiting`: ready, or behind an earlier message of its key. `delayed`: not due until `until`. `held`: in flight. */
   readonly state: 'waiting' | 'delayed' | 'held'
   /** The number of the present delivery, or of the next one. */
   readonly attempt: number
-  /** True: the message is a dead letter in this queue. `deadLetters[0]` tells where it came from, and why. */
+  /** True if the message is a dead letter in this queue. `deadLetters[0]` has its origin and the reason. */
   readonly isDeadLetter: boolean
-  /** The times that the message became a dead letter, the newest first. */
+  /** The message's dead-letter records, the latest first. */
   readonly deadLetters: readonly DeadLetter[]
-  /** When the delay is over, or when the message comes back unless its consumer settles it before. */
+  /** When the delay ends, or when the lease of a message in flight expires. */
   readonly until?: Date
-  /** When the consumer got the message. */
+  /** When the message was delivered to its consumer. */
   readonly since?: Date
   /** The number of the consumer that holds the message. */
   readonly consumer?: number
@@ -29,18 +28,22 @@ export interface MessageCopy {
   readonly node?: string
 }
 
-/** What the cluster knows of a message. */
+/** The result of `client.find`. */
 export interface MessageWhereabouts {
   /**
-   * `queued`: `copies` has the queues. `gone`: the cluster got the message, and no queue has it any more, because it was
-   * settled, expired or deleted, or because no queue was bound to its topic. `unpublished`: the cluster never got a message
-   * with this id. `unknown`: no queue has it, and the cluster no longer knows whether there was such a message.
+   * - `queued`: at least one queue has the message; see `copies`.
+   * - `gone`: the cluster got the message, and no queue has it any more. It was settled, expired or deleted, or no
+   *   queue was bound to its topic.
+   * - `unpublished`: the cluster never got a message with this id.
+   * - `unknown`: no queue has the message, and its publisher's session has ended, so the cluster no longer knows
+   *   whether it existed.
    */
   readonly state: 'queued' | 'gone' | 'unpublished' | 'unknown'
+  /** One entry for each queue that has the message. */
   readonly copies: readonly MessageCopy[]
-  /** Undefined if the cluster does not have the message any more. */
+  /** The message's topic. Undefined if the cluster no longer stores the message. */
   readonly topic?: string
-  /** When the cluster got the message. */
+  /** When the cluster accepted the message. Undefined if it no longer stores the message. */
   readonly timestamp?: Date
 }
 

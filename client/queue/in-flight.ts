@@ -1,22 +1,26 @@
-/** Messages that consumers hold, for operators who look for a worker that is stuck. */
+/** Lists the messages in flight, for operators who look for a stuck worker. */
 import type { HeldMessage as Row } from '../../wire/frames/session.ts'
 import { integer, refuseUnknown } from '../base/options.ts'
 
-/** The most messages that a node tells at once. */
+/** The most messages that a node returns for one query. */
 const MESSAGES_MAX = 1_000
 const MESSAGES_BY_DEFAULT = 100
 
+/** Options of `queue.inFlight`. */
 export interface InFlightOptions {
-  /** The most messages, up to 1,000. Those that are held for longest come first. Default 100. */
+  /** The most messages to list, from 1 to 1,000. Those that have been in flight longest come first. Default 100. */
   readonly max?: number
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
-/** A message that a consumer holds. */
+/** A message in flight: delivered to a consumer, and not yet settled. */
 export interface HeldMessage {
+  /** The id that `publish` returned. */
   readonly id: string
+  /** The topic that the message was published to. */
   readonly topic: string
+  /** The number of this delivery, starting at 1. */
   readonly attempt: number
   /** The number of the consumer, which differs for each subscription and each `receive`. */
   readonly consumer: number
@@ -24,9 +28,9 @@ export interface HeldMessage {
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** When the consumer got the message. Undefined if that was before the cluster was upgraded. */
+  /** When the message was delivered. Undefined if that was before the cluster was upgraded. */
   readonly since?: Date
-  /** The message comes again at this time, unless its consumer settles or extends it before. */
+  /** When the lease expires. The message is then redelivered, unless its consumer settles or extends it before. */
   readonly until: Date
 }
 

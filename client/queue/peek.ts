@@ -1,4 +1,4 @@
-/** Messages that a client looks at while they wait in their queue. */
+/** The options and results of `queue.peek`. */
 
 import { MeshError } from '../../wire/errors.ts'
 import { type DeathReason, deathReasons, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
@@ -8,25 +8,26 @@ import { integer, refuseUnknown } from '../base/options.ts'
 import { Content } from '../message/lazy-content.ts'
 import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
 
-/** The most messages that a node shows at once. */
+/** The most messages that a node returns for one query. */
 const PEEK_MESSAGES_MAX = 100
 
-/** Chooses dead letters. */
+/** Selects dead letters. */
 export interface DeadLetterFilter {
-  /** Only those that came from this queue. */
+  /** Only dead letters that came from this queue. Default: any queue. */
   readonly origin?: string
-  /** Only those that left it for this reason. */
+  /** Only dead letters with this reason: `rejected`, `failed`, `expired` or `length`. Default: any reason. */
   readonly reason?: DeathReason
 }
 
+/** Options of `queue.peek`. */
 export interface PeekOptions extends DeadLetterFilter {
-  /** The most messages to show, up to 100. Default 1. */
+  /** The most messages to return, from 1 to 100. A result holds about 1 MiB, or one larger message. Default 1. */
   readonly max?: number
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
-/** A message that waits in a queue. Nobody holds it, so there is nothing to settle. */
+/** A message that `peek` returns. It stays in its queue, so it cannot be settled. */
 export type StoredMessage<T = unknown> = Pick<
   Message<T>,
   | 'id'
@@ -45,7 +46,7 @@ export type StoredMessage<T = unknown> = Pick<
   | 'deadLetters'
 >
 
-/** A message as the cluster shows it. */
+/** A row of the response to `peek`. */
 export type IncomingStored = OutgoingDelivery
 
 export class Stored extends Content implements StoredMessage {

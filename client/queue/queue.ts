@@ -1,4 +1,4 @@
-/** A queue by its name: commands, messages and figures. The object holds nothing. */
+/** The handle of a queue: its commands, messages and stats. The handle itself has no state. */
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
@@ -35,74 +35,89 @@ import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type St
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
 import { checkSetting, withDifferences } from './settings-diff.ts'
 
-/** The figures of a queue at one moment. Beside these it has the settings of the queue that are set. */
+/**
+ * The stats of a queue at one moment. The object also has the queue's counters, and those of its settings that are set.
+ */
 export interface QueueFigures {
+  /** The name of the queue. */
   readonly queue: string
+  /** False if the queue is deleted with its last consumer. */
   readonly durable: boolean
+  /** True if the queue belongs to one client. */
   readonly exclusive: boolean
-  /** Messages that wait for a consumer. */
+  /** The number of ready messages, which wait for a consumer. */
   readonly ready: number
-  /** Messages that consumers hold. */
+  /** The number of messages in flight: delivered, and not yet settled. */
   readonly unsettled: number
-  /** Messages whose delay has not passed yet. */
+  /** The number of delayed messages, which are not due yet. */
   readonly delayed: number
+  /** The number of consumers. */
   readonly consumers: number
-  /** True: an operator has paused the queue. Undefined if the node is of release dd7a707. */
+  /** True while the queue is paused. Undefined if the node is of release 0.1.0. */
   readonly paused?: boolean
-  /** When a pause ends by itself, milliseconds since 1970. */
+  /** When a pause ends by itself, in milliseconds since 1970. */
   readonly resumesAtMs?: number
   readonly [figure: string]: unknown
 }
 
+/** The result of `queue.stats`. */
 export interface QueueStats extends QueueFigures {
   /** The patterns that the queue is bound to. */
   readonly bindings: readonly string[]
-  /** The bindings by which exchanges pass messages on to the queue. Undefined: none. */
+  /** The bindings from exchanges to the queue. Undefined if there are none. */
   readonly boundTo?: readonly ExchangeSource[]
 }
 
 /** The settings of a queue. */
 export interface QueueOptions extends QueueSettings {}
 
-/** The same settings for `declare`, which also takes null. Null takes a setting back, so that its default applies again. */
+/** The settings for `declare`. Null unsets a setting that can change, so that its default applies again. */
 export type QueueChanges = FixedSettings & SettingChanges
 
+/** Options of `queue.stats` and `admin.queues`. */
 export interface StatsOptions {
   /**
-   * A majority confirms the figures first, so they include everything that was acknowledged before the call. Default:
-   * the figures that this node knows.
+   * With `true` the read is linearizable: a majority confirms it first, so the stats include everything that was
+   * confirmed before the call. Default `false`: the connected node's local state, which may lag.
    */
   readonly consistent?: boolean
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
+/** Options of `queue.pause`. */
 export interface PauseOptions {
-  /** The queue resumes by itself after this time, up to a year. Default: it waits for `resume`. */
+  /**
+   * The queue resumes by itself after this many milliseconds, from 1 to a year. Default: it stays paused until
+   * `resume`.
+   */
   readonly forMs?: number
-  /** Ends the waiting. */
+  /** Stops the waiting with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
 /** How many messages `purge` has deleted. */
 export interface Purged {
-  /** Messages that waited for a consumer. */
+  /** The number of deleted ready messages. */
   readonly ready: number
-  /** Messages whose delay had not passed. */
+  /** The number of deleted delayed messages. */
   readonly delayed: number
 }
 
-/** Dead letters in a queue that came from one queue for one reason. */
+/** The number of dead letters with one origin and one reason. */
 export interface DeadLetterCount {
+  /** The queue that the dead letters came from. */
   readonly queue: string
+  /** Why they were dead-lettered. */
   readonly reason: DeathReason
+  /** The number of dead letters. */
   readonly messages: number
 }
 
-/** The most consumers that a node tells at once. */
+/** The most consumers that a node returns for one query. */
 const CONSUMERS_MAX = 1_000
 
-/** The machine versions that brought these calls. */
+/** The machine versions that introduced these calls. */
 const CONFIGURE_VERSION = 4
 const OPERATE_VERSION = 4
 const DEAD_LETTERS_VERSION = 4
@@ -110,12 +125,17 @@ const DEAD_LETTERS_VERSION = 4
 export const STATS_OPTIONS: readonly (keyof StatsOptions)[] = ['consistent', 'signal']
 
 /**
- * A queue by its name. `declare`, `bind`, `unbind` and `delete` are idempotent: a call that finds its work done
- * resolves. If one of them fails and nobody awaits it, the logger gets the error.
+ * The handle of a queue, returned by `client.queue(name)`. `declare`, `bind`, `unbind` and `delete` are idempotent, and
+ * need not be awaited: a failure is then logged.
  *
- * Its consumers get a `T`. Publishers give a `Given`, which is another type only if the schema changes values.
+ * Every call rejects with `Validation` for an invalid name or option, and with `Forbidden` if the user lacks the
+ * permission. Changes wait for the client's `publishTimeoutMs`, and queries for its `requestTimeoutMs`. A call that
+ * needs a newer release waits for a rolling upgrade to finish, and rejects with `Unsupported` at the deadline.
+ *
+ * Consumers get a `T`. Publishers pass a `Given`, which is another type only if the schema transforms values.
  */
 export class Queue<T = Body, Given = T> {
+  /** The name of the queue. */
   readonly name: string
   readonly #schema: StandardSchema<T, Given> | undefined
   readonly #session: Session
@@ -129,18 +149,16 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
-   * Creates the queue, or changes the settings that are named. Settings that are not named stay as they are. `durable`
-   * and `exclusive` cannot change: another value rejects with Precondition and says which one differs. Rejects with
-   * Unsupported at the deadline if nodes of an older release keep the cluster from using a setting.
+   * Creates the queue, or changes the settings that are named. Other settings stay as they are. `durable`, `exclusive`,
+   * `maxPriority` and `amqp` cannot change: another value rejects with `Precondition`, which names the difference.
    */
   declare(settings?: QueueChanges, options?: CallOptions): Promise<void> {
     return this.#session.mayFloat('declare', this.#declare(settings ?? {}, signalOf(options)))
   }
 
   /**
-   * Puts a message into this queue alone. Otherwise it is the same as `publish`. Rejects with NotFound if there is no
-   * such queue. The consumer's `message.topic` is the name of the queue. Rejects with Unsupported at the deadline if
-   * nodes of an older release keep the cluster from this.
+   * Publishes a message to this queue alone. Everything else is as in `client.publish`. Consumers see the name of the
+   * queue as `message.topic`. Rejects with `NotFound` if there is no such queue.
    */
   send(body: Given, options?: PublishOptions): Promise<PubAck> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
@@ -148,11 +166,15 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
-   * Takes the messages of this queue, whatever their topics are, and binds the queue to nothing. With a handler:
-   * resolves when messages may come. Without a handler: returns an iterator of messages. Rejects with NotFound if there
-   * is no such queue. Everything else is as in `subscribe`.
+   * Calls the handler for each message of this queue, whatever its topic. It neither declares nor binds the queue.
+   * Resolves when the consumer is set up, and rejects with `NotFound` if there is no such queue. Everything else is as
+   * in `client.subscribe`.
    */
   consume(handler: Handler<T>, options?: ConsumeOptions): Promise<Subscription>
+  /**
+   * The same for a `for await` loop, which must settle each message. The loop throws `NotFound` if there is no such
+   * queue.
+   */
   consume(options?: ConsumeOptions): MessageIterator<T>
   consume(
     first?: Handler<T> | ConsumeOptions,
@@ -167,15 +189,22 @@ export class Queue<T = Body, Given = T> {
     return new IterableSubscription(settings, this.#session.claimHost()) as MessageIterator<Body>
   }
 
-  /** Rejects with NotFound if there is no such queue. */
+  /**
+   * Binds the queue to a pattern: from now on it gets the messages of matching topics. Rejects with `NotFound` if there
+   * is no such queue, and with `LimitExceeded` beyond 1,024 bindings.
+   */
   bind(pattern: string): Promise<void>
+  /** The same with a `signal`. */
   bind(pattern: string, options: CallOptions): Promise<void>
   bind(pattern: string, options?: CallOptions): Promise<void> {
     return this.#session.mayFloat('bind', this.#bind(pattern, signalOf(options)))
   }
 
-  /** Also resolves if there is no such binding, or no such queue. */
+  /**
+   * Removes a binding. Messages that are already in the queue stay. Also resolves if there is no such binding or queue.
+   */
   unbind(pattern: string): Promise<void>
+  /** The same with a `signal`. */
   unbind(pattern: string, options: CallOptions): Promise<void>
   unbind(pattern: string, options?: CallOptions): Promise<void> {
     return this.#session.mayFloat('unbind', this.#unbind(pattern, signalOf(options)))
@@ -183,6 +212,7 @@ export class Queue<T = Body, Given = T> {
 
   /** Deletes the queue with its messages, and cancels its consumers. Also resolves if there is no such queue. */
   delete(): Promise<void>
+  /** The same with a `signal`. */
   delete(options: CallOptions): Promise<void>
   delete(options?: CallOptions): Promise<void> {
     const signal = signalOf(options)
@@ -192,9 +222,8 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
-   * Deletes the messages that wait in the queue, and those whose delay has not passed. Messages that consumers hold stay.
-   * Resolves with the numbers of deleted messages. Rejects with NotFound if there is no such queue, and with Unsupported
-   * at the deadline if nodes of an older release keep the cluster from this.
+   * Deletes the ready and delayed messages, and resolves with their numbers. Messages in flight stay. Rejects with
+   * `NotFound` if there is no such queue.
    */
   async purge(options?: CallOptions): Promise<Purged> {
     const command = { type: 'purgeQueue', queue: this.name } as const
@@ -202,8 +231,9 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
-   * Stops the queue from handing out messages, for `forMs` or until `resume`. Consumers keep the messages that they hold,
-   * and the queue still takes new ones. A queue that is paused already gets the new time. Rejects like `purge`.
+   * Stops deliveries from the queue, for `forMs` or until `resume`. Messages in flight stay with their consumers, and
+   * the queue still accepts new ones. A queue that is already paused gets the new time. `stats` shows `paused`. Rejects
+   * with `NotFound` if there is no such queue.
    */
   async pause(options?: PauseOptions): Promise<void> {
     refuseUnknown('pause', options, ['forMs', 'signal'])
@@ -212,24 +242,28 @@ export class Queue<T = Body, Given = T> {
     await this.#operate("'pause' of queues", { type: 'pauseQueue', queue: this.name, ...time }, signal)
   }
 
-  /** Ends a pause. Also resolves if the queue is not paused. Rejects like `purge`. */
+  /** Ends a pause. Also resolves if the queue is not paused. Rejects with `NotFound` if there is no such queue. */
   async resume(options?: CallOptions): Promise<void> {
     await this.#operate("'resume' of queues", { type: 'resumeQueue', queue: this.name }, signalOf(options))
   }
 
   /**
-   * Takes up to `max` messages, or waits up to `waitMs` for the first one. This client holds each message until it is
-   * settled. An empty result means that the queue had no message to give at some moment of the call; the replicated log
-   * decides this. Rejects with NotFound if there is no such queue. After any other rejection, messages that the call
-   * may have taken come again. A message that does not fit the schema is handed out too, and reading its `body` throws
-   * the error.
+   * Takes up to `max` messages, and waits up to `waitMs` for the first one. The application must settle each message.
+   * An empty result is linearizable: the queue had no message to deliver at some moment during the call.
+   *
+   * A message that does not match the schema is returned too, and reading its `body` throws the error. Rejects with
+   * `NotFound` if there is no such queue. After any other rejection, messages that the call may have taken are
+   * redelivered.
    */
   receive<Received = T>(options: ReceiveOptions = {}): Promise<Message<Received>[]> {
     const receiving = this.#session.receives.receive(this.name, this.#schema, options)
     return receiving.catch(throwWithCaller) as Promise<Message<Received>[]>
   }
 
-  /** Rejects with NotFound if there is no such queue. */
+  /**
+   * Returns the queue's numbers of ready, in-flight (`unsettled`) and delayed messages, its consumers, bindings,
+   * settings and counters. Rejects with `NotFound` if there is no such queue.
+   */
   async stats(options?: StatsOptions): Promise<QueueStats> {
     refuseUnknown('stats', options, STATS_OPTIONS)
     checkQueueName(this.name)
@@ -239,10 +273,8 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
-   * Shows the first messages that wait in the queue, and leaves them there. They include everything that was confirmed
-   * before the call. The result may be shorter than `max`, since a node sends about 1 MiB at once. Rejects with NotFound
-   * if there is no such queue, and with Unsupported at the deadline if nodes of an older release keep the cluster from
-   * this.
+   * Returns the first ready messages without removing them. The read is linearizable. The result may be shorter than
+   * `max`, since a node sends about 1 MiB at once. Rejects with `NotFound` if there is no such queue.
    */
   async peek(options?: PeekOptions): Promise<StoredMessage<T>[]> {
     const { signal, ...query } = readPeekOptions(options)
@@ -253,8 +285,8 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
-   * Tells which consumers hold messages of the queue, since when and until when. Those that are held for longest come
-   * first. Rejects like `peek`.
+   * Lists the messages in flight with their consumers and leases, the oldest delivery first. Rejects with `NotFound` if
+   * there is no such queue.
    */
   async inFlight(options?: InFlightOptions): Promise<HeldMessage[]> {
     const { max, signal } = readInFlightOptions(options)
@@ -263,36 +295,39 @@ export class Queue<T = Body, Given = T> {
     return rows.map((row) => heldMessage(row, idPrefix))
   }
 
-  /** Lists the consumers of the queue, up to 1,000. Rejects with NotFound if there is no such queue. */
+  /**
+   * Lists up to 1,000 consumers of the queue, both subscriptions and calls of `receive`, each with its client, node,
+   * prefetch and number of unsettled messages. Rejects with `NotFound` if there is no such queue.
+   */
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
     return (await askNewer(this.#session.requests, 'consumers', query, signalOf(options))) as QueueConsumer[]
   }
 
-  /**
-   * How many dead letters wait in the queue, by the queue that they came from and by reason. Rejects like `peek`.
-   */
+  /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
     return (await this.#ask('deadLetters', 'dead letters', {}, signalOf(options))) as DeadLetterCount[]
   }
 
   /**
-   * Moves the dead letters that wait in this queue now back to the queues that they came from, or to the queue `to`.
-   * Resolves with the number of moved messages when all are moved. Dead letters whose queue is gone stay.
+   * Moves the dead letters that are now in this queue back to the queues that they came from, or to the queue `to`.
+   * Resolves with the number of moved messages. Dead letters whose queue no longer exists stay.
    *
-   * The cluster does the work, so it goes on when this client loses its connection or is closed. To end it, abort the
-   * `signal`: the messages that are moved by then stay where they are. Rejects with NotFound if there is no such queue,
-   * and with Unsupported at the deadline if nodes of an older release keep the cluster from this.
+   * The redrive runs in the cluster, so it continues when this client disconnects or is closed. Abort the `signal` to
+   * stop it; messages that are already moved stay moved.
+   *
+   * Rejects with `NotFound` if there is no such queue. If a target queue is full or is deleted meanwhile, the call
+   * rejects with `QueueFull` or `NotFound`, and `error.moved` is the number of moved messages.
    */
   redrive(options?: RedriveOptions): Promise<number> {
     return redrive(this.name, options, this.#session, this.#settings.publishTimeoutMs)
   }
 
   /**
-   * Moves the messages that wait in this queue now to the end of another one, in their order. Delayed messages and those
-   * that consumers hold stay. In the other queue the messages begin anew: their attempts count from 0, and only the
-   * `ttlMs` of that queue applies. The rest is as in `redrive`.
+   * Moves the messages that are now ready in this queue to the end of another one, in their order, and resolves with
+   * their number. Delayed and in-flight messages stay, and so do the later messages of their keys. In the other queue
+   * attempts count from 0, and only that queue's `ttlMs` applies. It runs and rejects like `redrive`.
    */
   move(options: MoveOptions): Promise<number> {
     return move(this.name, options, this.#session, this.#settings.publishTimeoutMs)
@@ -313,7 +348,7 @@ export class Queue<T = Body, Given = T> {
     if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(CONFIGURE_VERSION)) {
       return this.#configure(settings, Math.max(version, CONFIGURE_VERSION), signal)
     }
-    // Release dd7a707 compares the settings that are not named too, with their defaults.
+    // Release 0.1.0 also compares the settings that are not named, with their defaults.
     try {
       await this.#command({ type: 'declareQueue', queue: this.name, ...settings }, signal)
     } catch (error) {
@@ -336,7 +371,7 @@ export class Queue<T = Body, Given = T> {
     await this.#command({ type: 'configureQueue', queue: this.name, settings }, signal, leftMs)
   }
 
-  /** Asks for something that only newer clusters can tell. */
+  /** Sends a query that needs a newer machine version. */
   async #ask(
     what: 'peek' | 'inFlight' | 'deadLetters',
     feature: string,
@@ -349,7 +384,7 @@ export class Queue<T = Body, Given = T> {
     return await requests.query(what, { ...fields, name: this.name, consistent: true }, { signal })
   }
 
-  /** Sends a command that only newer clusters know. */
+  /** Sends a command that needs a newer machine version. */
   async #operate(feature: string, command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
     checkQueueName(this.name)
     const { publishTimeoutMs } = this.#settings
@@ -381,7 +416,7 @@ export class Queue<T = Body, Given = T> {
   }
 }
 
-/** Ignores NotFound. The caller wants a queue, or something that belongs to it, to be gone, and it is gone. */
+/** Ignores NotFound, which makes deletions idempotent. */
 async function unlessAbsent(command: Promise<unknown>): Promise<void> {
   try {
     await command

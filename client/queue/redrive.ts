@@ -1,7 +1,6 @@
 /**
- * Messages that go from one queue to others: redrives bring dead letters back to the queues that they came from, and
- * moves bring all messages to another queue. The cluster does so by itself, and the client asks now and then how far it
- * is.
+ * Moves messages between queues: a redrive returns dead letters to the queues that they came from, and a move takes all
+ * ready messages to another queue. The cluster does the work, and the client polls its progress.
  */
 
 import { MeshError } from '../../wire/errors.ts'
@@ -15,27 +14,29 @@ import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
 interface Pace {
-  /** The most messages to move in a second. Default: no limit. */
+  /** The most messages to move per second, from 1 to 1,000,000. Default: no limit. */
   readonly perSecond?: number
-  /** Called with the number of messages that are moved so far. */
+  /** Called with the number of messages moved so far, whenever the client sees it change. */
   readonly onProgress?: (moved: number) => void
-  /** Ends the work. What is moved by then stays moved. */
+  /** Stops the operation, which rejects with `Aborted`. Messages that are already moved stay moved. */
   readonly signal?: AbortSignal
 }
 
+/** Options of `queue.redrive`. */
 export interface RedriveOptions extends DeadLetterFilter, Pace {
-  /** The queue to move them to. Default: the queue that each came from. */
+  /** The target queue. Default: the queue that each dead letter came from. */
   readonly to?: string
 }
 
+/** Options of `queue.move`. */
 export interface MoveOptions extends Pace {
-  /** The queue to move them to. */
+  /** The target queue, which must exist. */
   readonly to: string
-  /** The most messages to move, the oldest first. Default: all. */
+  /** The most messages to move, the oldest first, from 1 to 1,000,000,000. Default: all. */
   readonly max?: number
 }
 
-/** What the figures of a queue say of a redrive. */
+/** The entry of a redrive in the queue's stats. */
 interface Progress {
   readonly redrive: number
   readonly moved: number
@@ -43,13 +44,13 @@ interface Progress {
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
 }
 
-/** The machine version that brought redrives. */
+/** The machine version that introduced redrives. */
 const REDRIVE_VERSION = 4
-/** Time between two questions, milliseconds. The first answers come quickly, since most redrives are short. */
+/** The first and the longest poll interval, milliseconds. The first is short, since most redrives are. */
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 1_000
 
-/** The highest numbers that the cluster takes. */
+/** The highest values that the cluster accepts. */
 const PER_SECOND_MAX = 1_000_000
 const MOVED_MAX = 1_000_000_000
 
@@ -103,7 +104,7 @@ async function carryOut(
   const end = (redrive: number) =>
     session.publisher.command({ type: 'endRedrive', queue, redrive }, timeoutMs).catch(() => {})
   const onResult: OnResult = ({ redrive }, isLate) => {
-    // The caller was told that the call has failed, so nobody would follow this redrive.
+    // The call has already failed, so the redrive must not run on unobserved.
     if (isLate) void end(redrive as number)
   }
   const result = await session.publisher.command(command, leftMs, onResult, signal)
@@ -136,7 +137,8 @@ async function follow(
     }
     if (redrives !== undefined && (progress === undefined || progress.isDone)) return resultOf(progress, moved)
     const { clock } = session
-    // A test awaits this call while its time stands still. The cluster needs a millisecond after each full log entry.
+    // A test awaits this call without advancing its virtual clock. The cluster needs a millisecond after each full log
+    // entry.
     if (clock.advance && !hasRate && (hasProgressed || pauseMs === PAUSE_MS)) await clock.advance(hasProgressed ? 1 : 0)
     else await pause(clock, pauseMs, signal)
   }
@@ -156,7 +158,7 @@ function resultOf(progress: Progress | undefined, moved: number): number {
   throw new MeshError(reason === 'full' ? 'QueueFull' : 'NotFound', message, { outcome, moved })
 }
 
-/** Returns undefined if no answer came. The redrive goes on, so the client asks again. */
+/** Polls the queue's redrives. Returns undefined after a retryable error, since the redrive continues regardless. */
 async function ask(
   queue: string,
   { requests }: Session,

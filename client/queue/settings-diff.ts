@@ -15,8 +15,8 @@ interface Declaration {
 }
 
 /**
- * Returns the refusal, together with the differences if they can be found out. `ask` returns the settings of the
- * existing queue.
+ * Adds the differing settings to the cluster's rejection, which does not name them. `query` returns the settings of the
+ * existing queue. If it fails, the rejection is returned unchanged.
  */
 export async function withDifferences(
   refusal: MeshError,
@@ -36,10 +36,10 @@ export async function withDifferences(
   }
   compare('durable', stats.durable, durable)
   compare('exclusive', stats.exclusive, exclusive)
-  // The queue is another one by now.
+  // The queue has been replaced meanwhile.
   if (differences.length === 0) return refusal
   const { code, outcome, message } = refusal
-  // An exclusive queue may belong to another session, and the refusal says so.
+  // An exclusive queue may belong to another session, and the rejection says so.
   const subject = stats.exclusive ? `${message}: it` : `the queue '${queue}'`
   return new MeshError(code, `${subject} ${differences.join('; it ')}`, { outcome, cause: refusal })
 }

@@ -1,5 +1,5 @@
 /**
- * Transactions, as programs use them. The callback of the user only collects messages and acknowledgements. All of them
+ * Implements `client.transaction`. The application's callback only collects messages and acknowledgements. All of them
  * are sent when it returns.
  */
 
@@ -20,13 +20,19 @@ import { contentOf, type TransactionOptions, type TransactionResult } from '../p
 import { attributesOf, MESSAGE_OPTIONS, type MessageOptions } from '../publish/publish-options.ts'
 import type { Session } from '../session.ts'
 
-/** What happens together. Its methods may only be called within the callback of `transaction`. */
+/**
+ * Collects the operations of one transaction. Its methods may be called only within the callback of
+ * `client.transaction`. They throw `Validation` for invalid arguments, which fails the whole transaction.
+ */
 export interface Transaction {
-  /** The message is done. It must come from this client, and must not be settled yet. */
+  /**
+   * Acknowledges a message that this client got from a queue. Throws a `TypeError` if it is already settled, and
+   * `LeaseLost` if its lease has ended.
+   */
   ack(message: Message): void
-  /** Publishes to all queues that are bound to the topic. The options are those of `publish` for the message. */
+  /** Publishes a message to all queues that are bound to the topic, as `client.publish` does. */
   publish<Given = unknown>(topic: string | Topic<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
-  /** Puts a message into this queue alone. */
+  /** Publishes a message to this queue alone, as `queue.send` does. */
   send(queue: string, body: unknown, options?: MessageOptions): void
 }
 
@@ -102,7 +108,7 @@ class Collector implements Transaction {
     return this.#session.publisher.transact(content, options, fitting)
   }
 
-  /** The messages are acknowledged, or they are as before. */
+  /** Passes the outcome on to the acknowledged messages. After a rejection they are open again. */
   decided(refusal: MeshError | undefined): void {
     for (const delivery of this.#deliveries) delivery.decided(refusal)
   }

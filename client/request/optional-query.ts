@@ -1,9 +1,11 @@
-/** Asks a node for something that older releases do not know. */
+/** Sends queries that nodes of older releases do not support. */
 import { MeshError } from '../../wire/errors.ts'
 import type { Query } from '../../wire/frames/session.ts'
 import type { Requests } from './requester.ts'
 
-/** Rejects with Unsupported if the node is of an older release. What the cluster has agreed on does not matter. */
+/**
+ * Rejects with Unsupported if the connected node is of an older release. The cluster's machine version does not matter.
+ */
 export async function askNewer(
   requests: Requests,
   what: Query['what'],

@@ -1,19 +1,23 @@
-/** The return value of a responder's handler whose answer is more than a body. */
+/** Replies with headers or a content type. */
 import type { Headers } from '../../wire/message/message.ts'
 import { refuseUnknown } from '../base/options.ts'
 
+/** Options of `reply`. */
 export interface ReplyOptions {
-  /** The requester finds these in `headers` of the reply. */
+  /** Metadata beside the body, which the requester finds in the reply's `headers`. */
   // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
   readonly headers?: Readonly<Record<string, any>>
   /** The MIME type of a body that is bytes, as in `publish`. */
   readonly contentType?: string
 }
 
-/** Made by `reply`. */
+/** A reply with its options. Create it with `reply`. */
 export class Reply {
+  /** The body of the reply. */
   readonly body: unknown
+  /** See `ReplyOptions`. */
   readonly headers: Headers | undefined
+  /** See `ReplyOptions`. */
   readonly contentType: string | undefined
 
   constructor(body: unknown, { headers, contentType }: ReplyOptions) {
@@ -24,9 +28,8 @@ export class Reply {
 }
 
 /**
- * Makes an answer with headers, which the handler of `respond` returns: `return reply(price, { headers: { currency:
- * 'EUR' } })`. Without options the handler may return the body alone. Throws MeshError Validation for options that a
- * reply does not have.
+ * Creates a reply with options, for the handler of `respond` to return: `return reply(price, { headers: { currency:
+ * 'EUR' } })`. Without options the handler can return the body alone. Throws `Validation` for an unknown option.
  */
 export function reply(body?: unknown, options?: ReplyOptions): Reply {
   refuseUnknown('reply', options, ['headers', 'contentType'], 'second')

@@ -1,6 +1,6 @@
 /**
- * Requests and queries that are under way. Each gets one answer, or fails at its deadline. The requests of one turn
- * travel together.
+ * Tracks pending requests and queries. Each gets one response, or fails at its deadline. The requests of one event-loop
+ * turn are batched.
  */
 
 import { NumberTable } from '../../wire/collections/sequence-map.ts'
@@ -30,24 +30,31 @@ import { checkFit, type StandardSchema, untilFit, type Verdict } from '../messag
 import type { SessionContext } from '../publish/session-context.ts'
 import { KnownNames } from '../publish/topic-check-cache.ts'
 
-/** The most requests without an answer. A node keeps as many for one session. */
+/** The most pending requests. A node has the same limit for each session. */
 const REQUESTS_MAX = 65_536
-/** The list of unsent requests may always keep this many requests that are over. */
+/** The number of timed-out or aborted requests that the list of unsent ones may always contain. */
 const UNSENT_OVER_MAX = 1024
 /**
- * This many requests leave before their turn ends, so that the node and the responders work while the program makes
- * more. Each further frame of the turn is twice as large, so a long burst takes few writes.
+ * This many requests are flushed before their event-loop turn ends, so that the node and the responders work while the
+ * application makes more. Each further frame of the turn is twice as large, so a long burst takes few writes.
  */
 const EARLY_REQUESTS = 16
 
+/** Options of `client.request`. An unknown option or an invalid value fails with `Validation`. */
 export interface RequestOptions {
+  /** Metadata beside the body. Values can have any type that a body can have. */
   // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
   readonly headers?: Readonly<Record<string, any>>
   /** The MIME type of a body that is bytes, as in `publish`. */
   readonly contentType?: string
+  /** Passed to the responder, and copied to the reply. */
   readonly correlationId?: string
+  /** Stops the waiting with `Aborted`. The responder may still handle the request. */
   readonly signal?: AbortSignal
-  /** Replaces the client's `requestTimeoutMs`. The longest time is a day: `Infinity` counts as that. */
+  /**
+   * How long to wait for the reply, in milliseconds. Values above a day, including `Infinity`, count as a day. Default:
+   * the client's `requestTimeoutMs`.
+   */
   readonly timeoutMs?: number
 }
 
@@ -79,15 +86,15 @@ export class Requests {
   readonly #deadlines: Deadlines
   readonly #topics = new KnownNames(checkTopic)
   readonly #waiting = new NumberTable<Waiting>()
-  /** Queries change nothing, so they are sent again on each new attachment. */
+  /** Queries are read-only, so they are resent on each new attachment. */
   readonly #queries = new Map<number, Query>()
   #unsentRequests: RequestItem[] = []
-  /** The unsent requests leave at once when there are this many. */
+  /** The unsent requests are flushed at once when there are this many. */
   #earlyCount = EARLY_REQUESTS
   #unsentQueries: Query[] = []
-  /** Requests that were aborted after they were sent. The node is told, since it need not remember them. */
+  /** Requests that were aborted after they were sent. The next frame withdraws them, so the node can forget them. */
   #withdrawn: number[] = []
-  /** True if nothing more is asked on this attachment. */
+  /** True if no more requests or queries are sent on this attachment. */
   #isHeld = false
   #onRest: (() => void)[] = []
   #lastNumber = 0
@@ -179,7 +186,7 @@ export class Requests {
     return signal === undefined ? answered : this.#abortable(query.id, answered, signal)
   }
 
-  /** Sends everything that waits. Only allowed while attached. */
+  /** Sends the pending queries and requests. Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     this.#earlyCount = EARLY_REQUESTS
     if (this.#isHeld) return
@@ -195,7 +202,7 @@ export class Requests {
     }
   }
 
-  /** Asks nothing more until the next attachment. */
+  /** Stops sending until the next attachment. */
   hold(): void {
     this.#isHeld = true
   }
@@ -220,7 +227,7 @@ export class Requests {
       if (waiting === undefined) continue
       if (bytes === null) {
         const error = code ?? 'Remote'
-        // The responder's own words become the cause. All other texts are the cluster's.
+        // Only a responder's own error becomes the cause. All other texts are the cluster's.
         const cause = error === 'Remote' ? thrownError(text ?? '', thrown) : undefined
         waiting.reject(meshErrorOf(error, `${waiting.what}: ${text ?? error}`, { cause }))
       } else {
@@ -239,7 +246,7 @@ export class Requests {
     else waiting?.reject(meshErrorOf(code, message))
   }
 
-  /** The session is how replies find this client, so without the session they are lost. */
+  /** Fails the sent requests, since their replies are routed by session. */
   sessionLost(error: MeshError): void {
     this.#withdrawn = []
     for (const [number, { isSent }] of this.#waiting.entries()) {
@@ -254,8 +261,7 @@ export class Requests {
   }
 
   #pushUnsent(row: RequestItem): void {
-    // Requests that are over are skipped when their turn to be sent comes. In a long outage it may never come, and they
-    // must not pile up.
+    // A flush skips requests that have timed out. During a long outage there is no flush, and they must not pile up.
     if (this.#unsentRequests.length > 2 * this.#waiting.size + UNSENT_OVER_MAX) {
       this.#unsentRequests = this.#unsentRequests.filter(([number]) => this.#waiting.get(number) !== undefined)
     }
@@ -263,7 +269,7 @@ export class Requests {
   }
 
   #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
-    // If no other call is under way, the next events are unlikely to add calls. So this call is urgent.
+    // If no other call is pending, the next events are unlikely to add calls to the batch. So the flush is urgent.
     const deadlineMs = this.#host.wake(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
     return new Promise<T>((resolve) => {
@@ -291,8 +297,8 @@ export class Requests {
   }
 
   /**
-   * Puts the withdrawn requests in front, so that the node has room for the new ones. A row without a topic and a time
-   * withdraws the request of its number. A node that does not know such rows refuses them, and nobody hears of it.
+   * Prepends the withdrawn requests, so that the node has capacity for the new ones. A row without a topic and a
+   * timeout withdraws the request of its number. An older node rejects such rows, and the client ignores that.
    */
   #withWithdrawn(requests: readonly RequestItem[]): readonly RequestItem[] {
     if (this.#withdrawn.length === 0) return requests

@@ -1,6 +1,6 @@
 /**
- * Answers requests. Each request goes to a responder whose pattern matches, and the answers of one turn are sent
- * together.
+ * Handles incoming requests. Each request goes to a responder whose pattern matches, and the replies of one event-loop
+ * turn are batched.
  */
 
 import { Rounds } from '../../wire/collections/shuffled-round-robin.ts'
@@ -27,16 +27,15 @@ import { traceOf } from '../tracing/trace-context.ts'
 import { Reply } from './reply.ts'
 
 /**
- * The most requests that are answered at the same time. Further ones are refused, so that their senders learn of it at
- * once.
+ * The most requests that are handled at the same time. Further ones are rejected, so that their requesters fail fast.
  */
 const RUNNING_MAX = 16_384
 const CLOSE_TIMEOUT_MS = 30_000
-/** The range of the random numbers that share requests out. It is far larger than the number of responders. */
+/** The range of the random numbers for load balancing. It is far larger than the number of responders. */
 const DRAWS = 2 ** 30
-/** The most topics whose responders are remembered. Beyond it all are forgotten and looked up again. */
+/** The size of the cache from topic to responders. A full cache is cleared. */
 const TOPICS_MAX = 1_024
-/** How long the cluster may take to forget a responder, milliseconds. */
+/** How long a closing responder waits for the result of `unlisten`, milliseconds. */
 const UNLISTEN_TIMEOUT_MS = 2_000
 
 /** A request that is being answered. */
@@ -44,7 +43,7 @@ interface Running {
   readonly message: VolatileMessage
   readonly task: Task
   readonly pattern: string
-  /** Its place in the list. */
+  /** Its index in `#running`. */
   at: number
 }
 
@@ -54,7 +53,7 @@ export class Responders {
   #replies: ReplyItem[] = []
   /** Requests that are being answered, in no order. */
   readonly #running: Running[] = []
-  /** The requests that are being answered, for callers that wait until none is. */
+  /** The same requests as tasks, for callers that wait until all are finished. */
   readonly tasks: Tasks
   /** The responders of each topic. Topics without a responder are not remembered. */
   readonly #byTopic = new Map<string, Rounds<Responder>>()
@@ -126,7 +125,7 @@ export class Responders {
     )
   }
 
-  /** Sends the replies that wait. Only allowed while attached. */
+  /** Sends the pending replies. Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#replies.length === 0) return
     const replies = this.#replies
@@ -135,7 +134,7 @@ export class Responders {
   }
 
   sessionLost(): void {
-    // Replies go to the lost session's requests, for which nobody waits there any more.
+    // These replies belong to requests of the lost session, and can no longer be routed.
     this.#replies = []
     for (const responder of this.#responders) {
       responder.listener = undefined
@@ -158,7 +157,7 @@ export class Responders {
     if (this.#running.length > 0) await new Promise<void>((resolve) => this.#onRest.push(resolve))
   }
 
-  /** The client is closed. Nobody will get the answers that handlers are still working on. */
+  /** Ends all responders and aborts the signals of running handlers, because the client is closed. */
   abandon(error: MeshError): void {
     this.#byTopic.clear()
     for (const responder of this.#responders.splice(0)) responder.end(undefined)
@@ -186,7 +185,7 @@ export class Responders {
     await this.#host.command({ type: 'listen', pattern }, this.#host.commandTimeoutMs, begin, signal)
   }
 
-  /** The responder cannot be made again. */
+  /** Ends a responder that could not be registered again after a lost session. */
   lost(responder: Responder, error: MeshError): void {
     this.#remove(responder)
     this.#host.feed.tell({ type: 'responderEnded', pattern: responder.pattern, error })
@@ -227,7 +226,7 @@ export class Responders {
     this.#host.logger.error('a handler failed', { error, pattern })
   }
 
-  /** Refuses a request that no handler has seen, so that the cluster may ask another responder. */
+  /** Rejects a request that no handler has seen, so that the cluster may try another responder. */
   #refuse(token: string, problem: string): void {
     this.#reply([token, null, problem, { unseen: true }])
   }
@@ -256,7 +255,7 @@ export class Responders {
   }
 }
 
-/** A handler that gets only requests that fit the schema. The others fail, so their senders get the error. */
+/** Wraps a handler with schema validation. An invalid request fails, and its requester gets the error. */
 function checking(schema: StandardSchema, handler: Handler): Handler {
   const answer = (message: Message) => {
     const { problem } = message as VolatileMessage
@@ -290,7 +289,7 @@ class Responder implements Subscription {
     this.closed = new Promise((resolve, reject) => {
       this.#end = (error) => (error === undefined ? resolve() : reject(error))
     })
-    // A rejection must not end the process if nobody looks at `closed`.
+    // The rejection must not end the process if the application ignores `closed`.
     this.closed.catch(() => {})
   }
 

@@ -1,10 +1,10 @@
 /**
- * The subscriptions of one client on one queue. Each of them has a consumer, with the credit that it asked for. A
- * message goes to a subscription whose pattern matches, whichever consumer it came through. So handlers get the
- * messages that their patterns name, in the order of the queue. With `singleActive` a message goes to the subscription of
- * its consumer if the pattern of that one matches.
+ * Dispatches the messages of one queue to the subscriptions that this client has on it. Each subscription has its own
+ * consumer with its own prefetch. A message goes to a subscription whose pattern matches, whichever consumer delivered
+ * it, and messages keep the order of the queue. With `singleActive` a message goes to the subscription of the active
+ * consumer if its pattern matches.
  *
- * Closing one subscription never cancels a message that another one has in hand.
+ * Closing one subscription never requeues a message that another one is handling.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Consumer } from '../consume/consumer.ts'
@@ -24,14 +24,16 @@ export class SharedQueue {
   readonly #strays: Strays
   readonly #crowding: Crowding
   #takers: readonly Taker[] = []
-  /** Each consumer with the subscription that it was made for. */
+  /** Maps each consumer to the subscription that created it. */
   readonly #consumers = new Map<Consumer, Taker>()
-  /** Consumers whose subscriptions are closed, while other subscriptions have messages in hand that came through them. */
+  /**
+   * Consumers of closed subscriptions. They stay until other subscriptions have settled the messages they delivered.
+   */
   #leaving: Leaving[] = []
   #isDealing = false
   #isAskedAgain = false
 
-  /** Without a name it is a queue for this session alone. It has one subscription, which takes every message. */
+  /** Without a name the queue is private to this session, and its only subscription takes every message. */
   constructor(name: string | undefined, host: ClaimHost) {
     this.#lanes = new Lanes(name !== undefined, (topic) => this.#strays.adopt(topic))
     this.#strays = new Strays(
@@ -52,25 +54,25 @@ export class SharedQueue {
     this.#setTakers([...this.#takers, taker])
   }
 
-  /** This subscription gets no more messages. */
+  /** Stops dispatching to this subscription. */
   leave(taker: Taker): void {
     if (this.#takers.includes(taker)) this.#setTakers(this.#takers.filter((each) => each !== taker))
   }
 
-  /** The client has bound the queue, or removed a binding. */
+  /** Sorts the buffered messages again after this client has added or removed a binding of the queue. */
   rebound(): void {
     this.#lanes.setTakers(this.#takers)
     this.deal()
   }
 
-  /** Keeps a message that has arrived until a subscription takes it. */
+  /** Buffers a delivery until a subscription has capacity for it. */
   keep(delivery: Delivery): void {
     this.#lanes.put(delivery)
   }
 
-  /** Hands out every message that can be handed out. */
+  /** Dispatches buffered messages until no matching subscription has capacity. */
   deal(): void {
-    // A handler that settles at once makes room for the next message. The loop below hands that one out, not a nested call.
+    // A handler that settles synchronously calls this method again. The loop below handles that without recursion.
     this.#isAskedAgain = true
     if (this.#isDealing) return
     this.#isDealing = true
@@ -80,7 +82,7 @@ export class SharedQueue {
         this.#dealOnce()
       }
     } finally {
-      // The loop calls the user's logger, which may throw.
+      // The loop calls the application's logger, which may throw.
       this.#isDealing = false
     }
     if (this.#leaving.length > 0) void this.#dropIdle()
@@ -88,9 +90,9 @@ export class SharedQueue {
   }
 
   /**
-   * Ends a subscription that has left. The messages that it did not settle go back. Its consumer is dropped as soon as
-   * no other subscription has a message in hand that came through it. Resolves when the cluster knows everything that
-   * can be told now.
+   * Closes a subscription after `unregister`, and requeues its unsettled messages. Its consumer is cancelled as soon as
+   * no other subscription is handling a message that it delivered. Resolves when the cluster has applied the settles
+   * and cancellations that are possible now.
    */
   async part(taker: Taker, consumer: Consumer, drop: () => Promise<void>): Promise<void> {
     const error = new MeshError('Closed', 'the subscription is closed')
@@ -101,13 +103,13 @@ export class SharedQueue {
     await this.#dropIdle()
   }
 
-  /** The consumer is gone, with everything that it held. */
+  /** Removes a consumer that has ended. */
   forget(consumer: Consumer): void {
     this.#consumers.delete(consumer)
     this.#leaving = this.#leaving.filter((each) => each.consumer !== consumer)
   }
 
-  /** Sends a message back that its subscription cannot take. */
+  /** Requeues a message that cannot be decoded or does not match its schema. */
   refuse(delivery: Delivery, error: MeshError): void {
     this.#strays.refuse(delivery, error)
   }
@@ -127,7 +129,10 @@ export class SharedQueue {
     }
   }
 
-  /** The lane whose message comes first, so that a subscription with several lanes gets its messages in order. */
+  /**
+   * Returns the buffer with the earliest message, so that a subscription with several buffers gets its messages in
+   * order.
+   */
   #nextLane(): Lane | undefined {
     let next: Lane | undefined
     for (const lane of this.#lanes) {
@@ -141,7 +146,7 @@ export class SharedQueue {
 
   #handOut(lane: Lane): boolean {
     if (lane.takers.length === 0) {
-      // When the last subscription has left, its consumer gives these messages back.
+      // After the last subscription is closed, cancelling its consumer requeues these messages.
       if (this.#takers.length > 0) this.#strays.sendBack(lane)
       return false
     }

@@ -1,4 +1,4 @@
-/** A subscription that passes its messages to a handler, as many at a time as the options allow. */
+/** A subscription that calls a handler for each message, up to `concurrency` at a time. */
 import type { MeshError } from '../../wire/errors.ts'
 import { runFor, type Task } from '../base/handler-context.ts'
 import { callerGoneOn, isThenable } from '../base/timeouts.ts'
@@ -10,7 +10,7 @@ import { BaseSubscription, type Handler, type SubscriptionHost } from './subscri
 
 export class HandlerSubscription extends BaseSubscription {
   readonly #handler: Handler
-  /** True once the caller of `subscribe` has got the subscription, so that a handler can use it. */
+  /** True once `subscribe` has returned the subscription to its caller, so that a handler can refer to it. */
   #isStarted = false
 
   private constructor(settings: SubscribeSettings, handler: Handler, host: SubscriptionHost) {
@@ -18,7 +18,7 @@ export class HandlerSubscription extends BaseSubscription {
     this.#handler = handler
   }
 
-  /** Resolves when messages may come. Rejects if the cluster refuses the subscription. */
+  /** Resolves when the consumer is set up. Rejects if the cluster rejects the subscription. */
   static async start(
     settings: SubscribeSettings,
     handler: Handler,
@@ -81,7 +81,10 @@ export class HandlerSubscription extends BaseSubscription {
     return thrownEnding(thrown, attempt, this.settings)
   }
 
-  /** Settles the message, unless that is done. If it is part of a transaction, the outcome of that comes first. */
+  /**
+   * Settles the message unless the handler has settled it. If it is part of a transaction, waits for that outcome
+   * first.
+   */
   #finish(delivery: Delivery, task: Task, endingOf: (refusal: MeshError | undefined) => Ending): void {
     const finish = (refusal: MeshError | undefined) => {
       if (delivery.isOpen) delivery.holder.settleQuietly(delivery, endingOf(refusal))

@@ -1,4 +1,4 @@
-/** A subscription whose messages a loop asks for, one by one. */
+/** A subscription that is read as an async iterator, usually by a `for await` loop. */
 import type { MeshError } from '../../wire/errors.ts'
 import { Loop, type Task } from '../base/handler-context.ts'
 import type { Delivery, Message } from '../message/message.ts'
@@ -11,20 +11,20 @@ interface Waiting {
   readonly reject: (error: MeshError) => void
 }
 
-/** How long a loop may wait for its next message without settling one, before a warning is logged, milliseconds. */
+/** A warning is logged when a loop has been blocked by its unsettled messages for this long, milliseconds. */
 const PATIENCE_MS = 5_000
 
 /**
- * The claim is made at once, so that no message between `subscribe` and the loop is missed. If the cluster refuses the
- * claim, the loop throws that error. A message is taken only when the loop asks for one.
+ * The consumer is set up at once, so that no message between `subscribe` and the start of the loop is missed. If the
+ * setup fails, the loop throws that error. A message leaves the buffer only when `next` is called.
  */
 export class IterableSubscription extends BaseSubscription implements MessageIterator {
   readonly ready: Promise<void>
   readonly #tasks = new Map<Delivery, Task>()
-  /** Set for a `for await` loop, which asks for a message when it has finished the one before. */
+  /** Set for a `for await` loop, which calls `next` when it has finished the previous message. */
   #loop: Loop | undefined
   #waiting: Waiting[] = []
-  /** Undefined while the subscription goes on. */
+  /** Undefined while the subscription is open. */
   #ending: { error: MeshError | undefined } | undefined
   #cancelPatience: (() => void) | undefined
 
@@ -46,10 +46,10 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     })
   }
 
-  /** The loop was left. Messages that it got and did not settle go back to the queue. */
+  /** Called when the loop exits. Its unsettled messages are requeued. */
   async return(): Promise<IteratorResult<Message>> {
     const finished = this.finish(0)
-    // A call of `close` may be waiting for the messages that the loop leaves behind.
+    // A call of `close` may be waiting for the loop's unsettled messages.
     this.giveUp()
     await finished
     return { done: true, value: undefined }
@@ -91,7 +91,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   override letGo(delivery: Delivery): void {
     super.letGo(delivery)
     const task = this.#tasks.get(delivery)
-    // The loop never got a message that did not fit its schema.
+    // A message that did not match its schema never reached the loop, and has no task.
     if (task !== undefined) this.tasks.end(task)
     this.#tasks.delete(delivery)
     this.#cancelPatience?.()
@@ -109,7 +109,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     for (const { resolve, reject } of waiting) this.#afterEnd(this.#ending).then(resolve, reject)
   }
 
-  /** Gives the error once, and then the end. */
+  /** Rejects with the error once. Later calls report the end of the iteration. */
   #afterEnd(ending: { error: MeshError | undefined }): Promise<IteratorResult<Message>> {
     this.#loop?.end()
     const { error } = ending
@@ -117,7 +117,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     return error === undefined ? Promise.resolve({ done: true, value: undefined }) : Promise.reject(error)
   }
 
-  /** Warns about a loop that does not settle its messages. Such a loop gets no more of them, and nobody would know why. */
+  /** Warns about a loop that does not settle its messages. It would otherwise stall without any sign of the cause. */
   #watchAcks(): void {
     if (this.#waiting.length === 0 || !this.isFull || this.#ending !== undefined) return
     this.#cancelPatience ??= this.host.clock.setTimer(PATIENCE_MS, () => this.#warn())

@@ -1,6 +1,6 @@
 /**
- * The messages of one queue that wait for subscriptions of this client. Messages that the same subscriptions can take
- * wait in one lane, in the order of the queue.
+ * Buffers the deliveries of one queue until a subscription of this client has capacity. Messages that match the same
+ * set of subscriptions share one buffer, in the order of the queue.
  */
 
 import { Deque } from '../../wire/collections/deque.ts'
@@ -8,38 +8,38 @@ import { TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import type { Delivery, DeliveryTaker, LeaseSettings } from '../message/message.ts'
 
-/** A subscription, as the code that hands out messages sees it. */
+/** What the dispatcher needs from a subscription. */
 export interface Taker extends DeliveryTaker {
   readonly pattern: string
   readonly lease: LeaseSettings
-  /** Whether the subscription takes a message at once. */
+  /** Whether the subscription can take a message now. */
   readonly hasRoom: boolean
   /** Whether the subscription has run past a visibility timeout, and has not recovered since. */
   readonly isOverdue: boolean
   take(delivery: Delivery): void
 }
 
-/** The most topics whose lane is remembered. Beyond it all are forgotten and looked up again. */
+/** The size of the cache from topic to buffer. A full cache is cleared. */
 const TOPICS_MAX = 4_096
 
 export class Lane {
   readonly takers: readonly Taker[]
   readonly waiting = new Deque<Delivery>()
-  /** Nothing can be handed out from this lane in the current pass. */
+  /** True if no message of this buffer can be dispatched in the current pass. */
   isBlocked = false
-  /** The takers of this lane make no progress, so new messages make way for others. */
+  /** True while the subscribers of this buffer make no progress. New messages are then requeued, not buffered. */
   isPassedOver = false
-  /** Messages handed out since the beginning, and until the last check (starvation-guard.ts). */
+  /** The number of dispatched messages, in total and as of the last check (starvation-guard.ts). */
   handedOut = 0
   handedBefore = 0
-  /** The position of the taker whose turn it is. */
+  /** The index of the next subscriber in the round robin. */
   #turn = 0
 
   constructor(takers: readonly Taker[]) {
     this.takers = takers
   }
 
-  /** The first message that can still be handed out. */
+  /** The first message that can still be dispatched. */
   get first(): Delivery | undefined {
     for (let first = this.waiting.first; first !== undefined; first = this.waiting.first) {
       if (first.isOpen && !first.holder.isStopped) return first
@@ -49,8 +49,8 @@ export class Lane {
   }
 
   /**
-   * Returns the taker for messages of a queue that has one consumer at a time. That is the taker of this consumer, or the
-   * first one if its pattern does not match. Undefined while it has no room.
+   * Picks the subscriber for a queue with `singleActive`: that of the active consumer, or the first one if its pattern
+   * does not match. Returns undefined while that subscriber is at capacity.
    */
   activeTaker(ofConsumer: Taker | undefined): Taker | undefined {
     const isHere = ofConsumer !== undefined && this.takers.includes(ofConsumer)
@@ -58,7 +58,7 @@ export class Lane {
     return taker?.hasRoom ? taker : undefined
   }
 
-  /** Returns the next taker that has room. The takers take turns. */
+  /** Returns the next subscriber with capacity, in round-robin order. */
   nextTaker(): Taker | undefined {
     const { length } = this.takers
     for (let i = 0; i < length; i++) {
@@ -75,9 +75,9 @@ export class Lane {
 export class Lanes {
   readonly #byTakers = new Map<string, Lane>()
   readonly #byTopic = new Map<string, Lane>()
-  /** Undefined if every taker takes every message. */
+  /** Undefined if every subscriber takes every message. */
   readonly #matches: ((pattern: string, topic: string) => boolean) | undefined
-  /** Whether the takers also get messages of a topic that matches none of their patterns. */
+  /** Whether a topic that matches no pattern is dispatched to the subscribers nevertheless. */
   readonly #isWantedAnyway: (topic: string) => boolean
   #takers: readonly Taker[] = []
   #arrivals = 0
@@ -91,7 +91,7 @@ export class Lanes {
     return this.#byTakers.values()
   }
 
-  /** Replaces the takers, and sorts the waiting messages again. */
+  /** Replaces the subscribers, and sorts the buffered messages into new buffers. */
   setTakers(takers: readonly Taker[]): void {
     const waiting = [...this].flatMap((lane) => [...lane.waiting])
     this.#takers = [...takers]
@@ -101,9 +101,9 @@ export class Lanes {
   }
 
   /**
-   * Inserts a message at its place in the queue. This matters for messages that come back, and for those that came
-   * through another consumer. A message without a key also passes those whose keys take turns with it, because other
-   * messages without a key may wait before them.
+   * Inserts a message in the order of the queue. This matters for redeliveries, and for messages from another consumer.
+   * A message without a key also moves past messages with keys, because other messages without a key may be buffered
+   * before them.
    */
   put(delivery: Delivery): void {
     if (delivery.arrival === 0) delivery.arrival = ++this.#arrivals
@@ -113,9 +113,9 @@ export class Lanes {
 
   of({ row: { dispatchTopic, topic: published, exchange } }: Delivery): Lane {
     const topic = dispatchTopic ?? published
-    // A message of any other exchange has a routing key and no topic, so no subscription can name it by its pattern.
+    // A message from any other exchange has a routing key and no topic, so patterns do not apply to it.
     const isOnTopic = dispatchTopic !== undefined || exchange === undefined || exchange === TOPICS_EXCHANGE
-    // No key has the character NUL.
+    // No routing key contains the character NUL.
     const name = isOnTopic ? topic : `\0${topic}`
     const known = this.#byTopic.get(name)
     if (known !== undefined) return known

@@ -1,14 +1,14 @@
 /**
- * Watches the subscriptions that share a queue. If one of them makes no progress, the messages that wait for it use up
- * the credit of all, and the others get no more messages. Then the waiting messages make way. As long as every
- * subscription makes progress, messages come in the order of the queue.
+ * Keeps a stuck subscription from starving the others on the same queue. Messages that are buffered for it use up the
+ * prefetch of all the client's consumers, so the other subscriptions get nothing. The guard detects this and requeues
+ * those messages. As long as every subscription makes progress, messages keep the order of the queue.
  */
 
 import type { ClaimHost } from '../consume/consumer-setup.ts'
 import type { Lane, Lanes, Taker } from './pattern-buffers.ts'
 import type { Strays } from './undeliverable.ts'
 
-/** Time between two checks, milliseconds. A lane that hands out nothing in between makes no progress. */
+/** Time between two checks, milliseconds. A buffer that dispatches nothing in that time counts as stuck. */
 const LOOK_MS = 3_000
 
 export class Crowding {
@@ -26,7 +26,7 @@ export class Crowding {
     this.#strays = strays
   }
 
-  /** Checks again and again while messages are waiting. */
+  /** Starts periodic checks, which continue while messages are buffered or being requeued. */
   watch(takers: readonly Taker[]): void {
     this.#takers = takers
     if (takers.length < 2 || this.#cancelTimer !== undefined || !this.#isWaiting()) return

@@ -1,48 +1,54 @@
-/** The options of `subscribe` and `queue.consume`, checked once. */
+/** The options of `subscribe` and `queue.consume`, and their validation. */
 import { defaults, limits } from '../../wire/limits.ts'
 import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import { delay, EXTEND_MAX_MS, integer, positive, refuseUnknown } from '../base/options.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import type { Topic } from '../message/topic.ts'
 
+/** Options of `client.subscribe`. An unknown option or an invalid value fails with `Validation`. */
 export interface SubscribeOptions {
   /**
-   * The queue to take messages from. It is bound to the pattern. An existing queue keeps its settings, and a missing
-   * one is declared as durable. The consumers of a queue compete for its messages. Several subscriptions of one client
-   * on one queue get the messages that match their patterns; see `subscribe`. Default: a queue for this session alone,
-   * which disappears with the session.
+   * The queue to consume. It is bound to the pattern. An existing queue keeps its settings, and a missing one is
+   * declared as durable. The consumers of a queue compete for its messages. Several subscriptions of one client on one
+   * queue each get the messages that match their patterns; see `subscribe`. Default: a private queue, which is deleted
+   * with the subscription or the session.
    */
   readonly queue?: string
   /**
-   * The most messages that this subscription holds without having settled them: those that are handled, and those that
-   * wait here for their turn. Default: the same as `concurrency`, so that no message waits here while another
-   * subscriber of the queue is idle. A higher number keeps handlers busy that are faster than a round trip to the
-   * cluster. Default without `concurrency`, and for a queue that nobody shares: 100.
+   * The most unsettled messages that the client holds for this subscription, being handled or buffered. From 1 to
+   * 10,000. Set it above `concurrency` if handlers are faster than a round trip to the cluster.
+   *
+   * Default: the same as `concurrency`, so that no message is buffered here while another consumer of the queue is
+   * idle. Without `concurrency` it is 100, and for a private queue at least 100.
    */
   readonly prefetch?: number
   /**
-   * The most messages that are handed out and not settled. Default: the same as `prefetch`. With 1 they are handled
-   * strictly one after the other.
+   * The most messages that are handled at the same time, from 1 to 10,000. With 1 they are handled in order, one after
+   * the other. Default: the same as `prefetch`.
    */
   readonly concurrency?: number
   /**
-   * A message whose holder is silent for this long is delivered again, milliseconds. Default: the setting of the queue
-   * (`declare`), or else 30 000.
+   * The length of a message's lease, in milliseconds, up to a day. A message that is neither settled nor extended
+   * within this time is redelivered. Default: the queue's `visibilityTimeoutMs`, or else 30,000.
    */
   readonly visibilityTimeoutMs?: number
   /**
-   * While the client is attached it extends the messages that it holds. If a message is handled for longer than `maxMs`
-   * (default: one hour), the client stops extending it and aborts its `signal`. False: a handler has one visibility
-   * timeout from its start on, and the client extends only messages that still wait for a handler.
+   * While the client is connected, it renews the leases of its messages. After a message has been handled for `maxMs`
+   * milliseconds, the client stops renewing and aborts the message's `signal`. Default: `maxMs` is one hour.
+   *
+   * With `false` a handler has one visibility timeout from its start, and only buffered messages are renewed.
+   *
+   * In a `for await` loop, a message whose lease has expired no longer counts towards `prefetch` and `concurrency`.
    */
   readonly autoExtend?: { readonly maxMs: number } | false
   /**
-   * The pause before a message whose handler threw is delivered again: none the first time, then `initialMs` (100),
-   * doubling up to `maxMs` (30 000). Default: the rule of the queue (`retry` or `maxAttempts` in `declare`), and without
-   * one these pauses.
+   * The backoff before the redelivery of a message whose handler threw: none after the first attempt, then `initialMs`,
+   * doubling up to `maxMs`. Both are milliseconds, up to a day.
+   *
+   * Default: the queue's rule (`retry` or `maxAttempts` in `declare`). If the queue has none, 100 and 30,000.
    */
   readonly retry?: { readonly initialMs?: number; readonly maxMs?: number }
-  /** Ends the waiting for the subscription, and closes the subscription when it is aborted later. */
+  /** Aborts the call with `Aborted` while the subscription is being set up, and closes the subscription afterwards. */
   readonly signal?: AbortSignal
 }
 
@@ -60,11 +66,11 @@ const CONSUME_OPTIONS: readonly (keyof ConsumeOptions)[] = [
 const SUBSCRIBE_OPTIONS: readonly (keyof SubscribeOptions)[] = ['queue', ...CONSUME_OPTIONS]
 
 export interface SubscribeSettings {
-  /** The topics of the messages that the subscription takes. */
+  /** The pattern of the topics that the subscription takes. */
   readonly pattern: string
-  /** Messages that do not fit it are not handed out. */
+  /** Messages that do not match the schema are not passed to the application. */
   readonly schema: StandardSchema | undefined
-  /** Whether the subscription makes its queue if there is none, and binds the queue to the pattern. */
+  /** Whether the subscription declares a missing queue, and binds the queue to the pattern. */
   readonly binds: boolean
   readonly queue: string | undefined
   readonly prefetch: number
@@ -86,7 +92,7 @@ export function readSubscribeOptions({ name, schema }: Topic, options: Subscribe
   return settingsOf(name, schema, true, options.queue, options)
 }
 
-/** The subscription takes every message that the queue has. Throws MeshError Validation. */
+/** The same for `queue.consume`, which takes every message of the queue. Throws MeshError Validation. */
 export function readConsumeOptions(
   queue: string,
   schema: StandardSchema | undefined,
@@ -108,7 +114,7 @@ function settingsOf(
   refuseUnknown('retry', retry, ['initialMs', 'maxMs'])
   if (typeof autoExtend !== 'boolean') refuseUnknown('autoExtend', autoExtend, ['maxMs'])
   const handled = integer('concurrency', options.concurrency, defaults.prefetch, limits.prefetchMax)
-  // If the queue is for this session alone, nobody else could take the messages that wait here.
+  // A private queue has no other consumers, so buffering its messages is never unfair.
   const fair = queue === undefined ? Math.max(handled, defaults.prefetch) : handled
   const prefetch = integer('prefetch', options.prefetch, fair, limits.prefetchMax)
   const visibilityTimeoutMs = positive('visibilityTimeoutMs', options.visibilityTimeoutMs, defaults.visibilityTimeoutMs)

@@ -1,7 +1,7 @@
 /**
- * The common part of both kinds of subscriptions (handler-subscription.ts, iterable-subscription.ts). It handles their
- * end, and connects the claim (what the cluster knows) with the consumer (what is held). The shared queue decides which
- * messages a subscription gets.
+ * The base class of both kinds of subscriptions (handler-subscription.ts, iterable-subscription.ts). It connects the
+ * consumer setup (the resources in the cluster) with the consumer (the open deliveries), and closes both. The
+ * dispatcher decides which messages a subscription gets.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { onAbort } from '../base/abort.ts'
@@ -16,39 +16,51 @@ import type { Taker } from './pattern-buffers.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
 
 /**
- * If the handler returns or resolves, the message is acknowledged. If it throws or rejects, the message is nacked, or
- * rejected after a PermanentError. After a RetryAfterError the message comes again later, and that is no failure.
+ * Handles one message. Delivery is at-least-once, so a handler should be idempotent.
+ *
+ * - If it returns or resolves, the message is acknowledged.
+ * - If it throws or rejects, the message is redelivered after a backoff, and the attempt counts as a failure.
+ * - After a `PermanentError` the message becomes a dead letter at once.
+ * - After a `RetryAfterError` the message is redelivered later, and the attempt does not count as a failure.
+ *
+ * For `respond`, the return value is the reply.
  */
 export type Handler<T = unknown, R = unknown> = (message: Message<T>) => R
 
+/** Options of `subscription.close`. */
 export interface CloseOptions {
-  /** How long handlers may take to finish. Default 30 000. */
+  /** How long to wait for running handlers, in milliseconds. Default 30,000. */
   readonly timeoutMs?: number
 }
 
+/** A running subscription, queue consumer or responder. It survives reconnects and lost sessions. */
 export interface Subscription extends AsyncDisposable {
-  /** The topics of its messages. `#` for `queue.consume`, which takes all messages of its queue. */
+  /** The pattern of its topics. It is `#` for `queue.consume`, which takes all messages of its queue. */
   readonly pattern: string
   /**
-   * Resolves when the subscription was closed. Rejects if the cluster ended it, for example with Cancelled because its
+   * Resolves when the subscription is closed. Rejects if the cluster ended it, for example with `Cancelled` because its
    * queue was deleted.
    */
   readonly closed: Promise<void>
   /**
-   * Hands out no more messages, waits for those that are handed out, and gives the rest back. Never rejects.
+   * Stops taking messages, waits up to `timeoutMs` for those that are being handled, and requeues the rest. Never
+   * rejects.
    *
    * A handler, or the body of a loop, may call this too. The call then does not wait for the caller's own message,
-   * which is settled as usual, and `closed` tells when the subscription has ended. (A browser recognises such a call
-   * only before the first `await` of the handler. After an `await`, call `close` there without waiting for it.)
+   * which is settled as usual, and `closed` resolves when the subscription has ended. A browser detects such a call
+   * only before the handler's first `await`. After an `await`, call `close` there without awaiting it.
    */
   close(options?: CloseOptions): Promise<void>
 }
 
-/** An iterator of messages, for a loop. */
+/**
+ * A subscription for a `for await` loop. The loop must settle each message with `ack`, `nack` or `reject`. Leaving the
+ * loop closes the subscription and requeues the unsettled messages.
+ */
 export interface MessageIterator<T = unknown> extends Subscription, AsyncIterableIterator<Message<T>> {
   /**
-   * Resolves when the queue is bound, and rejects if the cluster refuses that. Messages that this client publishes
-   * after `subscribe` arrive in any case. Wait for `ready` before you let others publish.
+   * Resolves when the queue is bound, and rejects if the cluster rejects the subscription. Messages that this client
+   * publishes after `subscribe` arrive in any case. Await `ready` before other clients publish.
    */
   readonly ready: Promise<void>
 }
@@ -62,21 +74,21 @@ export interface SubscriptionHost extends ClaimHost {
 }
 
 const CLOSE_TIMEOUT_MS = 30_000
-/** How long the cluster may take to take back the messages that a closed subscription held, milliseconds. */
+/** How long a closing subscription waits for the cluster to requeue its messages, milliseconds. */
 const CANCEL_TIMEOUT_MS = 2_000
 
 export abstract class BaseSubscription implements Subscription, Taker {
   readonly pattern: string
   readonly closed: Promise<void>
-  /** The messages that the user's code is busy with. */
+  /** The messages that application code is handling. */
   readonly tasks: Tasks
   protected readonly settings: SubscribeSettings
   protected readonly host: SubscriptionHost
   protected readonly claim: Claim
   protected readonly queue: SharedQueue
-  /** The number of messages that are handed out and neither settled nor lost. */
+  /** The number of dispatched messages that are neither settled nor lost. */
   protected handed = 0
-  /** The number of those messages whose schema has not answered yet. */
+  /** The number of those messages whose asynchronous schema validation is still running. */
   protected checking = 0
   /** Those of the messages whose leases have expired, oldest first. */
   protected readonly timedOut = new Set<Delivery>()
@@ -103,7 +115,7 @@ export abstract class BaseSubscription implements Subscription, Taker {
     this.closed = new Promise((resolve, reject) => {
       this.#end = (error) => (error === undefined ? resolve() : reject(error))
     })
-    // A rejection must not end the process if nobody looks at `closed`.
+    // The rejection must not end the process if the application ignores `closed`.
     this.closed.catch(() => {})
   }
 
@@ -118,7 +130,7 @@ export abstract class BaseSubscription implements Subscription, Taker {
     return queue === undefined ? title : `${title} on the queue '${queue}'`
   }
 
-  /** Whether this subscription has as many messages in hand as it may. It must not use the credit of other subscriptions. */
+  /** Whether this subscription is at its own limit. It must not use the prefetch of other subscriptions. */
   protected get isFull(): boolean {
     return this.handed >= Math.min(this.settings.concurrency, this.settings.prefetch)
   }
@@ -155,7 +167,9 @@ export abstract class BaseSubscription implements Subscription, Taker {
     if (this.#consumer.isSuspended && this.hasRoom) this.#consumer.resume()
   }
 
-  /** Hands out buffered messages. A suspended consumer resumes if more could be handed out, and else buffers none. */
+  /**
+   * Dispatches buffered messages. A suspended consumer resumes if there is capacity, and otherwise returns its buffer.
+   */
   protected dispatch(): void {
     this.queue.deal()
     if (!this.#consumer.isSuspended) return
@@ -171,13 +185,13 @@ export abstract class BaseSubscription implements Subscription, Taker {
     this.host.logger.warn(problem, { pattern, queue, open: this.handed })
   }
 
-  /** Gives a message to the user's code. */
+  /** Passes a message to application code. */
   protected abstract give(delivery: Delivery): void
 
-  /** No more messages are coming. */
+  /** Called when no more messages will be dispatched. */
   protected abstract ended(error: MeshError | undefined): void
 
-  /** Joins the queue. Messages come as soon as the claim is made. */
+  /** Registers with the dispatcher and sets up the consumer. */
   protected begin(): Promise<void> {
     this.host.subscriptions.add(this)
     this.queue.join(this, this.#consumer)
@@ -196,12 +210,12 @@ export abstract class BaseSubscription implements Subscription, Taker {
     else this.#abandonClaim(error)
   }
 
-  /** Hands out no more messages. */
+  /** Stops dispatching messages to this subscription. */
   stop(): void {
     this.queue.leave(this)
   }
 
-  /** The cluster has ended the consumer. */
+  /** Called when the cluster has cancelled the consumer. */
   cancelled(error: MeshError): void {
     if (this.#closing !== undefined) this.#abandonClaim(error)
     else if (this.claim.cancelled(error)) this.fail(error)
@@ -216,15 +230,15 @@ export abstract class BaseSubscription implements Subscription, Taker {
   }
 
   /**
-   * The same as `close`, for callers that are no handlers. Resolves with the number of messages that were not finished
-   * in time.
+   * The same as `close`, for callers outside handlers. Resolves with the number of messages that were not finished in
+   * time.
    */
   finish(timeoutMs: number): Promise<number> {
     this.#closing ??= this.#finish(timeoutMs)
     return this.#closing
   }
 
-  /** The client is closed, so nothing can be sent to the cluster any more. */
+  /** Ends the subscription locally, because the client is closed and can send nothing more. */
   abandon(error: MeshError): void {
     this.claim.abandon(error)
     this.#part()
@@ -232,7 +246,7 @@ export abstract class BaseSubscription implements Subscription, Taker {
     this.#end(undefined)
   }
 
-  /** Gives up the messages that are in hand. Whoever closes the subscription no longer waits for them. */
+  /** Makes a running `close` stop waiting for the messages that are being handled. */
   protected giveUp(): void {
     this.#waitNoMore()
   }
@@ -277,14 +291,14 @@ export abstract class BaseSubscription implements Subscription, Taker {
         error,
       })
     } finally {
-      // The user's logger may throw.
+      // The application's logger may throw.
       this.host.feed.tell({ type: 'subscriptionEnded', pattern, error })
       this.ended(error)
       this.#end(error)
     }
   }
 
-  /** Gives up the claim. There is nothing left that closing could give back. */
+  /** Ends the consumer locally. The cluster has already requeued its messages, so `close` has nothing left to send. */
   #abandonClaim(error: MeshError): void {
     this.claim.abandon(error)
     this.queue.deal()

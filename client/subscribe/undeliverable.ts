@@ -1,8 +1,7 @@
 /**
- * Messages of a queue that this client cannot hand out now. Either no subscription's pattern matches, or the handlers
- * that match make no progress and others wait behind them, or the message cannot be decoded. Such messages go back to
- * the queue, since another client may have a handler for them. They come again after a pause that doubles each time.
- * The longest pause is short while other clients use the queue, and long when nobody else does.
+ * Requeues messages that this client cannot dispatch: no subscription's pattern matches, the matching handlers are
+ * stuck, or the message cannot be decoded. Another client may be able to handle them. They are redelivered with
+ * exponential backoff, whose limit is short while other clients consume the queue, and long otherwise.
  */
 import type { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
@@ -13,25 +12,27 @@ import { shortText } from '../message/settlement.ts'
 import type { Lane } from './pattern-buffers.ts'
 
 /**
- * After the subscriptions have changed, messages that match none wait here for this long, milliseconds. A subscription
- * that matches may be about to start.
+ * After the subscriptions have changed, unmatched messages stay buffered for this long, milliseconds. A matching
+ * subscription may be about to start.
  */
 const NEWCOMERS_MS = 1_000
 const PAUSE_MS = 100
 const PAUSE_MS_MAX = 30_000
-/** The longest pause while another client may take the message. */
+/** The longest backoff while another client may take the message. */
 const OTHERS_MS_MAX = 2_000
-/** The longest pause while no other client uses the queue. A client that comes back waits this long for its messages. */
+/**
+ * The longest backoff while no other client consumes the queue. A returning client waits this long for its messages.
+ */
 const ALONE_MS_MAX = 10_000
-/** Time between two checks whether other clients use the queue, milliseconds. */
+/** Time between two polls of the queue's number of consumers, milliseconds. */
 const LOOK_MS = 10_000
-/** The same time after a check that found no other client. One may come back at any moment. */
+/** The same after a poll that found no other client, since one may return at any moment. */
 const ALONE_LOOK_MS = 2_000
-/** The shortest pause of a message that makes way for others. */
+/** The shortest backoff of a message whose handlers are stuck. */
 const WAY_MS = 1_000
 /** The attempts in which such a message is requeued without backoff, so that it reaches another client's consumer. */
 const IMMEDIATE_ATTEMPTS = 4
-/** The most patterns for which a warning is remembered. Beyond it all may be warned of again. */
+/** The most patterns for which a logged warning is remembered. Beyond it, warnings may repeat. */
 const TOLD_MAX = 1_000
 
 export class Strays {
@@ -39,7 +40,7 @@ export class Strays {
   readonly #host: ClaimHost
   readonly #deal: () => void
   readonly #countOwn: () => number
-  /** True if other clients have consumers of the queue, as far as this client knows. */
+  /** True if other clients have consumers of the queue, as of the last poll. */
   #hasOthers = true
   #nextLookMs = 0
   readonly #told = new Set<string>()
@@ -55,7 +56,7 @@ export class Strays {
     this.#countOwn = countOwn
   }
 
-  /** The subscriptions have changed, so nothing is sent back for a while. */
+  /** Starts the grace period for unmatched messages, after the subscriptions have changed. */
   expectNewcomers(): void {
     this.#waitUntilMs = this.#host.clock.now() + NEWCOMERS_MS
   }
@@ -66,8 +67,8 @@ export class Strays {
   }
 
   /**
-   * Whether subscriptions get messages of a topic that matches none of their patterns. They do if this client itself
-   * bound the queue to the topic, and if the message was sent to this queue alone: its topic is the queue's name then.
+   * Whether a topic that matches no pattern is dispatched nevertheless. It is if this client itself bound the queue to
+   * the topic, or if the message was sent directly to the queue, whose name is then the topic.
    */
   adopt(topic: string): boolean {
     if (topic === this.#queue) return true
@@ -82,14 +83,15 @@ export class Strays {
     return true
   }
 
-  /** Sends back messages that match no pattern. */
+  /** Requeues messages that match no pattern. */
   sendBack(lane: Lane): void {
     const waitMs = this.#waitUntilMs - this.#host.clock.now()
     if (waitMs > 0) return this.#comeBack(waitMs)
     const mayHaveOthers = this.#hasOthers || this.#host.clock.now() >= this.#nextLookMs
     const maxMs = mayHaveOthers ? OTHERS_MS_MAX : ALONE_MS_MAX
-    // Consumers take turns, so a message that goes back at once reaches the next client. Chance decides whether it does.
-    // Otherwise two messages for two clients could keep step with the turns, and reach the wrong client each time.
+    // The cluster dispatches in round-robin order, so a message that is requeued at once reaches the next client. That
+    // is done at random: otherwise two messages for two clients could stay in step, and reach the wrong client each
+    // time.
     const isAtOnce = (attempt: number) => attempt === 1 || (mayHaveOthers && this.#host.clock.random() < 0.5)
     const pauseOf = (attempt: number) => (isAtOnce(attempt) ? 0 : Math.min(maxMs, doubled(attempt)))
     this.#release(lane, pauseOf, ({ topic }) => void this.#look(topic))
@@ -113,9 +115,9 @@ export class Strays {
   }
 
   /**
-   * Sends back a message that cannot be decoded or does not fit its schema. This is a failure, so the message becomes a
-   * dead letter if the queue has `maxAttempts`. Until then a newer client may be able to take it, and
-   * `receive` hands it out to programs that want to look at its bytes or reject it.
+   * Requeues a message that cannot be decoded or does not match its schema. This counts as a failure, so the message
+   * becomes a dead letter if the queue has `maxAttempts`. Until then a newer client may be able to handle it, and
+   * `receive` returns it to applications that want to inspect its bytes or reject it.
    */
   refuse(delivery: Delivery, error: MeshError): void {
     const ms = Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** (delivery.attempt - 1))
@@ -136,15 +138,14 @@ export class Strays {
     for (let first = lane.first; first !== undefined; first = lane.first) {
       const delivery = first.holder.take(lane.waiting)
       if (delivery === undefined) return
-      // A random part of the pause, from half to all of it. Messages that come back together would meet the same
-      // consumers again.
+      // Jitter from half to all of the backoff. Messages that return together would reach the same consumers again.
       const ms = pauseOf(delivery.attempt) * (1 + this.#host.clock.random()) * 0.5
       delivery.holder.settleQuietly(delivery, { outcome: SettleOutcome.postponed, ms: Math.ceil(ms) })
       tell(delivery)
     }
   }
 
-  /** Warns once of each binding that brings such messages, and checks now and then who else uses the queue. */
+  /** Warns once per binding that routes unmatched messages here, and polls the queue's number of consumers. */
   async #look(topic: string): Promise<void> {
     const nowMs = this.#host.clock.now()
     const isTold = [...this.#told].some((pattern) => topicMatches(pattern, topic))
@@ -160,7 +161,7 @@ export class Strays {
       for (const pattern of fitting.length > 0 ? fitting : [topic]) this.#told.add(pattern)
       this.#warn(topic, fitting)
     } catch {
-      // The question failed. The next message asks again.
+      // The query failed. The next unmatched message repeats it.
     } finally {
       this.#isAsking = false
     }
@@ -178,7 +179,7 @@ export class Strays {
   }
 }
 
-/** The pause after an attempt, milliseconds, without a limit. */
+/** The exponential backoff after an attempt, milliseconds, without an upper limit. */
 function doubled(attempt: number): number {
   return PAUSE_MS * 2 ** (attempt - 2)
 }

@@ -1,10 +1,10 @@
 /**
- * The metrics of the semantic conventions for messaging systems. They are told apart by operation and queue, but not by
- * topic, since a program may have a topic for each of its orders.
+ * The metrics of OpenTelemetry's semantic conventions for messaging systems. Their attributes are operation and queue.
+ * The topic is left out because of its cardinality: an application may have a topic for each order.
  */
 import type { Attributes, Counter, Histogram, Meter } from '@opentelemetry/api'
 
-/** Seconds. The conventions name these. */
+/** The bucket boundaries that the conventions recommend, in seconds. */
 const explicitBucketBoundaries = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10]
 
 export class MessagingMeasures {

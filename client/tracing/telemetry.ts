@@ -1,6 +1,6 @@
 /**
- * What the client tells a tracing system. The client itself knows none, so that programs without tracing carry nothing
- * for it. opentelemetry.ts implements this for OpenTelemetry.
+ * The client's hooks for a tracing system. The client depends on no tracing library, so applications without tracing
+ * load none. opentelemetry.ts implements the hooks for OpenTelemetry.
  */
 import type { Headers } from '../../wire/message/message.ts'
 import type { Trace } from './trace-context.ts'
@@ -11,7 +11,7 @@ export interface Traceable {
   readonly headers?: Headers
 }
 
-/** What tracing reads of a message. */
+/** The fields of a message that tracing reads. */
 export interface TracedMessage {
   readonly id: string
   readonly topic: string
@@ -25,18 +25,19 @@ export interface TracedMessage {
 export type SendOperation = 'publish' | 'send' | 'request'
 export type SettleOperation = 'ack' | 'nack' | 'reject'
 
-/** A message that a handler gets. */
+/** The tracing of one handler call. */
 export interface Processing {
-  /** What the handler publishes and requests belongs to this trace. */
+  /** The trace that the handler's publishes and requests continue. */
   readonly trace: Trace | undefined
-  /** Runs the handler, and watches the promise that it may return. */
+  /** Runs the handler, and observes the promise that it may return. */
   run<R>(handler: () => R): R
 }
 
+/** The hooks that the client calls for tracing. Create them with `openTelemetry()`. */
 export interface Telemetry {
   /**
-   * Runs a call that sends a message, and gives it options with the trace. `from` is the trace of the message whose handler
-   * makes the call.
+   * Runs a call that sends a message, and adds the trace to its options. `from` is the trace of the message whose
+   * handler makes the call.
    */
   send<O extends Traceable, R>(
     operation: SendOperation,
@@ -49,8 +50,8 @@ export interface Telemetry {
   activeTrace?(from: Trace | undefined): Trace | undefined
   /** The trace that a message carries, for code that gets the message without a handler. */
   traceOf?(message: TracedMessage): Trace | undefined
-  /** A handler is about to get the message. `queue` is undefined for requests and for queues without a name. */
+  /** Called before a handler gets the message. `queue` is undefined for requests and for private queues. */
   process(message: TracedMessage, queue: string | undefined): Processing
-  /** A message is being settled. `settled` is undefined if nobody waits for the answer. */
+  /** Called when a message is settled. `settled` is undefined if no caller awaits the confirmation. */
   settle(operation: SettleOperation, message: TracedMessage, settled: Promise<void> | undefined): void
 }

@@ -1,6 +1,6 @@
 /**
- * Passes W3C Trace Context (`traceparent`, `tracestate`) from a message on to those that its handler sends. So a tracing
- * system sees them as one story, even if the service itself has no tracing.
+ * Propagates W3C Trace Context (`traceparent`, `tracestate`) from a message to those that its handler sends. So they
+ * stay in one trace, even if the service itself has no tracing.
  */
 import type { Headers } from '../../wire/message/message.ts'
 
@@ -15,8 +15,8 @@ export function traceOf({ headers }: { readonly headers: Headers }): Trace | und
 }
 
 /**
- * Adds the trace to the headers of a message. The sender's own headers count. The state belongs to its parent, so a
- * sender who names another parent gets no state either.
+ * Adds the trace to the headers of a message. The sender's own headers take precedence. `tracestate` belongs to its
+ * `traceparent`, so neither is added if the sender names another parent.
  */
 export function withTrace(headers: Headers | undefined, trace: Trace): Headers {
   return headers !== undefined && 'traceparent' in headers ? headers : { ...trace, ...headers }

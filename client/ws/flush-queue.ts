@@ -1,6 +1,6 @@
 /**
- * Runs callbacks when the work of one event is done, as `process.nextTick` does. Within `runTurn` they run without
- * Node's queue of ticks, which costs several percent of a single request (docs/internals/adr/0016).
+ * Runs flush callbacks when the current event has been handled, as `process.nextTick` does. Within `runAndFlush` they
+ * bypass Node's tick queue, which costs several percent of a single request's latency (docs/internals/adr/0016).
  */
 
 /** Fake timers of a test runner may replace `process.nextTick` while a socket is open. */
@@ -10,7 +10,7 @@ const resolved = Promise.resolve()
 const waiting: (() => void)[] = []
 let isInTurn = false
 
-/** Calls `work`, and then the callbacks that it has left for the end of the turn, in their order. */
+/** Calls `work`, and then the callbacks that it has queued, in order. */
 export function runTurn(work: () => void): void {
   if (isInTurn) return work()
   isInTurn = true
@@ -26,12 +26,13 @@ export function runTurn(work: () => void): void {
   }
 }
 
+/** Queues a callback for the end of `runAndFlush`, or for the next tick outside it. */
 export function atTurnEnd(callback: () => void): void {
   if (isInTurn) waiting.push(callback)
   else nextTick(callback)
 }
 
-/** Calls back at the end of the running turn. If no turn runs, a microtask begins one for the callback. */
+/** Queues a callback for the end of `runAndFlush`. Outside it, a microtask starts a run for the callback. */
 export function soon(callback: () => void): void {
   if (isInTurn) waiting.push(callback)
   else void resolved.then(() => runTurn(callback))

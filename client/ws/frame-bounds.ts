@@ -1,8 +1,8 @@
-/** Follows the bytes of a WebSocket, and knows whether they end between two messages. It checks nothing. */
+/** Tracks the message boundaries in the byte stream of a WebSocket. It validates nothing. */
 import { CONTROL, FINAL, KEY_BYTES, LENGTH_OF_2_BYTES, LENGTH_OF_8_BYTES, MASKED } from './frame-header.ts'
 
 export class FrameBounds {
-  /** The bytes of a header that is not whole yet, without its key. */
+  /** The bytes of an incomplete header, without its masking key. */
   #header: number[] = []
   /** The number of bytes of the key and the payload that have not arrived yet. */
   #missingBytes = 0

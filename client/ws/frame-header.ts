@@ -10,7 +10,9 @@ export const FINAL = 0x80
 /** This bit of the first byte marks a frame that belongs to no message, such as a ping. */
 export const CONTROL = 0x08
 
-/** The bit of the second byte which says that a key follows the length. The end that has dialed masks its frames. */
+/**
+ * The bit of the second byte which says that a masking key follows the length. Only the client end masks its frames.
+ */
 export const MASKED = 0x80
 export const KEY_BYTES = 4
 /** The other bits of the second byte are the length. These values say that the length is in the next 2 or 8 bytes. */

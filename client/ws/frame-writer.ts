@@ -8,10 +8,10 @@ import type { WebSocket } from 'ws'
 import { atTurnEnd } from './flush-queue.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
-/** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` leaves out gathered bytes. */
+/** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` does not include batched bytes. */
 const GATHERED_BYTES_MAX = 4095
 
-/** Random bytes for the keys of masks. Each key is used once. */
+/** Random bytes for masking keys. Each key is used once. */
 const keys = new Uint8Array(8192)
 let usedKeyBytes = keys.length
 
@@ -20,12 +20,12 @@ export class FrameWriter {
   readonly #net: Duplex
   readonly #isMasked: boolean
   #gathered: Uint8Array[] = []
-  /** The size of the gathered frames with their headers. */
+  /** The size of the batched frames with their headers. */
   #gatheredBytes = 0
   #isScheduled = false
   #isCorked = false
 
-  /** `isAccepted`: the other end has dialed. */
+  /** `isAccepted` is true for the server end of the WebSocket. */
   constructor(socket: WebSocket, net: Duplex, isAccepted: boolean) {
     this.#socket = socket
     this.#net = net
@@ -50,7 +50,7 @@ export class FrameWriter {
     this.#gatheredBytes += bytes
   }
 
-  /** Writes the frames that were sent, without waiting for the end of the turn. */
+  /** Writes the batched frames without waiting for the end of the event-loop turn. */
   flush(): void {
     this.#writeGathered()
     if (!this.#isCorked) return
@@ -58,7 +58,7 @@ export class FrameWriter {
     this.#net.uncork()
   }
 
-  /** Closes the socket in good order: the frames that were sent still leave. */
+  /** Closes the socket gracefully: the batched frames are written first. */
   close(code: number, reason?: string): void {
     this.#writeGathered()
     this.#socket.close(code, reason)
@@ -68,7 +68,7 @@ export class FrameWriter {
     return this.#socket.readyState === this.#socket.OPEN
   }
 
-  /** More bytes follow in this turn. So the stream keeps the gathered frames until the turn ends. */
+  /** Writes the batch to the corked stream, which holds it until the flush, since more bytes follow. */
   #makeRoom(): void {
     if (!this.#isCorked) this.#net.cork()
     this.#isCorked = true
@@ -92,7 +92,7 @@ export class FrameWriter {
   }
 }
 
-/** Writes a small frame with its header. Returns the offset behind the frame. */
+/** Writes a small frame with its header. Returns the offset after the frame. */
 function writeFrame(frame: Uint8Array, to: Uint8Array, start: number, isMasked: boolean): number {
   const { length } = frame
   let at = start

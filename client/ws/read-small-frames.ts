@@ -12,8 +12,8 @@ import { FrameBounds } from './frame-bounds.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
 /**
- * The small frames come as events `message` of the socket, like the others. Call this function in the turn in which
- * the socket has opened, before any byte is read. `isAccepted`: the other end has dialed.
+ * Small frames are emitted as `message` events of the socket, like the others. Call this function in the event-loop
+ * turn in which the socket has opened, before any byte is read. `isAccepted` is true for the server end.
  */
 export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: boolean): void {
   const listeners = net.rawListeners('data') as ((bytes: Buffer) => void)[]
@@ -34,7 +34,7 @@ export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: bool
   net.off('data', ofWs).on('data', Object.assign(onData, { listener: ofWs }))
 }
 
-/** Emits the small frames with which the bytes begin. Returns the number of their bytes. */
+/** Emits the small frames at the start of `bytes`. Returns the number of bytes consumed. */
 function emitSmallFrames(socket: WebSocket, bytes: Buffer, isMasked: boolean): number {
   const size = bytes.length
   let taken = 0

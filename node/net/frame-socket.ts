@@ -1,6 +1,6 @@
 /**
- * The WebSockets of a node, to clients and to peers. All frames of one turn of the event loop leave in one write. A
- * socket whose other end is dead is closed. An error closes only its own socket.
+ * The WebSockets of a node, to clients and to peers. All frames of one event-loop turn are sent in one write. A socket
+ * whose other end is dead is closed. An error closes only its own socket.
  */
 import { randomBytes } from 'node:crypto'
 import type { Socket as NetSocket } from 'node:net'
@@ -15,9 +15,9 @@ const CLOSE_MS = 1_000
 /** RFC 6455 §5.5: a control frame carries 125 bytes, two of them the code. */
 const CLOSE_REASON_BYTES_MAX = 123
 
-/** How fast a slow line takes what waits for it. */
+/** The throughput that is assumed for a slow link. */
 const SLOW_BYTES_PER_SECOND = 1024 * 1024
-/** The longest time that an end may be silent while it still has to take in what was sent, milliseconds. */
+/** The longest time that the other end may be silent while bytes are still buffered for it, milliseconds. */
 const SENDING_MS_MAX = 30_000
 
 /** A client's first frame lists the deliveries that it holds. */
@@ -32,27 +32,27 @@ export interface FrameSocket {
   readonly address?: string | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
-  /** Bytes that wait in this process for the other end. */
+  /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
   /**
-   * Gets binary frames. `fail` is called if this function throws, or if a text frame comes. Each step of a handshake
-   * sets the function for the next step.
+   * Handles binary frames. `fail` is called if this function throws, or if a text frame arrives. Each step of a
+   * handshake sets the function for the next step.
    */
   receive: (frame: Uint8Array) => void
-  /** Called for bad bytes from the other end. A broken invariant does not come here; it ends the process. */
+  /** Called for invalid bytes from the other end. A violated invariant is not passed here; it ends the process. */
   fail: (error: unknown) => void
   /** Drops the frame when the socket is not open. The close is an event of its own. The bytes must not change afterwards. */
   send(frame: Uint8Array): void
   onClose(handler: () => void): void
-  /** Buffered bytes have left. */
+  /** Registers a handler that is called when the send buffer has drained. */
   onDrain(handler: () => void): void
   pause(): void
   resume(): void
-  /** Closes in good order: frames that were sent still leave. */
+  /** Closes gracefully: buffered frames are written first. */
   close(code: number, reason: string): void
   /** Closes at once. */
   terminate(): void
-  /** Ends the socket when it stays silent, a WebSocket ping included, for a whole interval. */
+  /** Sends WebSocket pings, and terminates the socket if nothing arrives for a whole interval. */
   watch(intervalMs: number): void
 }
 
@@ -65,7 +65,7 @@ export class WebFrameSocket implements FrameSocket {
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
 
-  /** `isAccepted`: the other end has dialed. Otherwise this end is a client of WebSocket, which masks its frames. */
+  /** `isAccepted` is true for the server end of the WebSocket. The client end masks its frames. */
   constructor(socket: WebSocket, net: NetSocket, isAccepted: boolean) {
     this.#socket = socket
     this.#net = net
@@ -87,7 +87,7 @@ export class WebFrameSocket implements FrameSocket {
     })
   }
 
-  /** Ends the socket if its first frame is too long. Until that frame is read, a stranger fills the memory with it. */
+  /** Closes the socket if its first frame is too long. Otherwise an unauthenticated client could fill the memory. */
   limitFirstFrame(): void {
     const net = this.#net
     const end = net.bytesRead + FIRST_FRAME_BYTES_MAX
@@ -102,7 +102,7 @@ export class WebFrameSocket implements FrameSocket {
     this.#socket.once('message', stop)
   }
 
-  /** Bad bytes end this socket, even when `fail` throws too. */
+  /** Invalid bytes end this socket, even when `fail` throws too. */
   #failSafely(error: unknown): void {
     try {
       this.fail(error)
@@ -144,7 +144,7 @@ export class WebFrameSocket implements FrameSocket {
   }
 
   close(code: number, reason: string): void {
-    // The reason may quote text from the other end. A close frame has room for 123 bytes, so the text is cut, and
+    // The reason may quote text from the other end. A close frame holds 123 bytes, so the text is truncated, and
     // characters of more than one byte are replaced.
     this.#writer.close(code, reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_BYTES_MAX))
     // An end that does not answer the close gets no more time than this.
@@ -155,6 +155,7 @@ export class WebFrameSocket implements FrameSocket {
     this.#socket.terminate()
   }
 
+  /** Checks with a ping whether the other end is alive. */
   answers(timeoutMs: number, done: (isAlive: boolean) => void): void {
     const question = randomBytes(8)
     const end = (isAlive: boolean) => {
@@ -162,7 +163,8 @@ export class WebFrameSocket implements FrameSocket {
       this.#socket.off('pong', heard).off('close', closed)
       done(isAlive)
     }
-    // Answers to the pings of `watch` may have waited here since before the other process ended, so they prove nothing.
+    // Pongs for the pings of `watch` may have been buffered since before the other process ended, so they prove
+    // nothing.
     const heard = (answer: Buffer) => {
       if (answer.equals(question)) end(true)
     }
@@ -178,21 +180,21 @@ export class WebFrameSocket implements FrameSocket {
     let silentLooks = 0
     const look = () => {
       const { bytesRead } = this.#net
-      // While the socket is paused, no answer is read.
+      // While the socket is paused, no pong is read.
       silentLooks = bytesRead === readBytes && !this.#socket.isPaused ? silentLooks + 1 : 0
-      // The other end gets a ping only behind everything that waits for it, and answers then.
+      // The ping is queued behind the buffered bytes, so the pong may take as long as sending them.
       const sendingMs = Math.min(SENDING_MS_MAX, (1_000 * this.bufferedBytes) / SLOW_BYTES_PER_SECOND)
       if (silentLooks > sendingMs / intervalMs) return this.terminate()
       readBytes = bytesRead
       if (this.open) this.#socket.ping()
     }
-    // After a stall of this process, answers are already waiting. They are read before the look.
+    // After a stall of this process, pongs may be buffered. `setImmediate` lets them be read before the check.
     const timer = setInterval(() => setImmediate(look), intervalMs)
     this.#socket.once('close', () => clearInterval(timer))
   }
 }
 
-/** Answers an upgrade with an HTTP error. The socket is then destroyed, since nobody else would close it. */
+/** Rejects an upgrade with an HTTP error. The socket is then destroyed, since the HTTP server no longer manages it. */
 export function refuseUpgrade(socket: Duplex, status: string): void {
   socket.once('finish', () => socket.destroy())
   socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`)
