@@ -235,7 +235,7 @@ export class Client implements AsyncDisposable {
     options?: SubscribeOptions,
   ): Promise<Subscription> | MessageIterator<Body> {
     if (typeof second === 'function') {
-      return this.#session.mayFloat('subscribe', this.#subscribeHandler(pattern, second, options), true)
+      return this.#session.allowUnawaited('subscribe', this.#subscribeHandler(pattern, second, options), true)
     }
     this.#session.checkOpen()
     if (typeof options === 'function')
@@ -296,7 +296,7 @@ export class Client implements AsyncDisposable {
     options?: CallOptions,
   ): Promise<Subscription> {
     const responding = this.#respond(pattern, handler as Handler, signalOf(options))
-    return this.#session.mayFloat('respond', responding, true)
+    return this.#session.allowUnawaited('respond', responding, true)
   }
 
   /**
@@ -397,7 +397,7 @@ export class Client implements AsyncDisposable {
     const { machineVersion, publisher, settles } = this.#session
     const barriers = () => Promise.all([settles.barrier(), publisher.barrier()])
     // Calls that wait for a newer machine version reach the publisher only afterwards.
-    return machineVersion.isWaitedFor ? machineVersion.rested().then(barriers) : barriers()
+    return machineVersion.isWaitedFor ? machineVersion.drained().then(barriers) : barriers()
   }
 
   async #close(timeoutMs: number, callers: readonly Task[]): Promise<void> {

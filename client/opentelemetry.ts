@@ -20,7 +20,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import { isThenable } from './base/timeouts.ts'
-import { MessagingMeasures } from './tracing/metrics.ts'
+import { MessagingMetrics } from './tracing/metrics.ts'
 import type {
   Processing,
   SendOperation,
@@ -50,19 +50,19 @@ export interface OpenTelemetryOptions {
  *   handler. They are children of the handler's span, or else of the publish.
  */
 export function openTelemetry({ tracerProvider, meterProvider }: OpenTelemetryOptions = {}): Telemetry {
-  const measures = new MessagingMeasures((meterProvider ?? metrics).getMeter('meshmq'))
+  const measures = new MessagingMetrics((meterProvider ?? metrics).getMeter('meshmq'))
   return new MessagingSpans((tracerProvider ?? trace).getTracer('meshmq'), measures)
 }
 
 class MessagingSpans implements Telemetry {
   readonly #tracer: Tracer
-  readonly #measures: MessagingMeasures
+  readonly #metrics: MessagingMetrics
   /** The contexts in which the handlers of messages ran. */
   readonly #handled = new WeakMap<TracedMessage, Context>()
 
-  constructor(tracer: Tracer, measures: MessagingMeasures) {
+  constructor(tracer: Tracer, measures: MessagingMetrics) {
     this.#tracer = tracer
-    this.#measures = measures
+    this.#metrics = measures
   }
 
   send<O extends Traceable, R>(
@@ -80,14 +80,14 @@ class MessagingSpans implements Telemetry {
     // The caller gets the derived promise, so an unhandled rejection is still reported.
     return call(withContext(options, trace.setSpan(parent, span), from)).then(
       (result) => {
-        this.#measures.sent(measured, elapsed(), undefined)
+        this.#metrics.sent(measured, elapsed(), undefined)
         const { id } = (result ?? {}) as { readonly id?: string }
         if (id !== undefined && operation !== 'request') span.setAttribute('messaging.message.id', id)
         span.end()
         return result
       },
       (error: unknown) => {
-        this.#measures.sent(measured, elapsed(), typeOf(error))
+        this.#metrics.sent(measured, elapsed(), typeOf(error))
         fail(span, error)
         throw error
       },
@@ -122,11 +122,11 @@ class MessagingSpans implements Telemetry {
     const elapsed = stopwatch()
     const measured = measuredBy('process', 'process', queue)
     const done = () => {
-      this.#measures.processed(measured, elapsed(), undefined)
+      this.#metrics.processed(measured, elapsed(), undefined)
       span.end()
     }
     const failed = (error: unknown) => {
-      this.#measures.processed(measured, elapsed(), typeOf(error))
+      this.#metrics.processed(measured, elapsed(), typeOf(error))
       fail(span, error)
     }
     return {

@@ -28,52 +28,52 @@ import {
 import type { Clock } from './base/clock.ts'
 import type { Settings } from './base/options.ts'
 import { StatusFeed } from './base/status.ts'
-import { FloatingPromises } from './base/unawaited-promises.ts'
-import { Connection, type ConnectionUser } from './connection/connection.ts'
-import { MachineVersion } from './connection/feature-gate.ts'
-import { PunctualClock } from './connection/hidden-tab-clock.ts'
-import { Identity } from './connection/session-identity.ts'
+import { UnawaitedPromises } from './base/unawaited-promises.ts'
+import { Connection, type ConnectionCallbacks } from './connection/connection.ts'
+import { FeatureGate } from './connection/feature-gate.ts'
+import { HiddenTabClock } from './connection/hidden-tab-clock.ts'
+import { SessionIdentity } from './connection/session-identity.ts'
 import type { OpenSocket } from './connection/socket.ts'
 import type { Consumer } from './consume/consumer.ts'
-import type { QueueFacts } from './consume/consumer-setup.ts'
+import type { QueueInfo } from './consume/consumer-setup.ts'
 import { OwnBindings } from './consume/own-bindings.ts'
 import { Receives } from './consume/receive.ts'
 import { Settles } from './consume/settle-sender.ts'
 import { Watchdog } from './consume/watchdog.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
-import { Requests } from './request/requester.ts'
+import { Requester } from './request/requester.ts'
 import { Responders } from './request/responders.ts'
-import { SharedQueue } from './subscribe/dispatcher.ts'
-import type { BaseSubscription, SubscriptionHost } from './subscribe/subscription.ts'
+import { Dispatcher } from './subscribe/dispatcher.ts'
+import type { BaseSubscription, SubscriptionContext } from './subscribe/subscription.ts'
 
-export class Session implements ConnectionUser {
+export class Session implements ConnectionCallbacks {
   readonly feed: StatusFeed
   readonly publisher: Publisher
   readonly settles: Settles
-  readonly requests: Requests
-  readonly machineVersion: MachineVersion
+  readonly requests: Requester
+  readonly machineVersion: FeatureGate
   readonly responders: Responders
   readonly receives: Receives
   readonly subscriptions = new Set<BaseSubscription>()
-  readonly #sharedQueues = new Map<string, SharedQueue>()
-  readonly ownBindings = new OwnBindings((queue) => this.#sharedQueues.get(queue)?.rebound())
-  readonly #context: SubscriptionHost
+  readonly #dispatchers = new Map<string, Dispatcher>()
+  readonly ownBindings = new OwnBindings((queue) => this.#dispatchers.get(queue)?.bindingsChanged())
+  readonly #context: SubscriptionContext
   readonly #settings: Settings
   readonly #clock: Clock
   readonly #connection: Connection
-  readonly #identity = new Identity()
+  readonly #identity = new SessionIdentity()
   readonly #consumers = new Map<number, Consumer>()
   readonly #watchdog: Watchdog
-  readonly #floating: FloatingPromises
+  readonly #unawaited: UnawaitedPromises
   /** True while nothing may be sent, during a handover between two nodes. */
-  #isSilent = false
+  #isSendingPaused = false
   /** The login ticket of the last welcome. It saves the node the password check at the next hello. */
   #ticket: string | undefined
   /** True between a hello and its welcome. The hello does not list consumers that start meanwhile. */
-  #isGreeting = false
+  #isHelloPending = false
   /** When the pending flush was scheduled; undefined if none is pending. */
-  #turnMs: number | undefined
+  #flushScheduledMs: number | undefined
   #isOver = false
   /** How far the application has closed the client. */
   phase: 'open' | 'draining' | 'closing' = 'open'
@@ -86,15 +86,15 @@ export class Session implements ConnectionUser {
     givenClock: Clock,
     onStart: (error: MeshError | undefined) => void,
   ) {
-    const clock = new PunctualClock(givenClock)
+    const clock = new HiddenTabClock(givenClock)
     this.#settings = settings
     this.#clock = clock
-    this.#floating = new FloatingPromises(clock, settings.logger)
+    this.#unawaited = new UnawaitedPromises(clock, settings.logger)
     this.feed = new StatusFeed(clock, settings.logger)
     this.#onStart = onStart
     this.#connection = new Connection(settings, clock.wokenBy(openSocket), clock, this.feed, this)
     const status = (timeoutMs: number) => this.requests.query('cluster', {}, { timeoutMsMax: timeoutMs })
-    this.machineVersion = new MachineVersion({ clock, status })
+    this.machineVersion = new FeatureGate({ clock, status })
     const context: SessionContext = {
       client: this,
       identity: this.#identity,
@@ -104,17 +104,17 @@ export class Session implements ConnectionUser {
       telemetry: settings.telemetry,
       machineVersion: this.machineVersion,
       commandTimeoutMs: settings.publishTimeoutMs,
-      wake: (isUrgent) => this.#wake(isUrgent),
+      scheduleFlush: (isUrgent) => this.#scheduleFlush(isUrgent),
       sendNow: () => this.#sendNow(),
       problem: () => this.#problem(),
       command: (...args) => this.publisher.command(...args),
-      mayFloat: (what, promise) => this.mayFloat(what, promise),
+      allowUnawaited: (what, promise) => this.allowUnawaited(what, promise),
     }
     this.publisher = new Publisher(context, settings)
-    this.requests = new Requests(context, settings.requestTimeoutMs)
+    this.requests = new Requester(context, settings.requestTimeoutMs)
     this.responders = new Responders(context)
     this.settles = new Settles(context, {
-      seen: () => this.publisher.sequencer.tellSeen(),
+      seen: () => this.publisher.sequencer.reportSeen(),
       stale: (consumer, first, count) => this.#consumers.get(consumer)?.stale(first, count),
     })
     this.#context = {
@@ -123,19 +123,19 @@ export class Session implements ConnectionUser {
       ownBindings: this.ownBindings,
       subscriptions: this.subscriptions,
       enroll: (consumer) => {
-        if (this.#isGreeting) consumer.greeted()
+        if (this.#isHelloPending) consumer.helloSent()
         this.#consumers.set(consumer.incarnation!, consumer)
       },
       dismiss: (consumer) => {
         if (consumer.incarnation !== undefined) this.#consumers.delete(consumer.incarnation)
       },
-      factsOf: (name) => this.requests.query('queue', { name }) as Promise<QueueFacts>,
-      sharedQueue: (name) => this.#sharedQueue(name),
+      queueInfo: (name) => this.requests.query('queue', { name }) as Promise<QueueInfo>,
+      dispatcherOf: (name) => this.#dispatcherOf(name),
     }
     this.receives = new Receives(this.#context)
     this.#watchdog = new Watchdog(clock, {
       consumers: () => this.#consumers.values(),
-      ready: async (name) => (await this.#context.factsOf(name)).ready,
+      ready: async (name) => (await this.#context.queueInfo(name)).ready,
       stalled: (queue) => this.#stalled(queue),
     })
   }
@@ -160,22 +160,21 @@ export class Session implements ConnectionUser {
   }
 
   /** Returns the dispatcher that all subscriptions of this client on a queue share. */
-  #sharedQueue(name: string | undefined): SharedQueue {
-    for (const [known, queue] of this.#sharedQueues) if (queue.isUnused) this.#sharedQueues.delete(known)
-    const queue =
-      (name === undefined ? undefined : this.#sharedQueues.get(name)) ?? new SharedQueue(name, this.#context)
-    if (name !== undefined) this.#sharedQueues.set(name, queue)
+  #dispatcherOf(name: string | undefined): Dispatcher {
+    for (const [known, queue] of this.#dispatchers) if (queue.isUnused) this.#dispatchers.delete(known)
+    const queue = (name === undefined ? undefined : this.#dispatchers.get(name)) ?? new Dispatcher(name, this.#context)
+    if (name !== undefined) this.#dispatchers.set(name, queue)
     return queue
   }
 
   /** The session's services for consumers and subscriptions. */
-  claimHost(): SubscriptionHost {
+  claimHost(): SubscriptionContext {
     return this.#context
   }
 
   /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
-  mayFloat<T>(what: string, promise: Promise<T>, isVital = false): Promise<T> {
-    return this.#floating.watch(what, promise, isVital)
+  allowUnawaited<T>(what: string, promise: Promise<T>, isCritical = false): Promise<T> {
+    return this.#unawaited.watch(what, promise, isCritical)
   }
 
   start(): void {
@@ -208,13 +207,13 @@ export class Session implements ConnectionUser {
     this.publisher.close(closed)
     this.requests.close(closed)
     this.#settings.flushLogger()
-    this.feed.tell({ type: 'closed', ...(error === undefined ? {} : { error }) })
+    this.feed.emit({ type: 'closed', ...(error === undefined ? {} : { error }) })
   }
 
   hello(): Hello {
     const { name, token, user, password } = this.#settings
     const { session } = this.#identity
-    this.#isGreeting = true
+    this.#isHelloPending = true
     const held: HeldDeliveries[] = []
     for (const [incarnation, consumer] of this.#consumers) {
       const runs = consumer.held()
@@ -236,42 +235,42 @@ export class Session implements ConnectionUser {
     if (typeof ticket === 'string') this.#ticket = ticket
     this.#identity.attached(session, epoch, cluster)
     if (typeof machineVersion === 'number') this.machineVersion.learn(machineVersion)
-    this.#isGreeting = false
-    this.#isSilent = false
+    this.#isHelloPending = false
+    this.#isSendingPaused = false
     this.requests.attached()
-    this.#goOnFrom(lastSequence, outcomes, consumers)
+    this.#resync(lastSequence, outcomes, consumers)
     this.#watchdog.start()
     this.#onStart(undefined)
   }
 
-  refused(error: MeshError): void {
-    this.publisher.sequencer.refused(error)
+  rejected(error: MeshError): void {
+    this.publisher.sequencer.rejected(error)
   }
 
   detached(): void {
-    this.#isSilent = false
+    this.#isSendingPaused = false
     this.#watchdog.stop()
     for (const consumer of this.#consumers.values()) consumer.detached()
   }
 
-  silence(done: () => void): void {
-    this.#isSilent = true
+  pauseSending(done: () => void): void {
+    this.#isSendingPaused = true
     void this.settles.answered().then(done)
   }
 
-  speak(inDoubt: boolean): void {
-    this.#isGreeting = false
-    this.#isSilent = false
-    if (inDoubt) for (const consumer of this.#consumers.values()) consumer.goOn()
-    this.#wake()
+  resumeSending(wasHelloSent: boolean): void {
+    this.#isHelloPending = false
+    this.#isSendingPaused = false
+    if (wasHelloSent) for (const consumer of this.#consumers.values()) consumer.revalidate()
+    this.#scheduleFlush()
   }
 
-  rest(done: () => void): void {
+  drainRequests(done: () => void): void {
     this.requests.hold()
-    void Promise.all([this.requests.rested(), this.responders.rested()]).then(() => {
+    void Promise.all([this.requests.drained(), this.responders.drained()]).then(() => {
       // The last replies are sent on this socket, since their requesters wait for them.
       this.#flush()
-      this.silence(done)
+      this.pauseSending(done)
     })
   }
 
@@ -301,7 +300,7 @@ export class Session implements ConnectionUser {
     switch (frame[0]) {
       case FrameKind.confirm:
         this.publisher.sequencer.confirm(decodeConfirmFrame(frame))
-        return this.#goOn()
+        return this.#flushIfNeeded()
       case FrameKind.deliver: {
         // The cluster has requeued all deliveries of the former node that the hello did not list.
         if (isFormer) return
@@ -324,12 +323,12 @@ export class Session implements ConnectionUser {
         return this.responders.requested(decodeRowFrame(frame) as RequestedItem[])
       case FrameKind.outcome:
         this.publisher.sequencer.outcome(decodeSessionFrame(frame) as OutcomeNotice)
-        return this.#goOn()
+        return this.#flushIfNeeded()
       case FrameKind.answer:
         return this.requests.answered(decodeSessionFrame(frame) as Answer)
       case FrameKind.resumed: {
         const { lastSequence, outcomes, consumers } = decodeSessionFrame(frame) as Resumed
-        return this.#goOnFrom(lastSequence, outcomes, consumers)
+        return this.#resync(lastSequence, outcomes, consumers)
       }
       case FrameKind.cancelled: {
         const { consumer, reason } = decodeSessionFrame(frame) as CancelledNotice
@@ -343,34 +342,34 @@ export class Session implements ConnectionUser {
   /**
    * Schedules a flush for the end of the event-loop turn. An urgent flush does not wait for the turn's other events.
    */
-  #wake(isUrgent = false): number {
-    if (this.#turnMs === undefined) {
-      this.#turnMs = this.#clock.now()
+  #scheduleFlush(isUrgent = false): number {
+    if (this.#flushScheduledMs === undefined) {
+      this.#flushScheduledMs = this.#clock.now()
       if (!isUrgent || !this.#connection.soon(this.#flush)) this.#clock.defer(this.#flush)
     }
-    return this.#turnMs
+    return this.#flushScheduledMs
   }
 
   /**
    * Schedules a flush after an outcome, if needed. The outcome frees capacity for unsent items, and acknowledging it
    * frees capacity in the cluster.
    */
-  #goOn(): void {
-    const { hasUnsent, owesSeen, isDoubting } = this.publisher.sequencer
-    if (hasUnsent || owesSeen || isDoubting) this.#wake()
+  #flushIfNeeded(): void {
+    const { hasUnsent, owesSeen, isProbing } = this.publisher.sequencer
+    if (hasUnsent || owesSeen || isProbing) this.#scheduleFlush()
   }
 
   readonly #flush = (): void => {
-    this.#turnMs = undefined
-    if (!this.#connection.attached || this.#isSilent) return
-    if (this.publisher.sequencer.isDoubting) {
+    this.#flushScheduledMs = undefined
+    if (!this.#connection.attached || this.#isSendingPaused) return
+    if (this.publisher.sequencer.isProbing) {
       this.publisher.sequencer.flush(this.#send)
-      if (this.publisher.sequencer.isDoubting) return
+      if (this.publisher.sequencer.isProbing) return
     }
     // Settles go first: they free capacity in the cluster, and depend on no other frame.
     this.settles.flush(this.#send)
     this.publisher.sequencer.flush(this.#send)
-    if (this.publisher.sequencer.owesSeen) this.settles.tellSeen(this.#send)
+    if (this.publisher.sequencer.owesSeen) this.settles.sendSeen(this.#send)
     this.requests.flush(this.#send)
     this.responders.flush(this.#send)
   }
@@ -391,11 +390,11 @@ export class Session implements ConnectionUser {
   }
 
   /** Resynchronizes with the cluster's state of the session. Every frame without a known outcome is resent. */
-  #goOnFrom(lastSequence: number, outcomes: readonly OutcomeNotice[], consumers: readonly number[]): void {
+  #resync(lastSequence: number, outcomes: readonly OutcomeNotice[], consumers: readonly number[]): void {
     this.publisher.sequencer.attached(lastSequence, outcomes)
     this.settles.attached()
     this.#compareConsumers(new Set(consumers))
-    this.#wake()
+    this.#scheduleFlush()
   }
 
   /**
@@ -426,7 +425,7 @@ export class Session implements ConnectionUser {
   }
 
   #stalled(queue: string): void {
-    this.feed.tell({ type: 'stalled', queue })
+    this.feed.emit({ type: 'stalled', queue })
     this.#connection.reset(
       new MeshError('Connection', `the consumer of '${queue}' gets no messages, though the queue has some`),
     )

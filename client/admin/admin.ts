@@ -15,7 +15,7 @@ import { refuseUnknown, type Settings } from '../base/options.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { type QueueStats, STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
-import { askNewer } from '../request/optional-query.ts'
+import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import { type Definitions, exportDefinitions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
@@ -79,7 +79,7 @@ export class Admin {
    * very many queues.
    */
   async queuePage(options?: QueuePageOptions): Promise<QueuePage> {
-    return (await askNewer(
+    return (await optionalQuery(
       this.#session.requests,
       'queuePage',
       readQueuePageOptions(options),
@@ -89,7 +89,7 @@ export class Admin {
 
   /** Returns one page of the list of clients that are connected to any node of the cluster. */
   async connections(options?: ConnectionPageOptions): Promise<ConnectionPage> {
-    return (await askNewer(
+    return (await optionalQuery(
       this.#session.requests,
       'connections',
       readConnectionPageOptions(options),
@@ -103,7 +103,12 @@ export class Admin {
    * that has just started has few points.
    */
   async history(options?: CallOptions): Promise<HistoryPoint[]> {
-    const rows = (await askNewer(this.#session.requests, 'history', {}, signalOf(options))) as readonly HistoryRow[]
+    const rows = (await optionalQuery(
+      this.#session.requests,
+      'history',
+      {},
+      signalOf(options),
+    )) as readonly HistoryRow[]
     return rows.map(historyPoint)
   }
 
@@ -162,7 +167,12 @@ export class Admin {
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
-    return (await askNewer(this.#session.requests, 'exchanges', { consistent: true }, signalOf(options))) as Exchange[]
+    return (await optionalQuery(
+      this.#session.requests,
+      'exchanges',
+      { consistent: true },
+      signalOf(options),
+    )) as Exchange[]
   }
 
   /**

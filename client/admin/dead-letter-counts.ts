@@ -32,8 +32,8 @@ export async function countDeadLetters(client: QueueSource, options: CallOptions
   const names = [...new Set([DEFAULT_DEAD_LETTER_QUEUE, ...[...filled, ...named].sort()])]
   const counts: LocatedDeadLetterCount[] = []
   for (let at = 0; at < names.length; at += CONCURRENT_QUERIES_MAX) {
-    const asked = names.slice(at, at + CONCURRENT_QUERIES_MAX).map((name) => countIn(client.queue(name), options))
-    for (const found of await Promise.all(asked)) for (const count of found) counts.push(count)
+    const queries = names.slice(at, at + CONCURRENT_QUERIES_MAX).map((name) => countIn(client.queue(name), options))
+    for (const found of await Promise.all(queries)) for (const count of found) counts.push(count)
   }
   return counts
 }

@@ -11,10 +11,10 @@ import { standingExchanges } from '../../wire/model/exchange.ts'
 import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { defined, type Settings } from '../base/options.ts'
-import { askNewer } from '../request/optional-query.ts'
+import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import type { Definitions } from './definitions.ts'
-import { refuseLockout, untilLimitsApply } from './users.ts'
+import { preventLockout, untilLimitsApply } from './users.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
 type User = NonNullable<Definitions['users']>[number]
@@ -39,10 +39,11 @@ export async function importDefinitions(
 ): Promise<void> {
   // Creating the first user ends anonymous access. So it must be an admin, and all users are sent together.
   const users = (definitions.users ?? []).toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
-  if (users[0] !== undefined) await refuseLockout(session, users[0], signal)
+  if (users[0] !== undefined) await preventLockout(session, users[0], signal)
   await untilSupported(definitions, session, settings, signal)
-  const ask: Ask = (query) => askNewer(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
-  const begun = await ask({ consistent: true }).catch((error: unknown) => {
+  const dryRunQuery: DryRunQuery = (query) =>
+    optionalQuery(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
+  const begun = await dryRunQuery({ consistent: true }).catch((error: unknown) => {
     // A node of an older release has no dry run, and still accepts imports.
     if (error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')) return undefined
     throw error
@@ -50,7 +51,7 @@ export async function importDefinitions(
   // A change of the client's own user may remove its permissions, or end its connection.
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
   const [setup, logins] = [setupParts(definitions), ownLast.map(userPart)]
-  if (begun !== undefined) await dryRun([...setup, ...logins], ask)
+  if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
   const send = async ({ about, command }: Part) => {
     // Messages may arrive through a binding before its outcome does.
     if (command.type === 'bind') session.ownBindings.add(command.queue, command.pattern)
@@ -64,21 +65,21 @@ export async function importDefinitions(
   await Promise.all(logins.map(send))
 }
 
-type Ask = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
+type DryRunQuery = (query: Omit<Query, 'id' | 'what'>) => Promise<DryRunResult>
 
 /** Rejects with the error of the first part that the cluster would reject. */
-async function dryRun(parts: readonly Part[], ask: Ask): Promise<void> {
+async function dryRun(parts: readonly Part[], dryRunQuery: DryRunQuery): Promise<void> {
   const encoded = parts.map(({ command }) => encode(command))
   let offset = 0
   for (const commands of groupsOf(encoded, ({ length }) => length)) {
-    const { refused } = await ask({ commands, offset })
+    const { refused } = await dryRunQuery({ commands, offset })
     if (refused !== undefined) {
       const { about } = parts[offset + refused.position]!
       throw new MeshError(refused.code, `nothing was imported: ${about}: ${refused.message}`)
     }
     offset += commands.length
   }
-  await ask({ offset })
+  await dryRunQuery({ offset })
 }
 
 function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generator<T[]> {

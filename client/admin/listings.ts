@@ -106,8 +106,8 @@ export function readConnectionPageOptions(options: ConnectionPageOptions = {}): 
   return readPageOptions('connections', options, connectionOrders)
 }
 
-export function historyPoint({ atMs, ...figures }: HistoryRow): HistoryPoint {
-  return { at: new Date(atMs), ...figures }
+export function historyPoint({ atMs, ...stats }: HistoryRow): HistoryPoint {
+  return { at: new Date(atMs), ...stats }
 }
 
 function readPageOptions<Order extends string>(

@@ -95,7 +95,7 @@ export async function setUser(
   const signal = signalOf(options)
   await untilSupported(session, settings, signal)
   await untilLimitsApply(session, settings, changes ?? {}, signal)
-  await refuseLockout(session, changes, signal)
+  await preventLockout(session, changes, signal)
   const hash = (what: 'hashPassword' | 'digestToken', secret: string | null) =>
     secret === null ? null : (session.requests.query(what, { secret }, { signal }) as Promise<string>)
   const digests: Record<string, string | null> = {}
@@ -130,7 +130,7 @@ async function command(session: Session, settings: Settings, signal: AbortSignal
 /**
  * A cluster without users or tokens is open to all. The first user ends that, so it must be an admin who can log in.
  */
-export async function refuseLockout(
+export async function preventLockout(
   session: Session,
   changes: UserChanges,
   signal: AbortSignal | undefined,

@@ -96,17 +96,17 @@ export class Tasks {
   #until(isReached: () => boolean): Promise<void> {
     if (isReached()) return Promise.resolve()
     return new Promise((resolve) => {
-      const look = () => {
+      const check = () => {
         if (!isReached()) return
-        this.#onChange.delete(look)
+        this.#onChange.delete(check)
         resolve()
       }
-      this.#onChange.add(look)
+      this.#onChange.add(check)
     })
   }
 
   #changed(): void {
-    for (const look of this.#onChange) look()
+    for (const check of this.#onChange) check()
   }
 }
 
@@ -115,16 +115,16 @@ export function handlerDone(task: Task): Promise<void> {
 }
 
 /** The async context of running code: its task, and the enclosing context if handlers or loops are nested. */
-export interface Purpose {
+export interface TaskContext {
   readonly task: Task | undefined
-  readonly outer: Purpose | undefined
+  readonly outer: TaskContext | undefined
 }
 
 /** The part of Node's AsyncLocalStorage that is needed here. */
 interface Context {
-  run<A, R>(purpose: Purpose, callback: (argument: A) => R, argument: A): R
-  getStore(): Purpose | undefined
-  enterWith(purpose: Purpose): void
+  run<A, R>(current: TaskContext, callback: (argument: A) => R, argument: A): R
+  getStore(): TaskContext | undefined
+  enterWith(current: TaskContext): void
 }
 
 interface NodeProcess {
@@ -132,29 +132,29 @@ interface NodeProcess {
 }
 
 /** The replacement for AsyncLocalStorage in browsers. It keeps the context only up to the first `await`. */
-class Turn {
-  #purpose: Purpose | undefined
+class SyncContext {
+  #current: TaskContext | undefined
 
-  run<A, R>(purpose: Purpose, callback: (argument: A) => R, argument: A): R {
-    const outer = this.#purpose
-    this.#purpose = purpose
+  run<A, R>(current: TaskContext, callback: (argument: A) => R, argument: A): R {
+    const outer = this.#current
+    this.#current = current
     try {
       return callback(argument)
     } finally {
-      this.#purpose = outer
+      this.#current = outer
     }
   }
 
-  getStore(): Purpose | undefined {
-    return this.#purpose
+  getStore(): TaskContext | undefined {
+    return this.#current
   }
 
   /** Sets the context for the next iteration of a loop, whose promise is resolved right after this call. */
-  resumeWith(purpose: Purpose): void {
+  resumeWith(current: TaskContext): void {
     queueMicrotask(() => {
-      this.#purpose = purpose
+      this.#current = current
       queueMicrotask(() => {
-        this.#purpose = undefined
+        this.#current = undefined
       })
     })
   }
@@ -163,24 +163,24 @@ class Turn {
 const { process } = globalThis as { process?: NodeProcess }
 const hooks = process?.getBuiltinModule?.('node:async_hooks')
 const context = hooks === undefined ? undefined : new hooks.AsyncLocalStorage()
-const turn = new Turn()
+const syncContext = new SyncContext()
 
 /** Calls a handler for its message. */
 export function runFor<A, R>(task: Task, handler: (argument: A) => R, argument: A): R {
-  return (context ?? turn).run({ task, outer: undefined }, handler, argument)
+  return (context ?? syncContext).run({ task, outer: undefined }, handler, argument)
 }
 
 /** The context of a `for await` loop. Its task changes with each iteration. */
-export class Loop implements Purpose {
+export class Loop implements TaskContext {
   task: Task | undefined
-  outer: Purpose | undefined
+  outer: TaskContext | undefined
   #isOver = false
 
   /** Called by `next`. From here on the loop's code runs in this context. */
-  asks(): void {
+  onNext(): void {
     this.task = undefined
     let outer = context?.getStore()
-    for (let purpose = outer; purpose !== undefined; purpose = purpose.outer) if (purpose === this) return
+    for (let current = outer; current !== undefined; current = current.outer) if (current === this) return
     // Code after a loop that has ended still has that loop's context.
     while (outer instanceof Loop && outer.#isOver) outer = outer.outer
     this.outer = outer
@@ -193,18 +193,18 @@ export class Loop implements Purpose {
   }
 
   /** Called right before the loop's promise is resolved. */
-  gets(task: Task): void {
+  onMessage(task: Task): void {
     task.isLooped = true
     this.task = task
-    if (context === undefined) turn.resumeWith(this)
+    if (context === undefined) syncContext.resumeWith(this)
   }
 }
 
 /** The open tasks on whose behalf the current code runs, innermost first. */
 export function callers(): Task[] {
   const tasks: Task[] = []
-  for (let purpose = (context ?? turn).getStore(); purpose !== undefined; purpose = purpose.outer) {
-    if (purpose.task !== undefined && !purpose.task.isOver) tasks.push(purpose.task)
+  for (let current = (context ?? syncContext).getStore(); current !== undefined; current = current.outer) {
+    if (current.task !== undefined && !current.task.isOver) tasks.push(current.task)
   }
   return tasks
 }

@@ -242,12 +242,12 @@ export function refuseUnknown(
   call: string,
   options: unknown,
   known: readonly string[],
-  place?: 'second' | 'third',
+  position?: 'second' | 'third',
 ): void {
   // `isUrgent && { timeoutMs: 100 }` gives false, 0 or an empty string if there are no options.
   if (!options) return
   if (!isOptions(options)) {
-    const as = place === undefined ? 'an object with its options' : `options as its ${place} argument`
+    const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
     throw new MeshError('Validation', `${call} takes ${as}, not ${kindOf(options)}`)
   }
   for (const name in options) {

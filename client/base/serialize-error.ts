@@ -13,16 +13,16 @@ const TEXT_CHARS_MAX = 4_000
 
 export interface Thrown {
   readonly text: string
-  readonly facts: ThrownFacts
+  readonly info: ThrownFacts
 }
 
 export function readThrown(thrown: unknown): Thrown {
   const name = attempt(() => property(thrown, 'name'))
   const code = attempt(() => property(thrown, 'code'))
-  const isTelling = name !== 'Error' && name !== ''
+  const isSpecific = name !== 'Error' && name !== ''
   return {
     text: boundedText(textOf(thrown), TEXT_CHARS_MAX),
-    facts: readThrownFacts({ name: isTelling ? name : undefined, code }),
+    info: readThrownFacts({ name: isSpecific ? name : undefined, code }),
   }
 }
 
@@ -42,8 +42,8 @@ export function textOf(thrown: unknown): string {
   if (typeof thrown !== 'object') return String(thrown)
   // A plain object says more as JSON than as a string, which is '[object Object]'.
   const texts = [attempt(() => JSON.stringify(thrown)), attempt(() => property(thrown, 'name'))]
-  const telling = texts.find((text) => typeof text === 'string' && text !== '{}' && text !== '')
-  return (telling as string | undefined) ?? 'the handler threw an object without a text'
+  const informative = texts.find((text) => typeof text === 'string' && text !== '{}' && text !== '')
+  return (informative as string | undefined) ?? 'the handler threw an object without a text'
 }
 
 function property(of: unknown, name: string): unknown {

@@ -64,22 +64,22 @@ export class StatusFeed {
       return
     }
     this.#lost = { topic, id, count: 1 }
-    this.#clock.defer(() => this.#tellLost())
+    this.#clock.defer(() => this.#emitLost())
   }
 
-  tell(status: Status): void {
-    this.#tellLost()
+  emit(status: Status): void {
+    this.#emitLost()
     if (this.#last?.type === 'closed') return
     this.#last = status
     for (const follower of this.#followers) follower.push(status)
   }
 
-  #tellLost(): void {
+  #emitLost(): void {
     const lost = this.#lost
     if (lost === undefined) return
     this.#lost = undefined
     this.#logger.warn('messages went back to their queues before they were settled', { ...lost })
-    this.tell({ type: 'leaseLost', ...lost })
+    this.emit({ type: 'leaseLost', ...lost })
   }
 
   /**

@@ -11,7 +11,7 @@ import { throwWithCaller } from './caller-stack.ts'
 import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
 
-class Floating<T> extends Promise<T> {
+class TrackedPromise<T> extends Promise<T> {
   isAwaited = false
 
   /** Promises that are derived from this one are ordinary promises. */
@@ -37,12 +37,12 @@ class Floating<T> extends Promise<T> {
 interface Failure {
   readonly what: string
   readonly error: unknown
-  readonly promise: Floating<unknown>
-  readonly isVital: boolean
+  readonly promise: TrackedPromise<unknown>
+  readonly isCritical: boolean
 }
 
 /** Aggregates the failures of one event-loop turn, so that ten thousand failures of one kind become one log line. */
-export class FloatingPromises {
+export class UnawaitedPromises {
   readonly #clock: Clock
   readonly #logger: Logger
   #failures: Failure[] = []
@@ -53,22 +53,22 @@ export class FloatingPromises {
   }
 
   /** Wraps a promise that the application need not await. `what` names the call in the log. */
-  watch<T>(what: string, given: Promise<T>, isVital: boolean): Promise<T> {
-    const promise = new Floating<T>((resolve) => resolve(given))
+  watch<T>(what: string, given: Promise<T>, isCritical: boolean): Promise<T> {
+    const promise = new TrackedPromise<T>((resolve) => resolve(given))
     promise.onFailure((error) => {
-      if (this.#failures.push({ what, error, promise, isVital }) === 1) this.#clock.defer(() => this.#tell())
+      if (this.#failures.push({ what, error, promise, isCritical }) === 1) this.#clock.defer(() => this.#report())
     })
     return promise
   }
 
-  #tell(): void {
+  #report(): void {
     const failures = this.#failures
     this.#failures = []
     const kinds = new Map<string, { readonly first: Failure; count: number }>()
     for (const failure of failures) {
       if (failure.promise.isAwaited) continue
       const { code = '' } = failure.error as { code?: string }
-      if (failure.isVital && code !== 'Closed' && code !== 'Aborted') {
+      if (failure.isCritical && code !== 'Closed' && code !== 'Aborted') {
         void Promise.reject(failure.error)
         continue
       }

@@ -14,12 +14,12 @@ import type { Clock } from '../base/clock.ts'
 import { meshErrorOf } from '../base/errors.ts'
 import type { Settings } from '../base/options.ts'
 import type { StatusFeed } from '../base/status.ts'
-import { Dial } from './dialer.ts'
-import { FormerLine } from './draining-socket.ts'
-import { Move } from './handover.ts'
-import { Liveness } from './heartbeat.ts'
-import { Failures } from './server-errors.ts'
-import { Line, type LineUser } from './server-socket.ts'
+import { Dialer } from './dialer.ts'
+import { DrainingSocket } from './draining-socket.ts'
+import { Handover } from './handover.ts'
+import { Heartbeat } from './heartbeat.ts'
+import { ServerErrors } from './server-errors.ts'
+import { ServerSocket, type SocketCallbacks } from './server-socket.ts'
 import { shownServer } from './server-url.ts'
 import type { OpenSocket } from './socket.ts'
 
@@ -41,10 +41,10 @@ const HEARTBEAT_MS_MIN = 10
 /** Faults after which another attempt cannot help. */
 const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'LimitExceeded']
 /** Faults about a frame that the client has sent. */
-const REFUSALS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
+const REJECTIONS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 
 /** The callbacks of the connection, which the session implements. */
-export interface ConnectionUser {
+export interface ConnectionCallbacks {
   /** Returns the hello for a socket that has just opened. */
   hello(): Hello
   /** May throw MeshError Protocol; the socket is then dropped. */
@@ -55,13 +55,13 @@ export interface ConnectionUser {
    */
   receive(frame: Uint8Array, isFormer: boolean): void
   /** Pauses all sending. Calls `done` when the responses that only this attachment can give have arrived. */
-  silence(done: () => void): void
+  pauseSending(done: () => void): void
   /** Resumes sending. `wasHelloSent` is true if another node may have taken the session over. */
-  speak(inDoubt: boolean): void
+  resumeSending(wasHelloSent: boolean): void
   /** Stops sending requests. Calls `done` when all requests in both directions have their replies. */
-  rest(done: () => void): void
+  drainRequests(done: () => void): void
   /** Called when the node has ended the attachment because it rejected a frame of this client. `detached` follows. */
-  refused(error: MeshError): void
+  rejected(error: MeshError): void
   detached(): void
   /** The session of the last hello no longer exists. The next hello opens a new one. */
   sessionLost(): void
@@ -76,14 +76,14 @@ export class Connection {
   readonly #openSocket: OpenSocket
   readonly #clock: Clock
   readonly #feed: StatusFeed
-  readonly #user: ConnectionUser
+  readonly #callbacks: ConnectionCallbacks
   #state: State = 'idle'
   /** Opens the next socket. */
-  #dial: Dial | undefined
+  #dialer: Dialer | undefined
   /** The socket that is attached, or waits for its welcome. */
-  #line: Line | undefined
-  readonly #former: FormerLine
-  #move: Move | undefined
+  #socket: ServerSocket | undefined
+  readonly #former: DrainingSocket
+  #handover: Handover | undefined
   /** True if the node is stopping and no other server accepts the client. */
   #isLeaving = false
   #server = 0
@@ -94,22 +94,28 @@ export class Connection {
   /** When the last attachment was lost; undefined while the client is attached. */
   #lostMs: number | undefined
   /** The last error of each server. Empty once attached. */
-  readonly #failures = new Failures()
+  readonly #serverErrors = new ServerErrors()
   #cancelTimer = () => {}
-  readonly #liveness: Liveness
+  readonly #heartbeat: Heartbeat
   /** Whether the last hello named a session. */
   #resuming = false
 
-  constructor(settings: Settings, openSocket: OpenSocket, clock: Clock, feed: StatusFeed, user: ConnectionUser) {
+  constructor(
+    settings: Settings,
+    openSocket: OpenSocket,
+    clock: Clock,
+    feed: StatusFeed,
+    callbacks: ConnectionCallbacks,
+  ) {
     this.#settings = settings
     this.#openSocket = openSocket
     this.#clock = clock
     this.#feed = feed
-    this.#user = user
-    this.#liveness = new Liveness(clock)
-    this.#former = new FormerLine(
+    this.#callbacks = callbacks
+    this.#heartbeat = new Heartbeat(clock)
+    this.#former = new DrainingSocket(
       clock,
-      (frame) => user.receive(frame, true),
+      (frame) => callbacks.receive(frame, true),
       (error) => settings.logger.error('the former node sent a frame that cannot be read', { error }),
     )
     this.#server = this.#anyOf(settings.servers.length)
@@ -125,23 +131,23 @@ export class Connection {
 
   /** Sends a frame. Only allowed while attached. */
   send(frame: Uint8Array): void {
-    this.#liveness.spoke()
-    this.#line!.send(frame)
+    this.#heartbeat.sent()
+    this.#socket!.send(frame)
   }
 
   /** Writes the batched frames now, and not at the end of the event-loop turn. */
   flush(): void {
-    this.#line?.flush()
+    this.#socket?.flush()
   }
 
   /** Calls back before the next event. Returns false, and never calls back, unless the socket has the method `soon`. */
   soon(callback: () => void): boolean {
-    return this.#line?.soon(callback) ?? false
+    return this.#socket?.soon(callback) ?? false
   }
 
   /** Why there is no connection. */
   get problem(): MeshError {
-    return this.#failures.problem
+    return this.#serverErrors.problem
   }
 
   /** Drops the socket and tries the next server. */
@@ -150,7 +156,7 @@ export class Connection {
   }
 
   close(): void {
-    this.#endMove()
+    this.#endHandover()
     this.#former.end()
     this.#drop('close')
     this.#state = 'closed'
@@ -160,63 +166,63 @@ export class Connection {
     this.#state = 'opening'
     const { servers } = this.#settings
     const order = servers.map((_, i) => (this.#server + i) % servers.length)
-    this.#dial = new Dial(order, this.#clock, {
-      dial: (server, user) => this.#openLine(server, user),
-      opened: (line) => this.#opened(line),
-      failed: (server, error) => this.#failures.add(server, error),
-      over: (tried, error) => {
-        this.#dial = undefined
+    this.#dialer = new Dialer(order, this.#clock, {
+      dial: (server, callbacks) => this.#openServerSocket(server, callbacks),
+      opened: (socket) => this.#opened(socket),
+      failed: (server, error) => this.#serverErrors.add(server, error),
+      allFailed: (tried, error) => {
+        this.#dialer = undefined
         this.#retry(false, error, tried)
       },
-      impossible: (server, error) => {
-        this.#failures.add(server, error)
+      invalidAddress: (server, error) => {
+        this.#serverErrors.add(server, error)
         this.#giveUp(error)
       },
     })
-    this.#dial.start()
+    this.#dialer.start()
   }
 
-  #openLine(server: number, user: LineUser): Line {
-    return new Line(server, this.#settings.servers[server]!, this.#openSocket, user)
+  #openServerSocket(server: number, callbacks: SocketCallbacks): ServerSocket {
+    return new ServerSocket(server, this.#settings.servers[server]!, this.#openSocket, callbacks)
   }
 
-  #opened(line: Line): void {
+  #opened(socket: ServerSocket): void {
     const { servers } = this.#settings
-    this.#dial = undefined
-    this.#server = line.server
-    this.#line = line
-    line.handTo(this.#hearing())
+    this.#dialer = undefined
+    this.#server = socket.server
+    this.#socket = socket
+    socket.setCallbacks(this.#socketCallbacks())
     const hasTicket = this.#settings.password === undefined || this.#everAttached
     const isLast = this.#attempts + 1 >= servers.length
     this.#limitWelcome(!hasTicket ? PASSWORD_MS : isLast ? WELCOME_MS : FIRST_WELCOME_MS)
-    this.#greet()
+    this.#sendHello()
   }
 
   /** The handlers for the client's current socket. */
-  #hearing(): LineUser {
+  #socketCallbacks(): SocketCallbacks {
     return {
-      onOpen: () => this.#greet(),
+      onOpen: () => this.#sendHello(),
       onFrame: (frame) => this.#receive(frame),
       onClose: (error) => this.#lost(error, 'none'),
     }
   }
 
   #limitWelcome(limitMs: number): void {
-    const { url } = this.#line!
+    const { url } = this.#socket!
     this.#cancelTimer = this.#clock.setTimer(limitMs, () => {
       const problem = `${url}: no welcome within ${limitMs} ms`
       this.#lost(new MeshError('NoQuorum', problem, { outcome: 'not-applied' }), 'terminate')
     })
   }
 
-  #greet(): void {
-    const hello = this.#user.hello()
+  #sendHello(): void {
+    const hello = this.#callbacks.hello()
     this.#resuming = hello.session !== undefined
-    this.#line!.send(encodeSessionFrame(FrameKind.hello, hello))
+    this.#socket!.send(encodeSessionFrame(FrameKind.hello, hello))
   }
 
   #receive(frame: Uint8Array): void {
-    this.#liveness.heard()
+    this.#heartbeat.received()
     try {
       switch (frame[0]) {
         case FrameKind.heartbeat:
@@ -232,7 +238,7 @@ export class Connection {
         case FrameKind.parted:
           return this.#parted()
         default:
-          if (this.#state === 'attached') this.#user.receive(frame, false)
+          if (this.#state === 'attached') this.#callbacks.receive(frame, false)
       }
     } catch (error) {
       const problem = new MeshError('Protocol', 'the node sent a frame that cannot be read', { cause: error })
@@ -247,16 +253,16 @@ export class Connection {
     if (!(welcome.heartbeatMs >= HEARTBEAT_MS_MIN))
       throw new MeshError('Protocol', 'the welcome names no valid heartbeat interval')
     this.#cancelTimer()
-    this.#user.attached(welcome)
+    this.#callbacks.attached(welcome)
     this.#state = 'attached'
     this.#everAttached = true
     this.#attachedMs = this.#clock.now()
-    this.#failures.clear()
-    const { url } = this.#line!
-    this.#liveness.watch(
+    this.#serverErrors.clear()
+    const { url } = this.#socket!
+    this.#heartbeat.watch(
       welcome.heartbeatMs,
-      this.#line!,
-      () => this.#line!.send(heartbeatFrame),
+      this.#socket!,
+      () => this.#socket!.send(heartbeatFrame),
       () => this.#lost(new MeshError('Connection', `${url} has gone silent`), 'terminate'),
     )
     if (this.#lostMs !== undefined) {
@@ -264,22 +270,22 @@ export class Connection {
       this.#lostMs = undefined
       this.#settings.logger.warn('connected again', { server: url, node: welcome.node, afterMs })
     }
-    this.#feed.tell({ type: 'connected', server: url, node: welcome.node, session: welcome.session })
+    this.#feed.emit({ type: 'connected', server: url, node: welcome.node, session: welcome.session })
   }
 
   #fault({ code, message }: Fault): void {
-    const error = meshErrorOf(code, `${this.#line!.url}: ${message}`)
-    this.#failures.add(this.#server, error)
+    const error = meshErrorOf(code, `${this.#socket!.url}: ${message}`)
+    this.#serverErrors.add(this.#server, error)
     if (this.#state === 'opening' && this.#resuming && error.code === 'SessionLost') {
       this.#drop('close')
-      this.#user.sessionLost()
-      this.#feed.tell({ type: 'sessionLost' })
+      this.#callbacks.sessionLost()
+      this.#feed.emit({ type: 'sessionLost' })
       this.#open()
     } else if (FATAL.includes(error.code) && !this.#everAttached) {
       this.#drop('close')
       this.#giveUp(error)
     } else {
-      if (this.#state === 'attached' && REFUSALS.includes(error.code)) this.#user.refused(error)
+      if (this.#state === 'attached' && REJECTIONS.includes(error.code)) this.#callbacks.rejected(error)
       this.#lost(error, 'close')
     }
   }
@@ -289,58 +295,58 @@ export class Connection {
    * clients move to the same one.
    */
   #goodbye({ graceMs }: Goodbye): void {
-    if (this.#state !== 'attached' || this.#move !== undefined || this.#isLeaving) return
+    if (this.#state !== 'attached' || this.#handover !== undefined || this.#isLeaving) return
     const { servers, logger } = this.#settings
-    logger.info('the node stops', { server: this.#line!.url, graceMs })
+    logger.info('the node stops', { server: this.#socket!.url, graceMs })
     const first = this.#anyOf(servers.length - 1)
     const others = servers.slice(1).map((_, i) => {
       return (this.#server + 1 + ((first + i) % (servers.length - 1))) % servers.length
     })
-    const user = this.#user
-    this.#move = new Move(others, this.#clock, {
-      dial: (server, lineUser) => this.#openLine(server, lineUser),
-      silence: (done) => user.silence(done),
-      speak: (inDoubt) => user.speak(inDoubt),
+    const callbacks = this.#callbacks
+    this.#handover = new Handover(others, this.#clock, {
+      dial: (server, socketCallbacks) => this.#openServerSocket(server, socketCallbacks),
+      pauseSending: (done) => callbacks.pauseSending(done),
+      resumeSending: (wasHelloSent) => callbacks.resumeSending(wasHelloSent),
       leave: () => this.send(encodeSessionFrame(FrameKind.leave, { ends: false })),
-      hello: () => user.hello(),
-      arrived: (line, welcome) => this.#arrived(line, welcome),
-      failed: (server, error) => this.#failures.add(server, error),
-      stranded: () => this.#stranded(),
+      hello: () => callbacks.hello(),
+      arrived: (socket, welcome) => this.#arrived(socket, welcome),
+      failed: (server, error) => this.#serverErrors.add(server, error),
+      allFailed: () => this.#handoverFailed(),
     })
-    this.#move.start()
+    this.#handover.start()
   }
 
   #parted(): void {
-    this.#move?.parted()
-    const line = this.#line
+    this.#handover?.parted()
+    const socket = this.#socket
     if (!this.#isLeaving) return
-    this.#user.rest(() => {
-      const error = new MeshError('Connection', `${line!.url}: the node stops`)
-      if (this.#isLeaving && this.#line === line) this.#lost(error, 'close')
+    this.#callbacks.drainRequests(() => {
+      const error = new MeshError('Connection', `${socket!.url}: the node stops`)
+      if (this.#isLeaving && this.#socket === socket) this.#lost(error, 'close')
     })
   }
 
-  #arrived(line: Line, welcome: Uint8Array): void {
-    this.#liveness.stop()
-    this.#former.listenTo(this.#line!)
-    this.#take(line)
+  #arrived(socket: ServerSocket, welcome: Uint8Array): void {
+    this.#heartbeat.stop()
+    this.#former.listenTo(this.#socket!)
+    this.#adopt(socket)
     this.#receive(welcome)
   }
 
-  #take(line: Line): void {
-    this.#move = undefined
+  #adopt(socket: ServerSocket): void {
+    this.#handover = undefined
     this.#state = 'opening'
-    this.#line = line
-    this.#server = line.server
+    this.#socket = socket
+    this.#server = socket.server
     this.#resuming = true
-    line.handTo(this.#hearing())
+    socket.setCallbacks(this.#socketCallbacks())
   }
 
   /**
    * Called when no other server accepts the client. It drains its pending calls, disconnects, and keeps reconnecting.
    */
-  #stranded(): void {
-    this.#move = undefined
+  #handoverFailed(): void {
+    this.#handover = undefined
     // Without reconnects the client ends with this socket, so it stays connected for as long as it can.
     if (this.#settings.reconnect === false) return
     this.#isLeaving = true
@@ -349,23 +355,23 @@ export class Connection {
 
   #lost(error: MeshError, how: 'close' | 'terminate' | 'none'): void {
     const wasAttached = this.#state === 'attached'
-    this.#failures.add(this.#server, error)
-    const next = this.#move?.release()
+    this.#serverErrors.add(this.#server, error)
+    const next = this.#handover?.release()
     this.#drop(how)
     if (wasAttached) {
       if (this.#clock.now() - this.#attachedMs >= STABLE_MS) this.#attempts = 0
       const server = shownServer(this.#settings.servers[this.#server]!)
-      this.#feed.tell({ type: 'disconnected', server, error })
+      this.#feed.emit({ type: 'disconnected', server, error })
       this.#settings.logger.warn('the connection was lost', { server, reason: error.message })
       this.#lostMs = this.#clock.now()
-      this.#user.detached()
+      this.#callbacks.detached()
     }
     // The application may have closed the client in response to `detached`.
-    if (this.#state === 'closed') return next?.line.drop('close')
+    if (this.#state === 'closed') return next?.socket.drop('close')
     if (next === undefined) return this.#retry(wasAttached, error, 1)
-    this.#take(next.line)
+    this.#adopt(next.socket)
     this.#limitWelcome(WELCOME_MS)
-    if (next.stage === 'silent') this.#greet()
+    if (next.stage === 'paused') this.#sendHello()
   }
 
   /** `tried` is the number of servers that have failed since the last attempt began. */
@@ -383,13 +389,13 @@ export class Connection {
     // Full jitter: clients that lost the same node do not reconnect at the same moment.
     const delayMs = isAtOnce ? 0 : this.#clock.random() * Math.min(maxMs, initialMs * 2 ** round)
     this.#state = 'waiting'
-    this.#feed.tell({ type: 'reconnecting', attempt: this.#attempts, delayMs, error })
+    this.#feed.emit({ type: 'reconnecting', attempt: this.#attempts, delayMs, error })
     this.#cancelTimer = this.#clock.setTimer(delayMs, () => this.#open())
   }
 
   #giveUp(error: MeshError): void {
     this.close()
-    this.#user.gaveUp(error)
+    this.#callbacks.gaveUp(error)
   }
 
   /** Picks the first of `count` servers at random, so that clients that start or move together spread over the servers. */
@@ -399,20 +405,20 @@ export class Connection {
 
   /** Drops the socket and the timers. None of their events is handled after this. */
   #drop(how: 'close' | 'terminate' | 'none'): void {
-    this.#dial?.stop()
-    this.#dial = undefined
-    this.#liveness.stop()
+    this.#dialer?.stop()
+    this.#dialer = undefined
+    this.#heartbeat.stop()
     this.#cancelTimer()
     this.#cancelTimer = () => {}
-    this.#move = undefined
+    this.#handover = undefined
     this.#isLeaving = false
-    this.#line?.drop(how)
-    this.#line = undefined
+    this.#socket?.drop(how)
+    this.#socket = undefined
     this.#state = 'waiting'
   }
 
-  #endMove(): void {
-    this.#move?.release()?.line.drop('close')
-    this.#move = undefined
+  #endHandover(): void {
+    this.#handover?.release()?.socket.drop('close')
+    this.#handover = undefined
   }
 }

@@ -8,45 +8,45 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Line, LineUser } from './server-socket.ts'
+import type { ServerSocket, SocketCallbacks } from './server-socket.ts'
 
 /**
  * After this time the next server is tried in parallel, milliseconds. TLS and the upgrade take up to four round trips.
  */
-const RIVAL_MS = 500
+const STAGGER_MS = 500
 /** How long a socket may take to open, milliseconds. */
 const OPEN_MS = 5_000
 
-export interface DialUser {
+export interface DialerCallbacks {
   /** May throw MeshError if the address cannot be opened at all. This ends the dialling. */
-  dial(server: number, user: LineUser): Line
+  dial(server: number, callbacks: SocketCallbacks): ServerSocket
   /** Called with the winning socket. All others are closed. */
-  opened(line: Line): void
+  opened(socket: ServerSocket): void
   failed(server: number, error: MeshError): void
   /** Called when all `tried` servers have failed. `error` is the last one's error. */
-  over(tried: number, error: MeshError): void
+  allFailed(tried: number, error: MeshError): void
   /** Called when the address of this server is invalid. */
-  impossible(server: number, error: MeshError): void
+  invalidAddress(server: number, error: MeshError): void
 }
 
 interface Attempt {
-  readonly line: Line
+  readonly socket: ServerSocket
   readonly cancelTimer: () => void
 }
 
-export class Dial {
+export class Dialer {
   readonly #servers: readonly number[]
   readonly #clock: Clock
-  readonly #user: DialUser
+  readonly #callbacks: DialerCallbacks
   readonly #attempts = new Map<number, Attempt>()
   #tried = 0
-  #cancelRival = () => {}
+  #cancelStagger = () => {}
 
   /** `servers` are tried in this order. */
-  constructor(servers: readonly number[], clock: Clock, user: DialUser) {
+  constructor(servers: readonly number[], clock: Clock, callbacks: DialerCallbacks) {
     this.#servers = servers
     this.#clock = clock
-    this.#user = user
+    this.#callbacks = callbacks
   }
 
   start(): void {
@@ -55,55 +55,55 @@ export class Dial {
 
   /** Closes every socket that is not open yet. */
   stop(): void {
-    this.#cancelRival()
-    for (const { line, cancelTimer } of this.#attempts.values()) {
+    this.#cancelStagger()
+    for (const { socket, cancelTimer } of this.#attempts.values()) {
       cancelTimer()
-      line.drop('close')
+      socket.drop('close')
     }
     this.#attempts.clear()
   }
 
   #next(): void {
-    this.#cancelRival()
+    this.#cancelStagger()
     const server = this.#servers[this.#tried]
     if (server === undefined) return
     this.#tried++
-    let line: Line
+    let socket: ServerSocket
     try {
-      line = this.#user.dial(server, {
+      socket = this.#callbacks.dial(server, {
         onOpen: () => this.#opened(server),
         onFrame: () => {},
         onClose: (error) => this.#failed(server, error),
       })
     } catch (error) {
       this.stop()
-      return this.#user.impossible(server, error as MeshError)
+      return this.#callbacks.invalidAddress(server, error as MeshError)
     }
     const cancelTimer = this.#clock.setTimer(OPEN_MS, () => {
-      line.drop('terminate')
-      this.#failed(server, new MeshError('Connection', `${line.url}: no answer within ${OPEN_MS} ms`))
+      socket.drop('terminate')
+      this.#failed(server, new MeshError('Connection', `${socket.url}: no answer within ${OPEN_MS} ms`))
     })
-    this.#attempts.set(server, { line, cancelTimer })
-    this.#cancelRival = this.#clock.setTimer(RIVAL_MS, () => this.#next())
+    this.#attempts.set(server, { socket, cancelTimer })
+    this.#cancelStagger = this.#clock.setTimer(STAGGER_MS, () => this.#next())
   }
 
   #opened(server: number): void {
-    const { line, cancelTimer } = this.#attempts.get(server)!
+    const { socket, cancelTimer } = this.#attempts.get(server)!
     cancelTimer()
     this.#attempts.delete(server)
     this.stop()
-    this.#user.opened(line)
+    this.#callbacks.opened(socket)
   }
 
   #failed(server: number, error: MeshError): void {
     const attempt = this.#attempts.get(server)
     if (attempt === undefined) return
     attempt.cancelTimer()
-    attempt.line.drop('none')
+    attempt.socket.drop('none')
     this.#attempts.delete(server)
-    this.#user.failed(server, error)
+    this.#callbacks.failed(server, error)
     if (this.#attempts.size > 0) return this.#next()
-    this.#cancelRival()
-    this.#user.over(this.#tried, error)
+    this.#cancelStagger()
+    this.#callbacks.allFailed(this.#tried, error)
   }
 }

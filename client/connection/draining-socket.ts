@@ -1,12 +1,12 @@
 /** The old socket after a handover. The client keeps reading it until its node closes it or a timeout passes. */
 import { FrameKind } from '../../wire/frame.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Line } from './server-socket.ts'
+import type { ServerSocket } from './server-socket.ts'
 
 /** How long the client listens to the socket if the node does not close it, milliseconds. */
-const FORMER_MS = 10_000
+const DRAIN_MS = 10_000
 /** Frames that concern only the socket on which they arrive. They are ignored on the old socket. */
-const LINE_FRAMES: readonly number[] = [
+const SOCKET_FRAMES: readonly number[] = [
   FrameKind.heartbeat,
   FrameKind.fault,
   FrameKind.welcome,
@@ -14,11 +14,11 @@ const LINE_FRAMES: readonly number[] = [
   FrameKind.parted,
 ]
 
-export class FormerLine {
+export class DrainingSocket {
   readonly #clock: Clock
   readonly #onFrame: (frame: Uint8Array) => void
   readonly #onBadFrame: (error: unknown) => void
-  #line: Line | undefined
+  #socket: ServerSocket | undefined
   #cancelTimer = () => {}
 
   /** An error that `onFrame` throws ends the socket, and goes to `onBadFrame`. */
@@ -29,21 +29,21 @@ export class FormerLine {
   }
 
   /** Starts to read this socket, and closes the previous one. */
-  listenTo(line: Line): void {
+  listenTo(socket: ServerSocket): void {
     this.end()
-    this.#line = line
-    line.handTo({ onOpen() {}, onFrame: (frame) => this.#receive(frame), onClose: () => this.end() })
-    this.#cancelTimer = this.#clock.setTimer(FORMER_MS, () => this.end())
+    this.#socket = socket
+    socket.setCallbacks({ onOpen() {}, onFrame: (frame) => this.#receive(frame), onClose: () => this.end() })
+    this.#cancelTimer = this.#clock.setTimer(DRAIN_MS, () => this.end())
   }
 
   end(): void {
     this.#cancelTimer()
-    this.#line?.drop('close')
-    this.#line = undefined
+    this.#socket?.drop('close')
+    this.#socket = undefined
   }
 
   #receive(frame: Uint8Array): void {
-    if (LINE_FRAMES.includes(frame[0]!)) return
+    if (SOCKET_FRAMES.includes(frame[0]!)) return
     try {
       this.#onFrame(frame)
     } catch (error) {

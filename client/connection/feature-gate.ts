@@ -9,11 +9,11 @@ import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 
 /** Time between two polls while a call waits, milliseconds. */
-const PAUSE_MS = 500
+const POLL_MS = 500
 /** Time between two polls while the client falls back to the older version, milliseconds. */
-const LOOK_MS = 30_000
+const FALLBACK_POLL_MS = 30_000
 
-export interface MachineVersionHost {
+export interface FeatureGateContext {
   readonly clock: Clock
   /** Queries the cluster status from the client's node. Rejects after `timeoutMs` at the latest. */
   status(timeoutMs: number): Promise<unknown>
@@ -21,19 +21,19 @@ export interface MachineVersionHost {
 
 interface WaitingCall {
   readonly version: number
-  readonly goOn: () => void
+  readonly proceed: () => void
 }
 
 /** The machine version that this client knows to be in force, and the calls that wait for a newer one. */
-export class MachineVersion {
-  readonly #host: MachineVersionHost
+export class FeatureGate {
+  readonly #context: FeatureGateContext
   #inForce = FIRST_MACHINE_VERSION
   /** In the order of the calls. */
   readonly #waiting = new Map<WaitingCall, Promise<number>>()
-  #nextLookMs = Number.NEGATIVE_INFINITY
+  #nextPollMs = Number.NEGATIVE_INFINITY
 
-  constructor(host: MachineVersionHost) {
-    this.#host = host
+  constructor(context: FeatureGateContext) {
+    this.#context = context
   }
 
   isInForce(version: number): boolean {
@@ -46,10 +46,10 @@ export class MachineVersion {
    */
   isUsable(version: number): boolean {
     if (this.isInForce(version)) return true
-    const nowMs = this.#host.clock.now()
-    if (nowMs >= this.#nextLookMs) {
-      this.#nextLookMs = nowMs + LOOK_MS
-      this.#host.status(LOOK_MS).then(
+    const nowMs = this.#context.clock.now()
+    if (nowMs >= this.#nextPollMs) {
+      this.#nextPollMs = nowMs + FALLBACK_POLL_MS
+      this.#context.status(FALLBACK_POLL_MS).then(
         (status) => this.learn(versionIn(status as Status)),
         () => {},
       )
@@ -61,7 +61,7 @@ export class MachineVersion {
   learn(version: number): void {
     if (version <= this.#inForce) return
     this.#inForce = version
-    for (const call of this.#waiting.keys()) if (call.version <= version) call.goOn()
+    for (const call of this.#waiting.keys()) if (call.version <= version) call.proceed()
   }
 
   /** Resets the version after a lost session. The next session may belong to another cluster. */
@@ -76,7 +76,7 @@ export class MachineVersion {
   until(version: number, what: string, timeoutMs: number, signal?: AbortSignal): Promise<number> {
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
     if (this.isInForce(version)) return Promise.resolve(timeoutMs)
-    const { clock } = this.#host
+    const { clock } = this.#context
     const deadlineMs = clock.now() + timeoutMs
     let call!: WaitingCall
     let cancelAbort = () => {}
@@ -85,7 +85,7 @@ export class MachineVersion {
         this.#waiting.delete(call)
         cancelAbort()
       }
-      const goOn = () => {
+      const proceed = () => {
         end()
         resolve(deadlineMs - clock.now())
       }
@@ -93,9 +93,9 @@ export class MachineVersion {
         end()
         reject(error)
       }
-      call = { version, goOn }
+      call = { version, proceed }
       if (signal !== undefined) cancelAbort = onAbort(signal, () => fail(aborted(signal, 'not-applied')))
-      untilSupported(this.#host, version, what, timeoutMs).then(() => this.learn(version), fail)
+      untilSupported(this.#context, version, what, timeoutMs).then(() => this.learn(version), fail)
     })
     this.#waiting.set(call, waiting)
     return waiting
@@ -106,7 +106,7 @@ export class MachineVersion {
   }
 
   /** Resolves when the calls that wait now have continued or failed. */
-  async rested(): Promise<void> {
+  async drained(): Promise<void> {
     await Promise.allSettled(this.#waiting.values())
   }
 }
@@ -116,30 +116,30 @@ export class MachineVersion {
  * Unsupported, or with the error of the last query.
  */
 export async function untilSupported(
-  host: MachineVersionHost,
+  context: FeatureGateContext,
   version: number,
   what: string,
   timeoutMs: number,
 ): Promise<number> {
-  const { clock } = host
+  const { clock } = context
   const deadlineMs = clock.now() + timeoutMs
   for (;;) {
-    const problem = await problemWith(host, version, what, deadlineMs - clock.now())
+    const problem = await problemWith(context, version, what, deadlineMs - clock.now())
     if (problem === undefined) return deadlineMs - clock.now()
-    if (!problem.retryable || clock.now() + PAUSE_MS > deadlineMs) throw problem
-    await new Promise<void>((resolve) => clock.setTimer(PAUSE_MS, resolve))
+    if (!problem.retryable || clock.now() + POLL_MS > deadlineMs) throw problem
+    await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve))
   }
 }
 
 /** Polls once. Returns undefined if the version is in force, and otherwise the error. */
 async function problemWith(
-  host: MachineVersionHost,
+  context: FeatureGateContext,
   version: number,
   what: string,
   timeoutMs: number,
 ): Promise<MeshError | undefined> {
   try {
-    const { machine } = (await host.status(timeoutMs)) as Status
+    const { machine } = (await context.status(timeoutMs)) as Status
     if (versionIn({ machine }) >= version) return undefined
     const why = machine?.waitsFor?.join('; ') || "run 'meshmq cluster upgrade' once all nodes run the new release"
     return new MeshError('Unsupported', `the cluster has no ${what} yet: ${why}`)

@@ -18,7 +18,7 @@ import { FrameKind } from '../../wire/frame.ts'
 import { decodeSessionFrame, encodeSessionFrame, type Fault, type Hello } from '../../wire/frames/session.ts'
 import type { Clock } from '../base/clock.ts'
 import { meshErrorOf } from '../base/errors.ts'
-import type { Line, LineUser } from './server-socket.ts'
+import type { ServerSocket, SocketCallbacks } from './server-socket.ts'
 
 /** Time from the start of an attempt to its welcome, milliseconds. It is short, since the old node will stop soon. */
 const ATTEMPT_MS = 2_000
@@ -26,56 +26,56 @@ const ATTEMPT_MS = 2_000
  * How long step 2 may take, milliseconds. If it takes longer, for example because of an election, the handover
  * continues, and unconfirmed settles are resent.
  */
-const SILENCE_MS = 1_000
+const PAUSE_MS_MAX = 1_000
 
-export interface MoveHost {
+export interface HandoverCallbacks {
   /** Opens a socket. May throw MeshError. */
-  dial(server: number, user: LineUser): Line
+  dial(server: number, socketCallbacks: SocketCallbacks): ServerSocket
   /** Pauses all sending. Calls `done` when the responses that only the old node can give have arrived. */
-  silence(done: () => void): void
+  pauseSending(done: () => void): void
   /**
    * Resumes sending on the old socket after a failed attempt. If `wasHelloSent` is true, another node may have taken
    * the session over.
    */
-  speak(greeted: boolean): void
+  resumeSending(wasHelloSent: boolean): void
   /** Sends `leave` on the old socket. */
   leave(): void
   hello(): Hello
   /** Called with the new socket and its `welcome` frame. From now on it is the client's socket. */
-  arrived(line: Line, welcome: Uint8Array): void
+  arrived(socket: ServerSocket, welcome: Uint8Array): void
   failed(server: number, error: MeshError): void
   /** Called when no server has accepted the client. */
-  stranded(): void
+  allFailed(): void
 }
 
-type Stage = 'opening' | 'silent' | 'greeted' | 'over'
+type Stage = 'opening' | 'paused' | 'helloSent' | 'over'
 
-export class Move {
-  readonly #host: MoveHost
+export class Handover {
+  readonly #callbacks: HandoverCallbacks
   readonly #clock: Clock
   /** In the order in which they are tried. */
   readonly #servers: number[]
-  #line: Line | undefined
+  #socket: ServerSocket | undefined
   #stage: Stage = 'over'
   #cancelAttempt = () => {}
-  #cancelSilence = () => {}
+  #cancelPause = () => {}
 
-  constructor(servers: readonly number[], clock: Clock, host: MoveHost) {
+  constructor(servers: readonly number[], clock: Clock, callbacks: HandoverCallbacks) {
     this.#servers = [...servers]
     this.#clock = clock
-    this.#host = host
+    this.#callbacks = callbacks
   }
 
   start(): void {
     const server = this.#servers.shift()
-    if (server === undefined) return this.#host.stranded()
+    if (server === undefined) return this.#callbacks.allFailed()
     this.#stage = 'opening'
     this.#cancelAttempt = this.#clock.setTimer(ATTEMPT_MS, () => {
       this.#failed(new MeshError('NoQuorum', `no welcome within ${ATTEMPT_MS} ms`, { outcome: 'not-applied' }))
     })
     try {
-      this.#line = this.#host.dial(server, {
-        onOpen: () => this.#silence(),
+      this.#socket = this.#callbacks.dial(server, {
+        onOpen: () => this.#pause(),
         onFrame: (frame) => this.#receive(frame),
         onClose: (error) => this.#failed(error),
       })
@@ -86,44 +86,44 @@ export class Move {
 
   /** Handles `parted`: the old node has accepted every frame that was sent to it. */
   parted(): void {
-    if (this.#stage === 'silent') this.#greet()
+    if (this.#stage === 'paused') this.#sendHello()
   }
 
   /** Ends the handover, because the old socket is gone. Returns the new socket, if there is one. */
-  release(): { readonly line: Line; readonly stage: Stage } | undefined {
-    const { line, stage } = { line: this.#line, stage: this.#stage }
+  release(): { readonly socket: ServerSocket; readonly stage: Stage } | undefined {
+    const { socket, stage } = { socket: this.#socket, stage: this.#stage }
     this.#servers.length = 0
     this.#end()
-    return line === undefined ? undefined : { line, stage }
+    return socket === undefined ? undefined : { socket, stage }
   }
 
-  #silence(): void {
-    this.#stage = 'silent'
-    this.#cancelSilence = this.#clock.setTimer(SILENCE_MS, () => this.#greet())
-    const attempt = this.#line
-    this.#host.silence(() => {
-      if (this.#stage === 'silent' && this.#line === attempt) this.#host.leave()
+  #pause(): void {
+    this.#stage = 'paused'
+    this.#cancelPause = this.#clock.setTimer(PAUSE_MS_MAX, () => this.#sendHello())
+    const attempt = this.#socket
+    this.#callbacks.pauseSending(() => {
+      if (this.#stage === 'paused' && this.#socket === attempt) this.#callbacks.leave()
     })
   }
 
-  #greet(): void {
-    this.#cancelSilence()
-    this.#stage = 'greeted'
-    this.#line!.send(encodeSessionFrame(FrameKind.hello, this.#host.hello()))
+  #sendHello(): void {
+    this.#cancelPause()
+    this.#stage = 'helloSent'
+    this.#socket!.send(encodeSessionFrame(FrameKind.hello, this.#callbacks.hello()))
   }
 
   #receive(frame: Uint8Array): void {
     try {
       switch (frame[0]) {
         case FrameKind.welcome: {
-          if (this.#stage !== 'greeted') throw new MeshError('Protocol', 'the node sent a welcome before the hello')
-          const line = this.#line!
+          if (this.#stage !== 'helloSent') throw new MeshError('Protocol', 'the node sent a welcome before the hello')
+          const socket = this.#socket!
           this.#end()
-          return this.#host.arrived(line, frame)
+          return this.#callbacks.arrived(socket, frame)
         }
         case FrameKind.fault: {
           const { code, message } = decodeSessionFrame(frame) as Fault
-          return this.#failed(meshErrorOf(code, `${this.#line!.url}: ${message}`))
+          return this.#failed(meshErrorOf(code, `${this.#socket!.url}: ${message}`))
         }
       }
     } catch (error) {
@@ -132,18 +132,18 @@ export class Move {
   }
 
   #failed(error: MeshError): void {
-    const { stage, line } = { stage: this.#stage, line: this.#line }
+    const { stage, socket } = { stage: this.#stage, socket: this.#socket }
     this.#end()
-    line?.drop('close')
-    if (line !== undefined) this.#host.failed(line.server, error)
-    if (stage === 'silent' || stage === 'greeted') this.#host.speak(stage === 'greeted')
+    socket?.drop('close')
+    if (socket !== undefined) this.#callbacks.failed(socket.server, error)
+    if (stage === 'paused' || stage === 'helloSent') this.#callbacks.resumeSending(stage === 'helloSent')
     this.start()
   }
 
   #end(): void {
     this.#cancelAttempt()
-    this.#cancelSilence()
+    this.#cancelPause()
     this.#stage = 'over'
-    this.#line = undefined
+    this.#socket = undefined
   }
 }

@@ -4,24 +4,24 @@ import type { Clock } from '../base/clock.ts'
 /** The node counts as gone after this many half heartbeat intervals without a frame. */
 const SILENT_TICKS_MAX = 5
 
-export class Liveness {
+export class Heartbeat {
   readonly #clock: Clock
   #cancelTimer = () => {}
-  #heard = false
-  #spoke = false
+  #hasReceived = false
+  #hasSent = false
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   /** Records that a frame has arrived. */
-  heard(): void {
-    this.#heard = true
+  received(): void {
+    this.#hasReceived = true
   }
 
   /** Records that a frame was sent. */
-  spoke(): void {
-    this.#spoke = true
+  sent(): void {
+    this.#hasSent = true
   }
 
   /**
@@ -31,23 +31,23 @@ export class Liveness {
    */
   watch(
     intervalMs: number,
-    line: { readonly bytesRead?: number | undefined },
+    socket: { readonly bytesRead?: number | undefined },
     beat: () => void,
     dead: () => void,
   ): void {
     const tickMs = intervalMs / 2
     let silentTicks = 0
-    let { bytesRead } = line
-    this.#heard = false
-    this.#spoke = false
+    let { bytesRead } = socket
+    this.#hasReceived = false
+    this.#hasSent = false
     const tick = () => {
-      const isAlive = this.#heard || line.bytesRead !== bytesRead
+      const isAlive = this.#hasReceived || socket.bytesRead !== bytesRead
       silentTicks = isAlive ? 0 : silentTicks + 1
-      bytesRead = line.bytesRead
+      bytesRead = socket.bytesRead
       if (silentTicks >= SILENT_TICKS_MAX) return dead()
-      if (!this.#spoke) beat()
-      this.#heard = false
-      this.#spoke = false
+      if (!this.#hasSent) beat()
+      this.#hasReceived = false
+      this.#hasSent = false
       this.#cancelTimer = this.#clock.setTimer(tickMs, tick)
     }
     this.#cancelTimer = this.#clock.setTimer(tickMs, tick)

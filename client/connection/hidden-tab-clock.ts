@@ -14,7 +14,7 @@ interface Timer {
   readonly fire: () => void
 }
 
-export class PunctualClock implements Clock {
+export class HiddenTabClock implements Clock {
   readonly advance: Clock['advance']
   readonly #clock: Clock
   readonly #timers = new Set<Timer>()

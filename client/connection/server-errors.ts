@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 /** The most servers whose failures an error lists. */
 const LISTED_MAX = 5
 
-export class Failures {
+export class ServerErrors {
   /** In the order of the failures, the latest last. */
   readonly #byServer = new Map<number, MeshError>()
   /** The last NoQuorum error. It explains more than the timeouts that may follow. */

@@ -6,32 +6,32 @@ import { MeshError } from '../../wire/errors.ts'
 import { shownServer } from './server-url.ts'
 import type { OpenSocket, Socket } from './socket.ts'
 
-export interface LineUser {
+export interface SocketCallbacks {
   onOpen(): void
   onFrame(frame: Uint8Array): void
   /** The socket has ended, and this side did not end it. */
   onClose(error: MeshError): void
 }
 
-export class Line {
+export class ServerSocket {
   /** The index of the server in the client's list. */
   readonly server: number
   /** Its address without secrets, for errors and logs. */
   readonly url: string
   readonly #socket: Socket
-  #user: LineUser | undefined
+  #callbacks: SocketCallbacks | undefined
 
   /** Throws MeshError when the address cannot be opened at all. */
-  constructor(server: number, url: string, openSocket: OpenSocket, user: LineUser) {
+  constructor(server: number, url: string, openSocket: OpenSocket, callbacks: SocketCallbacks) {
     this.server = server
     const shown = shownServer(url)
     this.url = shown
-    this.#user = user
+    this.#callbacks = callbacks
     try {
       this.#socket = openSocket(url, {
-        onOpen: () => this.#user?.onOpen(),
-        onFrame: (frame) => this.#user?.onFrame(frame),
-        onClose: (reason) => this.#user?.onClose(new MeshError('Connection', `${shown}: ${reason}`)),
+        onOpen: () => this.#callbacks?.onOpen(),
+        onFrame: (frame) => this.#callbacks?.onFrame(frame),
+        onClose: (reason) => this.#callbacks?.onClose(new MeshError('Connection', `${shown}: ${reason}`)),
       })
     } catch (error) {
       if (error instanceof MeshError) throw error
@@ -42,8 +42,8 @@ export class Line {
   }
 
   /** Replaces the callbacks. */
-  handTo(user: LineUser): void {
-    this.#user = user
+  setCallbacks(callbacks: SocketCallbacks): void {
+    this.#callbacks = callbacks
   }
 
   /** See Socket. */
@@ -67,7 +67,7 @@ export class Line {
 
   /** Ends the socket. No callback is called afterwards. */
   drop(how: 'close' | 'terminate' | 'none'): void {
-    this.#user = undefined
+    this.#callbacks = undefined
     if (how !== 'none') this.#socket[how]()
   }
 }

@@ -3,7 +3,7 @@
 /** The only Raft group of the cluster. Log frames, ids and confirms name it. */
 export const GROUP = 0
 
-export class Identity {
+export class SessionIdentity {
   /** The number of the session; 0 if there is none. */
   session = 0
   /** The epoch of the attachment. Log frames name it. */

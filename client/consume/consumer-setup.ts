@@ -14,10 +14,10 @@ import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import type { Consumer } from './consumer.ts'
 import type { OwnBindings } from './own-bindings.ts'
-import { Standing } from './session-resource.ts'
+import { SessionResource } from './session-resource.ts'
 import type { Settles } from './settle-sender.ts'
 
-export interface ClaimSettings {
+export interface SetupSettings {
   readonly pattern: string
   /** False: the queue must exist, and gets no binding. */
   readonly binds: boolean
@@ -32,11 +32,11 @@ export interface ClaimHost extends SessionContext {
   /** Routes the deliveries of the consumer's current incarnation to it. */
   enroll(consumer: Consumer): void
   dismiss(consumer: Consumer): void
-  factsOf(queue: string): Promise<QueueFacts>
+  queueInfo(queue: string): Promise<QueueInfo>
 }
 
 /** The part of a queue's stats that consumers use. */
-export interface QueueFacts {
+export interface QueueInfo {
   readonly durable: boolean
   readonly exclusive: boolean
   readonly ready: number
@@ -47,46 +47,46 @@ export interface QueueFacts {
 /** The most attempts of a setup whose queue is deleted meanwhile. */
 const ATTEMPTS_MAX = 5
 
-export class Claim {
-  readonly #settings: ClaimSettings
-  readonly #host: ClaimHost
+export class ConsumerSetup {
+  readonly #settings: SetupSettings
+  readonly #context: ClaimHost
   readonly #consumer: Consumer
-  readonly #standing: Standing
+  readonly #resource: SessionResource
   #queue: string
   /**
    * The settings to declare the queue with. Undefined if the queue must exist, or if it was declared elsewhere and its
    * settings are not known yet.
    */
-  #declaration: Partial<Pick<QueueFacts, 'durable' | 'exclusive'>> | undefined
-  #isMade = false
+  #declaration: Partial<Pick<QueueInfo, 'durable' | 'exclusive'>> | undefined
+  #isCreated = false
   /** Aborts the commands of the first setup. A later abort closes the subscription instead. */
   #signal: AbortSignal | undefined
 
   /** `onFailure` is called if the setup fails after a lost session. */
-  constructor(settings: ClaimSettings, consumer: Consumer, host: ClaimHost, onFailure: (error: MeshError) => void) {
+  constructor(settings: SetupSettings, consumer: Consumer, context: ClaimHost, onFailure: (error: MeshError) => void) {
     this.#settings = settings
     this.#consumer = consumer
-    this.#host = host
-    this.#standing = new Standing(() => this.#makeOnce(), onFailure)
+    this.#context = context
+    this.#resource = new SessionResource(() => this.#createOnce(), onFailure)
     this.#queue = settings.queue ?? ''
     if (settings.queue === undefined) this.#declaration = { durable: false, exclusive: true }
     else if (settings.binds) this.#declaration = {}
   }
 
   /** Resolves when the queue is bound and the consumer exists. Rejects with the cluster's error, or at the deadline. */
-  async make(signal: AbortSignal | undefined): Promise<void> {
+  async create(signal: AbortSignal | undefined): Promise<void> {
     this.#signal = signal
     try {
-      await this.#standing.make()
+      await this.#resource.create()
     } finally {
       this.#signal = undefined
     }
   }
 
   sessionLost(error: MeshError): void {
-    this.#isMade = false
-    this.#part(error)
-    this.#standing.sessionLost()
+    this.#isCreated = false
+    this.#endConsumer(error)
+    this.#resource.sessionLost()
   }
 
   /**
@@ -94,15 +94,15 @@ export class Claim {
    * with a new consumer.
    */
   cancelled(error: MeshError): boolean {
-    if (this.#isMade) this.#standing.end()
-    this.#part(error)
-    return this.#isMade
+    if (this.#isCreated) this.#resource.end()
+    this.#endConsumer(error)
+    return this.#isCreated
   }
 
   /** Ends the consumer locally, without any command. */
   abandon(error: MeshError): void {
-    this.#standing.end()
-    this.#part(error)
+    this.#resource.end()
+    this.#endConsumer(error)
   }
 
   /**
@@ -110,26 +110,26 @@ export class Claim {
    * the same effect.
    */
   async drop(error: MeshError, timeoutMs: number): Promise<void> {
-    this.#standing.end()
-    const isMade = this.#consumer.incarnation !== undefined
-    const commands = this.#part(error)
+    this.#resource.end()
+    const isCreated = this.#consumer.incarnation !== undefined
+    const commands = this.#endConsumer(error)
     // If the consumer is still being created, it is cancelled when the result of `consume` arrives.
-    if (isMade) await this.#tell(commands, timeoutMs)
+    if (isCreated) await this.#sendAll(commands, timeoutMs)
   }
 
   /** Runs the setup. If the queue is deleted meanwhile, it is declared again. */
-  async #makeOnce(): Promise<void> {
+  async #createOnce(): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#claimOnce()
+        return await this.#attempt()
       } catch (error) {
         const isGone = error instanceof MeshError && error.code === 'NotFound' && this.#declaration !== undefined
-        if (!isGone || this.#standing.isOver || attempt === ATTEMPTS_MAX) throw error
+        if (!isGone || this.#resource.isOver || attempt === ATTEMPTS_MAX) throw error
       }
     }
   }
 
-  async #claimOnce(): Promise<void> {
+  async #attempt(): Promise<void> {
     const { pattern, binds, queue } = this.#settings
     // Each session uses a new name, since the former session's queue may take a while to disappear.
     this.#queue = queue ?? `sub.${nanoid()}`
@@ -138,18 +138,18 @@ export class Claim {
       this.#consume(),
       binds ? this.#command({ type: 'bind', queue: this.#queue, pattern }) : undefined,
     ])
-    const refusal = reasonOf(declaring)
+    const rejection = reasonOf(declaring)
     // Precondition means that the queue exists with other settings. The other two commands show whether this session
     // may use it.
-    const isDeclared = refusal === undefined || refusal.code === 'Precondition'
+    const isDeclared = rejection === undefined || rejection.code === 'Precondition'
     const problem = reasonOf(consuming) ?? reasonOf(binding) ?? this.#absence()
     if (problem === undefined) {
-      this.#isMade = true
-      if (queue !== undefined && refusal?.code === 'Precondition') this.#learnDeclaration(queue)
+      this.#isCreated = true
+      if (queue !== undefined && rejection?.code === 'Precondition') this.#learnDeclaration(queue)
       return
     }
-    const error = isDeclared ? problem : refusal
-    void this.#tell(this.#part(error), this.#host.commandTimeoutMs)
+    const error = isDeclared ? problem : rejection
+    void this.#sendAll(this.#endConsumer(error), this.#context.commandTimeoutMs)
     throw error
   }
 
@@ -169,19 +169,19 @@ export class Claim {
     const command = { type: 'consume', queue: this.#queue, prefetch, ...timeout, reportsStarts: true } as const
     await this.#command(command, ({ consumer, visibilityTimeoutMs, reportsStarts }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
-      if (isLate || this.#standing.isOver) {
+      if (isLate || this.#resource.isOver) {
         // The caller has stopped waiting, so the consumer would be orphaned.
-        this.#host.command({ type: 'cancel', consumer }, this.#host.commandTimeoutMs).catch(() => {})
+        this.#context.command({ type: 'cancel', consumer }, this.#context.commandTimeoutMs).catch(() => {})
         return
       }
       this.#consumer.begin(consumer, this.#queue, visibilityTimeoutMs, reportsStarts === 1)
-      this.#host.enroll(this.#consumer)
+      this.#context.enroll(this.#consumer)
     })
   }
 
   /** The error if the queue was deleted before it was bound. The queue may have been declared again by then. */
   #absence(): MeshError | undefined {
-    if (this.#consumer.incarnation !== undefined || this.#standing.isOver) return undefined
+    if (this.#consumer.incarnation !== undefined || this.#resource.isOver) return undefined
     return new MeshError('NotFound', `the queue '${this.#queue}' was deleted while it was subscribed to`)
   }
 
@@ -192,16 +192,16 @@ export class Claim {
    */
   #learnDeclaration(queue: string): void {
     this.#declaration = undefined
-    const learn = ({ durable, exclusive }: QueueFacts) => {
+    const learn = ({ durable, exclusive }: QueueInfo) => {
       this.#declaration = { durable, exclusive }
     }
-    this.#host.factsOf(queue).then(learn, () => {})
+    this.#context.queueInfo(queue).then(learn, () => {})
   }
 
   /** Ends the consumer locally. Returns the commands that clean up in the cluster. */
-  #part(error: MeshError): ControlCommand[] {
+  #endConsumer(error: MeshError): ControlCommand[] {
     const { incarnation, touched } = this.#consumer
-    this.#host.dismiss(this.#consumer)
+    this.#context.dismiss(this.#consumer)
     this.#consumer.end(error)
     const commands: ControlCommand[] = []
     if (incarnation !== undefined) commands.push({ type: 'cancel', consumer: incarnation, touched })
@@ -209,12 +209,12 @@ export class Claim {
     return commands
   }
 
-  async #tell(commands: readonly ControlCommand[], timeoutMs: number): Promise<void> {
-    await Promise.all(commands.map((command) => this.#host.command(command, timeoutMs).catch(() => {})))
+  async #sendAll(commands: readonly ControlCommand[], timeoutMs: number): Promise<void> {
+    await Promise.all(commands.map((command) => this.#context.command(command, timeoutMs).catch(() => {})))
   }
 
   #command(command: ControlCommand, onResult?: OnResult): Promise<unknown> {
-    return this.#host.command(command, this.#host.commandTimeoutMs, onResult, this.#signal)
+    return this.#context.command(command, this.#context.commandTimeoutMs, onResult, this.#signal)
   }
 }
 

@@ -19,10 +19,10 @@ import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Clock } from '../base/clock.ts'
-import { Delivery, type DeliveryHolder, type DeliveryTaker, type LeaseSettings } from '../message/message.ts'
+import { Delivery, type DeliveryHolder, type DeliveryOwner, type LeaseSettings } from '../message/message.ts'
 import type { RetrySettings } from '../message/retry.ts'
 import { type Ending, givenBack } from '../message/settlement.ts'
-import { type LeaseHolder, Leases } from './lease-renewal.ts'
+import { type LeaseHolder, LeaseRenewal } from './lease-renewal.ts'
 import type { Settle, Settles } from './settle-sender.ts'
 
 export interface ConsumerSettings extends LeaseSettings {
@@ -32,7 +32,7 @@ export interface ConsumerSettings extends LeaseSettings {
 /** Implemented by the owner of a consumer: a subscription, a receive, or an adapter's consumer. */
 export interface ConsumerUser {
   /** Buffers a delivery that has arrived. Without this method the consumer uses its own buffer. */
-  keep?(delivery: Delivery): void
+  buffer?(delivery: Delivery): void
   /** Called when `take` may return a message. */
   ready(): void
   /** Called when the lease of a dispatched message is lost. */
@@ -53,20 +53,20 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   readonly settings: ConsumerSettings
   readonly #settles: Settles
   readonly #clock: Clock
-  readonly #leases: Leases
-  readonly #user: ConsumerUser
+  readonly #leases: LeaseRenewal
+  readonly #callbacks: ConsumerUser
   /** The number that the cluster gave this consumer; undefined while the consumer does not exist there. */
   #incarnation: number | undefined
   #queue = ''
   readonly #open = new NumberTable<Delivery>()
   readonly #buffer = new Deque<Delivery>()
-  #handed = 0
+  #dispatched = 0
   #lastDelivery = 0
   #isAttached = false
   /** Invariant 2: the cluster has not yet confirmed the deliveries that this client holds. */
-  #isInDoubt = false
+  #isUnconfirmed = false
   /** Rises whenever a new confirmation is needed, so that the response to an earlier renewal does not count. */
-  #doubts = 0
+  #generation = 0
   /** Invariant 3: the number of the last delivery that the pending hello can list. */
   #heldUpTo = Number.POSITIVE_INFINITY
   #isStopped = false
@@ -76,12 +76,12 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #isRenewing = false
   #idle: (() => void)[] = []
 
-  constructor(settings: ConsumerSettings, settles: Settles, clock: Clock, user: ConsumerUser) {
+  constructor(settings: ConsumerSettings, settles: Settles, clock: Clock, callbacks: ConsumerUser) {
     this.settings = settings
     this.#settles = settles
     this.#clock = clock
-    this.#leases = new Leases(settings, settles, clock, this)
-    this.#user = user
+    this.#leases = new LeaseRenewal(settings, settles, clock, this)
+    this.#callbacks = callbacks
   }
 
   get incarnation(): number | undefined {
@@ -126,8 +126,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /** The number of dispatched messages that are neither settled nor lost. */
-  get handed(): number {
-    return this.#handed
+  get dispatched(): number {
+    return this.#dispatched
   }
 
   /** The visibility timeout, as fields of the commands `consume` and `receive`. */
@@ -147,7 +147,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#lastDelivery = 0
     this.#leases.begin()
     this.#isAttached = true
-    this.#isInDoubt = false
+    this.#isUnconfirmed = false
     this.#heldUpTo = Number.POSITIVE_INFINITY
   }
 
@@ -157,9 +157,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
    */
   get touched(): [first: number, count: number][] {
     if (this.#incarnation === undefined) return []
-    const inHand: number[] = []
-    for (const { number, handedMs } of this.#open.values()) if (handedMs !== undefined) inHand.push(number)
-    return joined([...runsOf(inHand), ...this.#settles.unconfirmed(this.#incarnation)])
+    const numbers: number[] = []
+    for (const { number, dispatchedMs } of this.#open.values()) if (dispatchedMs !== undefined) numbers.push(number)
+    return mergeRuns([...runsOf(numbers), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
   openDeliveries(): Iterable<Delivery> {
@@ -168,7 +168,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   /** Returns the next message to dispatch, if there is one. `waiting` must begin with a message of this consumer. */
   take(waiting = this.#buffer): Delivery | undefined {
-    if (this.#isInDoubt || this.#isStopped) return undefined
+    if (this.#isUnconfirmed || this.#isStopped) return undefined
     const nowMs = this.#clock.now()
     for (let delivery = waiting.first; delivery !== undefined; delivery = waiting.first) {
       if (delivery.isOpen && !this.#leases.isEnough(delivery, nowMs)) {
@@ -177,8 +177,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       }
       waiting.shift()
       if (!delivery.isOpen) continue
-      this.#leases.handOut(delivery, nowMs)
-      this.#handed++
+      this.#leases.onDispatch(delivery, nowMs)
+      this.#dispatched++
       return delivery
     }
     return undefined
@@ -193,22 +193,22 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       const delivery = new Delivery(row, this)
       arrived.push(delivery)
       this.#open.set(row.delivery, delivery)
-      if (this.#user.keep === undefined) this.#buffer.push(delivery)
-      else this.#user.keep(delivery)
+      if (this.#callbacks.buffer === undefined) this.#buffer.push(delivery)
+      else this.#callbacks.buffer(delivery)
     }
     this.#leases.arrived(arrived)
-    this.#user.ready()
+    this.#callbacks.ready()
   }
 
   /** Handles the notice with the total number of deliveries, which only a receive gets. */
   received(count: number): void {
-    this.#user.received?.(count)
+    this.#callbacks.received?.(count)
   }
 
   /** Handles the notice that the cluster has suspended the consumer. */
   suspended(): void {
     this.#isSuspended = true
-    this.#user.suspended?.()
+    this.#callbacks.suspended?.()
   }
 
   resume(): void {
@@ -218,7 +218,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   returnBuffered(): void {
     for (const delivery of this.#open.values()) {
-      if (delivery.handedMs !== undefined) continue
+      if (delivery.dispatchedMs !== undefined) continue
       delivery.markSettled()
       this.#release(delivery)
       this.#settles.add(this.#settleOf(delivery, this.#reportsStarts ? returned : givenBack))
@@ -226,24 +226,24 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   cancelled(error: MeshError): void {
-    this.#user.cancelled(error)
+    this.#callbacks.cancelled(error)
   }
 
-  settle(delivery: Delivery, ending: Ending): Promise<void> {
-    const settle = this.#settleOf(delivery, ending)
+  settle(delivery: Delivery, settlement: Ending): Promise<void> {
+    const settle = this.#settleOf(delivery, settlement)
     this.#release(delivery)
     const settled = this.#settles.settle(settle)
-    this.#settles.trace(delivery, ending.outcome, settled)
+    this.#settles.trace(delivery, settlement.outcome, settled)
     this.#afterSettle()
     return settled
   }
 
   /** Settles a message without a promise, for callers that do not wait for the confirmation. */
-  settleQuietly(delivery: Delivery, ending: Ending): void {
+  settleQuietly(delivery: Delivery, settlement: Ending): void {
     delivery.markSettled()
     this.#release(delivery)
-    this.#settles.add(this.#settleOf(delivery, ending))
-    this.#settles.trace(delivery, ending.outcome, undefined)
+    this.#settles.add(this.#settleOf(delivery, settlement))
+    this.#settles.trace(delivery, settlement.outcome, undefined)
     this.#afterSettle()
   }
 
@@ -268,45 +268,45 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return lease ?? this.settings
   }
 
-  mayFloat(what: string, promise: Promise<void>): Promise<void> {
+  allowUnawaited(what: string, promise: Promise<void>): Promise<void> {
     return this.#settles.mayFloat(what, promise)
   }
 
   expired(delivery: Delivery): void {
     delivery.isExpired = true
-    delivery.warn(new MeshError('LeaseLost', 'the message was handled for longer than its visibility timeout'))
-    this.#user.lost(delivery)
+    delivery.abortSignal(new MeshError('LeaseLost', 'the message was handled for longer than its visibility timeout'))
+    this.#callbacks.lost(delivery)
     // A listener of the signal or of the status may have settled the message.
-    if (this.#open.get(delivery.number) === delivery) delivery.taker?.expired(delivery)
+    if (this.#open.get(delivery.number) === delivery) delivery.owner?.expired(delivery)
   }
 
   discard(delivery: Delivery): void {
     this.#lose(delivery, timedOut())
-    this.#tellIdle()
+    this.#notifyIdle()
   }
 
   /** Returns every delivery without a confirmed settle, for the hello that is sent now. */
   held(): [first: number, count: number][] {
     if (this.#incarnation === undefined) return []
-    this.greeted()
+    this.helloSent()
     const open = this.#open
       .values()
       .map(({ number }) => number)
       .filter((number) => number <= this.#heldUpTo)
-    return joined([...runsOf(open), ...this.#settles.unconfirmed(this.#incarnation)])
+    return mergeRuns([...runsOf(open), ...this.#settles.unconfirmed(this.#incarnation)])
   }
 
   /** Records that a hello was sent. It lists only the deliveries that have arrived so far. */
-  greeted(): void {
-    this.#doubts++
-    this.#isInDoubt = true
+  helloSent(): void {
+    this.#generation++
+    this.#isUnconfirmed = true
     this.#heldUpTo = Math.min(this.#heldUpTo, this.#lastDelivery)
   }
 
   detached(): void {
     this.#isAttached = false
-    this.#doubts++
-    this.#isInDoubt ||= this.#open.size > 0
+    this.#generation++
+    this.#isUnconfirmed ||= this.#open.size > 0
     this.#leases.pause()
   }
 
@@ -316,30 +316,30 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     for (const delivery of this.#open.values()) {
       if (delivery.number > this.#heldUpTo) this.#lose(delivery, error)
     }
-    if (this.#heldUpTo !== Number.POSITIVE_INFINITY) this.#user.attached?.()
-    this.goOn()
+    if (this.#heldUpTo !== Number.POSITIVE_INFINITY) this.#callbacks.attached?.()
+    this.revalidate()
   }
 
   /**
    * Continues on the current attachment, old or new, and renews the leases of the open deliveries. The response reports
    * those that were requeued meanwhile as stale.
    */
-  goOn(): void {
+  revalidate(): void {
     this.#isAttached = true
     this.#heldUpTo = Number.POSITIVE_INFINITY
     if (this.#open.size === 0) {
-      this.#isInDoubt = false
+      this.#isUnconfirmed = false
       return
     }
-    const doubts = ++this.#doubts
+    const generation = ++this.#generation
     this.#leases.start()
     const isExtended = this.settings.extendMaxMs > 0
     // With `autoExtend: false` this renewal must not extend messages that are being handled.
-    const asked = this.#open.values().filter(({ handedMs }) => isExtended || handedMs === undefined)
-    void this.#leases.renew(asked).then(() => {
-      if (!this.#isAttached || doubts !== this.#doubts) return
-      this.#isInDoubt = false
-      this.#user.ready()
+    const renewed = this.#open.values().filter(({ dispatchedMs }) => isExtended || dispatchedMs === undefined)
+    void this.#leases.renew(renewed).then(() => {
+      if (!this.#isAttached || generation !== this.#generation) return
+      this.#isUnconfirmed = false
+      this.#callbacks.ready()
     })
   }
 
@@ -359,9 +359,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     if (this.#incarnation !== undefined) this.#settles.forget(this.#incarnation, error)
     this.#incarnation = undefined
     this.#isSuspended = false
-    this.#isInDoubt = false
+    this.#isUnconfirmed = false
     this.#leases.stop()
-    this.#tellIdle()
+    this.#notifyIdle()
   }
 
   /** Stops dispatching. Messages that are already dispatched can still be settled. */
@@ -370,32 +370,32 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /** Whether any other subscriber is handling a message that this consumer delivered. */
-  isInHandsBeside(taker: DeliveryTaker): boolean {
-    for (const { taker: each } of this.#open.values()) if (each !== undefined && each !== taker) return true
+  isUsedByOthers(taker: DeliveryOwner): boolean {
+    for (const { owner: each } of this.#open.values()) if (each !== undefined && each !== taker) return true
     return false
   }
 
   /** Requeues the messages of a closed subscriber. */
-  giveBackOf(taker: DeliveryTaker, error: MeshError): void {
+  requeueAllOf(taker: DeliveryOwner, error: MeshError): void {
     for (const delivery of this.#open.values()) {
-      if (delivery.taker !== taker) continue
-      const giveBack = () => {
+      if (delivery.owner !== taker) continue
+      const requeue = () => {
         if (!delivery.isOpen) return
         this.#settles.add(this.#settleOf(delivery, givenBack))
         this.#lose(delivery, error)
       }
       const isEnlisted = delivery.afterTransaction(() => {
-        giveBack()
+        requeue()
         this.#afterSettle()
       })
-      if (!isEnlisted) giveBack()
+      if (!isEnlisted) requeue()
     }
     this.#afterSettle()
   }
 
   /** Resolves when every dispatched message is settled or lost. */
   async finished(): Promise<void> {
-    if (this.#handed > 0) await new Promise<void>((resolve) => this.#idle.push(resolve))
+    if (this.#dispatched > 0) await new Promise<void>((resolve) => this.#idle.push(resolve))
   }
 
   /**
@@ -405,9 +405,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   async #renewBuffer(): Promise<void> {
     if (this.#isRenewing) return
     this.#isRenewing = true
-    await this.#leases.renew(this.#open.values().filter(({ handedMs }) => handedMs === undefined))
+    await this.#leases.renew(this.#open.values().filter(({ dispatchedMs }) => dispatchedMs === undefined))
     this.#isRenewing = false
-    this.#user.ready()
+    this.#callbacks.ready()
   }
 
   #settleOf({ number }: Delivery, { outcome, ms, error }: Ending): Settle {
@@ -416,25 +416,25 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   #release(delivery: Delivery): void {
     if (!this.#open.delete(delivery.number)) return
-    if (delivery.handedMs !== undefined) this.#handed--
-    delivery.taker?.letGo(delivery)
+    if (delivery.dispatchedMs !== undefined) this.#dispatched--
+    delivery.owner?.release(delivery)
   }
 
   #afterSettle(): void {
-    this.#tellIdle()
-    this.#user.ready()
+    this.#notifyIdle()
+    this.#callbacks.ready()
   }
 
   #lose(delivery: Delivery, error: MeshError): void {
     this.#release(delivery)
     delivery.lose(error)
     // Not reported as lost: messages that the application never saw, and those that it gave up by closing.
-    if (delivery.handedMs === undefined || delivery.isExpired || error.code === 'Closed') return
-    this.#user.lost(delivery)
+    if (delivery.dispatchedMs === undefined || delivery.isExpired || error.code === 'Closed') return
+    this.#callbacks.lost(delivery)
   }
 
-  #tellIdle(): void {
-    if (this.#handed > 0 || this.#idle.length === 0) return
+  #notifyIdle(): void {
+    if (this.#dispatched > 0 || this.#idle.length === 0) return
     const idle = this.#idle
     this.#idle = []
     for (const resolve of idle) resolve()
@@ -460,7 +460,7 @@ function runsOf(numbers: Iterable<number>): [first: number, count: number][] {
 }
 
 /** Merges runs, so that the fewest runs cover the same numbers. */
-function joined(runs: [first: number, count: number][]): [first: number, count: number][] {
+function mergeRuns(runs: [first: number, count: number][]): [first: number, count: number][] {
   const result: [number, number][] = []
   for (const [first, count] of runs.sort((a, b) => a[0] - b[0])) {
     const last = result[result.length - 1]

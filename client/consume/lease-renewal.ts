@@ -26,12 +26,12 @@ const LATE_FACTOR = 1.2
 /** The longest extension because of late ticks, milliseconds. Browsers fire the timers of hidden tabs once a minute. */
 const LATE_EXTENSION_MS_MAX = 120_000
 /** A message is dispatched only while this share of its lease is left, so that a renewal sent now arrives in time. */
-const ENOUGH = 1 / 4
+const REMAINING_SHARE_MIN = 1 / 4
 /**
  * With `autoExtend: false`: if more than this share of the lease has passed before the handler starts, the message gets
  * a full lease again.
  */
-const WAITED = 1 / 100
+const ELAPSED_SHARE_MAX = 1 / 100
 
 /** What lease renewal needs from its consumer. */
 export interface LeaseHolder {
@@ -51,12 +51,12 @@ export interface LeaseHolder {
   returnBuffered(): void
 }
 
-export class Leases {
+export class LeaseRenewal {
   readonly #settings: LeaseSettings
   readonly #settles: Settles
   readonly #clock: Clock
   readonly #holder: LeaseHolder
-  readonly #ends: Deadlines
+  readonly #expiries: Deadlines
   #lastTickMs = 0
   /** Deliveries up to this number arrived before the previous tick. */
   #tickMark = 0
@@ -69,7 +69,7 @@ export class Leases {
     this.#settles = settles
     this.#clock = clock
     this.#holder = holder
-    this.#ends = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
+    this.#expiries = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
   }
 
   /** Resets the state for a new incarnation, whose deliveries are numbered from 1. */
@@ -81,25 +81,25 @@ export class Leases {
   arrived(deliveries: readonly Delivery[]): void {
     const untilMs = this.#clock.now() + this.#settings.visibilityTimeoutMs
     for (const delivery of deliveries) {
-      delivery.sureUntilMs = untilMs
-      delivery.askedUntilMs = untilMs
+      delivery.confirmedUntilMs = untilMs
+      delivery.requestedUntilMs = untilMs
     }
     if (this.#cancelTick === undefined) this.start()
   }
 
-  isEnough({ sureUntilMs }: Delivery, nowMs: number): boolean {
-    return sureUntilMs - nowMs >= this.#settings.visibilityTimeoutMs * ENOUGH
+  isEnough({ confirmedUntilMs }: Delivery, nowMs: number): boolean {
+    return confirmedUntilMs - nowMs >= this.#settings.visibilityTimeoutMs * REMAINING_SHARE_MIN
   }
 
   /** Gives the handler a full visibility timeout from now on, however long the message was buffered. */
-  handOut(delivery: Delivery, nowMs: number): void {
+  onDispatch(delivery: Delivery, nowMs: number): void {
     const { extendMaxMs, visibilityTimeoutMs } = this.#settingsOf(delivery)
-    delivery.handedMs = nowMs
+    delivery.dispatchedMs = nowMs
     if (extendMaxMs === 0) {
-      if (delivery.askedUntilMs - nowMs < visibilityTimeoutMs * (1 - WAITED)) {
+      if (delivery.requestedUntilMs - nowMs < visibilityTimeoutMs * (1 - ELAPSED_SHARE_MAX)) {
         this.#settles.add(this.#extension(delivery, visibilityTimeoutMs, nowMs))
       }
-      this.#ends.add(delivery.askedUntilMs)
+      this.#expiries.add(delivery.requestedUntilMs)
     }
     // Without `lease` no subscription gets the message: it leaves the buffer only to be requeued.
     if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) this.#settles.sendNow()
@@ -109,7 +109,7 @@ export class Leases {
   async extend(delivery: Delivery, ms: number): Promise<void> {
     const nowMs = this.#clock.now()
     await this.#settles.settle(this.#extension(delivery, ms, nowMs, SettleOutcome.kept))
-    delivery.sureUntilMs = Math.max(delivery.sureUntilMs, nowMs + ms)
+    delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + ms)
   }
 
   /**
@@ -129,7 +129,7 @@ export class Leases {
       // LeaseLost concerns only the last delivery. The response covers the others too.
       if ((error as MeshError).code !== 'LeaseLost') return
     }
-    for (const delivery of deliveries) delivery.sureUntilMs = Math.max(delivery.sureUntilMs, nowMs + forMs)
+    for (const delivery of deliveries) delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + forMs)
   }
 
   /** Starts the periodic renewal. */
@@ -148,7 +148,7 @@ export class Leases {
   stop(): void {
     this.pause()
     this.#oldestBuffered = undefined
-    this.#ends.stop()
+    this.#expiries.stop()
   }
 
   get #tickMs(): number {
@@ -175,8 +175,8 @@ export class Leases {
         this.#holder.discard(delivery)
         continue
       }
-      if (delivery.handedMs !== undefined) this.#reportStart(delivery)
-      if (delivery.askedUntilMs <= nowMs + forMs && this.#isExtended(delivery, nowMs)) due.push(delivery)
+      if (delivery.dispatchedMs !== undefined) this.#reportStart(delivery)
+      if (delivery.requestedUntilMs <= nowMs + forMs && this.#isExtended(delivery, nowMs)) due.push(delivery)
     }
     if (isEmpty) return
     this.#tickMark = this.#holder.lastDelivery
@@ -188,8 +188,8 @@ export class Leases {
    * An application may never settle a message of `receive`. One visibility timeout after its lease has expired, a late
    * settle can no longer succeed, and the message need not stay in memory.
    */
-  #isAbandoned({ isExpired, taker, askedUntilMs }: Delivery, nowMs: number): boolean {
-    return isExpired && taker === undefined && nowMs > askedUntilMs + this.#settings.visibilityTimeoutMs
+  #isAbandoned({ isExpired, owner, requestedUntilMs }: Delivery, nowMs: number): boolean {
+    return isExpired && owner === undefined && nowMs > requestedUntilMs + this.#settings.visibilityTimeoutMs
   }
 
   /** Returns false if there is nothing to report. */
@@ -204,7 +204,7 @@ export class Leases {
   /** Returns the buffer to the queue if its oldest message has waited longer than a handler may take. */
   #limitBuffering(nowMs: number): void {
     for (const delivery of this.#holder.openDeliveries()) {
-      if (delivery.handedMs !== undefined) continue
+      if (delivery.dispatchedMs !== undefined) continue
       if (this.#oldestBuffered?.delivery !== delivery) this.#oldestBuffered = { delivery, sinceMs: nowMs }
       const { extendMaxMs, visibilityTimeoutMs } = this.#settings
       if (nowMs - this.#oldestBuffered.sinceMs < Math.max(extendMaxMs, visibilityTimeoutMs)) return
@@ -227,22 +227,22 @@ export class Leases {
   }
 
   #isExtended(delivery: Delivery, nowMs: number): boolean {
-    if (delivery.handedMs === undefined) return true
+    if (delivery.dispatchedMs === undefined) return true
     const { extendMaxMs } = this.#settingsOf(delivery)
     if (extendMaxMs === 0) return false
-    if (nowMs - delivery.handedMs <= extendMaxMs) return true
-    delivery.warn(new MeshError('LeaseLost', `the message was handled for more than ${extendMaxMs} ms`))
-    this.#ends.add(delivery.askedUntilMs)
+    if (nowMs - delivery.dispatchedMs <= extendMaxMs) return true
+    delivery.abortSignal(new MeshError('LeaseLost', `the message was handled for more than ${extendMaxMs} ms`))
+    this.#expiries.add(delivery.requestedUntilMs)
     return false
   }
 
   /** Builds the settle that extends a lease to `ms` from now, or to the end requested before, if that is later. */
   #extension(delivery: Delivery, ms: number, nowMs: number, outcome: SettleOutcome = SettleOutcome.extended) {
-    const standsMs = Math.min(Math.ceil(delivery.askedUntilMs - nowMs), limits.delayMsMax)
-    const isLonger = delivery.askedUntilMs > nowMs + ms
-    if (!isLonger) delivery.askedUntilMs = nowMs + ms
+    const remainingMs = Math.min(Math.ceil(delivery.requestedUntilMs - nowMs), limits.delayMsMax)
+    const isLonger = delivery.requestedUntilMs > nowMs + ms
+    if (!isLonger) delivery.requestedUntilMs = nowMs + ms
     const consumer = this.#holder.incarnation!
-    return { consumer, delivery: delivery.number, outcome, ms: isLonger ? standsMs : ms }
+    return { consumer, delivery: delivery.number, outcome, ms: isLonger ? remainingMs : ms }
   }
 
   /**
@@ -252,9 +252,9 @@ export class Leases {
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const delivery of this.#holder.openDeliveries()) {
-      if (delivery.handedMs === undefined || delivery.isExpired) continue
-      if (nowMs - delivery.handedMs < this.#settingsOf(delivery).extendMaxMs) continue
-      if (delivery.askedUntilMs > nowMs) earliestMs = Math.min(earliestMs, delivery.askedUntilMs)
+      if (delivery.dispatchedMs === undefined || delivery.isExpired) continue
+      if (nowMs - delivery.dispatchedMs < this.#settingsOf(delivery).extendMaxMs) continue
+      if (delivery.requestedUntilMs > nowMs) earliestMs = Math.min(earliestMs, delivery.requestedUntilMs)
       else this.#holder.expired(delivery)
     }
     return earliestMs

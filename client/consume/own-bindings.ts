@@ -33,7 +33,7 @@ export class OwnBindings {
   }
 
   /** Returns a binding that matches the topic, if there is one. */
-  bringing(queue: string, topic: string): string | undefined {
+  matching(queue: string, topic: string): string | undefined {
     for (const pattern of this.#byQueue.get(queue) ?? []) if (topicMatches(pattern, topic)) return pattern
     return undefined
   }

@@ -11,7 +11,7 @@ import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { delay, EXTEND_MAX_MS, integer, positive, refuseUnknown } from '../base/options.ts'
 import { within } from '../base/timeouts.ts'
-import { fitted } from '../message/lazy-content.ts'
+import { validated } from '../message/lazy-content.ts'
 import type { Delivery, Message } from '../message/message.ts'
 import { defaultRetry } from '../message/retry.ts'
 import type { StandardSchema } from '../message/schema.ts'
@@ -47,23 +47,23 @@ const CANCEL_TIMEOUT_MS = 2_000
 
 /** All receives of a client that are pending or have unsettled messages. */
 export class Receives {
-  readonly #host: ClaimHost
+  readonly #context: ClaimHost
   readonly #all = new Set<Receive>()
   #closed: MeshError | undefined
 
-  constructor(host: ClaimHost) {
-    this.#host = host
+  constructor(context: ClaimHost) {
+    this.#context = context
   }
 
   /** This function is not `async`, so that invalid arguments are reported before anything is sent. */
   receive(queue: string, schema: StandardSchema | undefined, options: ReceiveOptions): Promise<Message[]> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     try {
-      const receive = new Receive(queue, readSettings(queue, schema, options), this.#host, () =>
+      const receive = new Receive(queue, readSettings(queue, schema, options), this.#context, () =>
         this.#all.delete(receive),
       )
       this.#all.add(receive)
-      receive.ask()
+      receive.send()
       return receive.messages
     } catch (error) {
       return Promise.reject(error)
@@ -131,7 +131,7 @@ class Receive implements ConsumerUser {
   readonly messages: Promise<Message[]>
   readonly #queue: string
   readonly #settings: Settings
-  readonly #host: ClaimHost
+  readonly #context: ClaimHost
   readonly #consumer: Consumer
   readonly #onEnd: () => void
   readonly #waitUntilMs: number
@@ -141,24 +141,24 @@ class Receive implements ConsumerUser {
   /** The total number of deliveries; undefined until the cluster has reported it. */
   #count: number | undefined
   /** True if no further deliveries will arrive, because a re-attachment has requeued those that were in transit. */
-  #isCut = false
+  #isTruncated = false
   #isAnswered = false
   #resolve!: (messages: Message[] | Promise<Message[]>) => void
   #reject!: (error: MeshError) => void
 
-  constructor(queue: string, settings: Settings, host: ClaimHost, onEnd: () => void) {
+  constructor(queue: string, settings: Settings, context: ClaimHost, onEnd: () => void) {
     this.#queue = queue
     this.#settings = settings
-    this.#host = host
+    this.#context = context
     this.#onEnd = onEnd
-    this.#consumer = new Consumer(settings, host.settles, host.clock, this)
+    this.#consumer = new Consumer(settings, context.settles, context.clock, this)
     this.messages = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
     })
-    this.#waitUntilMs = host.clock.now() + settings.waitMs
-    this.#deadlineMs = this.#waitUntilMs + host.commandTimeoutMs
-    this.#cancelDeadline = host.clock.setTimer(settings.waitMs + host.commandTimeoutMs, () => this.#late())
+    this.#waitUntilMs = context.clock.now() + settings.waitMs
+    this.#deadlineMs = this.#waitUntilMs + context.commandTimeoutMs
+    this.#cancelDeadline = context.clock.setTimer(settings.waitMs + context.commandTimeoutMs, () => this.#late())
     const { signal } = settings
     if (signal === undefined) return
     this.#unwatch = onAbort(signal, () => {
@@ -168,11 +168,11 @@ class Receive implements ConsumerUser {
   }
 
   /** Sends the `receive` command, for the first time or again. */
-  ask(): void {
+  send(): void {
     this.#count = undefined
-    this.#isCut = false
+    this.#isTruncated = false
     const { prefetch: max } = this.#settings
-    const nowMs = this.#host.clock.now()
+    const nowMs = this.#context.clock.now()
     const waitMs = Math.max(0, Math.ceil(this.#waitUntilMs - nowMs))
     const timeoutMs = Math.max(0, this.#deadlineMs - nowMs)
     const command = { type: 'receive', queue: this.#queue, max, waitMs, ...this.#consumer.timeout } as const
@@ -180,9 +180,9 @@ class Receive implements ConsumerUser {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to receive names no consumer')
       this.#begin(consumer, visibilityTimeoutMs)
     }
-    this.#host.command(command, timeoutMs, begin, this.#settings.signal).catch((error: unknown) => {
+    this.#context.command(command, timeoutMs, begin, this.#settings.signal).catch((error: unknown) => {
       // The end of the session has requeued any messages that the consumer got.
-      if (error instanceof MeshError && error.code === 'SessionLost' && !this.#isAnswered) this.ask()
+      if (error instanceof MeshError && error.code === 'SessionLost' && !this.#isAnswered) this.send()
       else this.#fail(error as MeshError)
     })
   }
@@ -194,21 +194,21 @@ class Receive implements ConsumerUser {
   }
 
   ready(): void {
-    if (this.#isAnswered) return this.#sendBack()
-    if (!this.#isWhole) return
-    if (this.#consumer.size === 0) return this.#askAnew()
+    if (this.#isAnswered) return this.#requeueLate()
+    if (!this.#isComplete) return
+    if (this.#consumer.size === 0) return this.#restart()
     const messages = this.#takeAll()
     if (messages.length > 0) this.#answer(messages)
     // An empty consumer has lost its messages meanwhile. Otherwise the confirmation of their leases is still pending.
-    else if (this.#consumer.size === 0) this.#askAnew()
+    else if (this.#consumer.size === 0) this.#restart()
   }
 
   lost(delivery: Delivery): void {
-    this.#host.feed.leaseLost(delivery)
+    this.#context.feed.leaseLost(delivery)
   }
 
   attached(): void {
-    this.#isCut = this.#consumer.size > 0
+    this.#isTruncated = this.#consumer.size > 0
   }
 
   /**
@@ -216,25 +216,25 @@ class Receive implements ConsumerUser {
    * that. Pending settles may themselves have ended the consumer, so their outcome is unknown.
    */
   cancelled({ message }: MeshError): void {
-    this.#part(new MeshError('LeaseLost', `the receive is over: ${message}`))
+    this.#endConsumer(new MeshError('LeaseLost', `the receive is over: ${message}`))
     if (this.#isAnswered) this.#onEnd()
-    else this.ask()
+    else this.send()
   }
 
   sessionLost(error: MeshError): void {
-    const wasMade = this.#consumer.incarnation !== undefined
-    this.#part(error)
+    const wasCreated = this.#consumer.incarnation !== undefined
+    this.#endConsumer(error)
     if (this.#isAnswered) this.#onEnd()
     // If the consumer was not created yet, the command fails together with the session.
-    else if (wasMade) this.ask()
+    else if (wasCreated) this.send()
   }
 
   async finish(error: MeshError, timeoutMs: number): Promise<number> {
     this.#fail(error)
-    await within(this.#host.clock, timeoutMs, this.#consumer.finished())
-    const unfinished = this.#consumer.handed
+    await within(this.#context.clock, timeoutMs, this.#consumer.finished())
+    const unfinished = this.#consumer.dispatched
     if (this.#consumer.incarnation !== undefined) {
-      await within(this.#host.clock, CANCEL_TIMEOUT_MS, this.#host.settles.barrier())
+      await within(this.#context.clock, CANCEL_TIMEOUT_MS, this.#context.settles.barrier())
       this.#cancel(error)
     }
     return unfinished
@@ -242,22 +242,22 @@ class Receive implements ConsumerUser {
 
   abandon(error: MeshError): void {
     this.#fail(error)
-    this.#part(error)
+    this.#endConsumer(error)
     this.#onEnd()
   }
 
   #begin(incarnation: number, visibilityTimeoutMs: unknown): void {
     if (this.#isAnswered) {
       // The caller has stopped waiting.
-      this.#tellCancelled(incarnation)
+      this.#sendCancel(incarnation)
       return
     }
     this.#consumer.begin(incarnation, this.#queue, visibilityTimeoutMs)
-    this.#host.enroll(this.#consumer)
+    this.#context.enroll(this.#consumer)
   }
 
-  get #isWhole(): boolean {
-    return this.#isCut || (this.#count !== undefined && this.#consumer.lastDelivery >= this.#count)
+  get #isComplete(): boolean {
+    return this.#isTruncated || (this.#count !== undefined && this.#consumer.lastDelivery >= this.#count)
   }
 
   #takeAll(): Delivery[] {
@@ -267,31 +267,31 @@ class Receive implements ConsumerUser {
   }
 
   /** Requeues messages that arrive after the call has returned. */
-  #sendBack(): void {
+  #requeueLate(): void {
     for (const delivery of this.#takeAll()) this.#consumer.settleQuietly(delivery, givenBack)
   }
 
   /** Starts over, because all messages of the consumer were lost before they could be returned. */
-  #askAnew(): void {
+  #restart(): void {
     this.#cancel(new MeshError('LeaseLost', 'the deliveries went back to their queue'))
-    this.ask()
+    this.send()
   }
 
   #late(): void {
     const messages = this.#takeAll()
     if (messages.length > 0) return this.#answer(messages)
-    const { code, message } = this.#host.problem()
+    const { code, message } = this.#context.problem()
     const problem = `receive from '${this.#queue}': no answer before the deadline; ${message}`
     this.#fail(new MeshError(code, problem, { outcome: 'unknown' }))
   }
 
   #answer(messages: Delivery[]): void {
-    const isWhole = this.#isWhole
+    const isComplete = this.#isComplete
     this.#isAnswered = true
     this.#cancelDeadline()
     this.#unwatch()
-    this.#resolve(fitted(messages, this.#settings.schema))
-    if (messages.length > 0) void this.#endWhenSettled(isWhole)
+    this.#resolve(validated(messages, this.#settings.schema))
+    if (messages.length > 0) void this.#endWhenSettled(isComplete)
     else this.#end()
   }
 
@@ -309,32 +309,32 @@ class Receive implements ConsumerUser {
    * The cluster ends the consumer by itself when the last delivery is settled. Until that settle is confirmed, the
    * deliveries count as held.
    */
-  async #endWhenSettled(isWhole: boolean): Promise<void> {
+  async #endWhenSettled(isComplete: boolean): Promise<void> {
     await this.#consumer.finished()
-    await this.#host.settles.barrier()
+    await this.#context.settles.barrier()
     const { incarnation } = this.#consumer
     if (incarnation === undefined) return
-    if (isWhole) this.#end()
+    if (isComplete) this.#end()
     else this.#cancel(new MeshError('Closed', 'the receive is over'))
   }
 
   #cancel(error: MeshError): void {
     const { incarnation } = this.#consumer
     this.#end(error)
-    if (incarnation !== undefined) this.#tellCancelled(incarnation)
+    if (incarnation !== undefined) this.#sendCancel(incarnation)
   }
 
-  #tellCancelled(consumer: number): void {
-    this.#host.command({ type: 'cancel', consumer }, this.#host.commandTimeoutMs).catch(() => {})
+  #sendCancel(consumer: number): void {
+    this.#context.command({ type: 'cancel', consumer }, this.#context.commandTimeoutMs).catch(() => {})
   }
 
   #end(error = new MeshError('Closed', 'the receive is over')): void {
-    this.#part(error)
+    this.#endConsumer(error)
     if (this.#isAnswered) this.#onEnd()
   }
 
-  #part(error: MeshError): void {
-    this.#host.dismiss(this.#consumer)
+  #endConsumer(error: MeshError): void {
+    this.#context.dismiss(this.#consumer)
     this.#consumer.end(error)
   }
 }

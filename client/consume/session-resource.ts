@@ -5,17 +5,17 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 
-export class Standing {
-  readonly #makeOnce: () => Promise<void>
+export class SessionResource {
+  readonly #createOnce: () => Promise<void>
   /** Called if the resource cannot be created again after a lost session. */
   readonly #onFailure: (error: MeshError) => void
   /** The number of sessions lost so far. */
   #losses = 0
-  #isMaking = false
+  #isCreating = false
   #isOver = false
 
-  constructor(makeOnce: () => Promise<void>, onFailure: (error: MeshError) => void) {
-    this.#makeOnce = makeOnce
+  constructor(createOnce: () => Promise<void>, onFailure: (error: MeshError) => void) {
+    this.#createOnce = createOnce
     this.#onFailure = onFailure
   }
 
@@ -25,14 +25,14 @@ export class Standing {
   }
 
   /** Creates the resource. Rejects with the cluster's error, or at the deadline. */
-  make(): Promise<void> {
-    return this.#makeUntilMade((error, isLost) => isLost && error.code !== 'Closed' && error.code !== 'Aborted')
+  create(): Promise<void> {
+    return this.#createWithRetry((error, isLost) => isLost && error.code !== 'Closed' && error.code !== 'Aborted')
   }
 
   sessionLost(): void {
     this.#losses++
-    if (this.#isMaking || this.#isOver) return
-    this.#makeUntilMade((error, isLost) => isLost || error.retryable).catch((error: unknown) => {
+    if (this.#isCreating || this.#isOver) return
+    this.#createWithRetry((error, isLost) => isLost || error.retryable).catch((error: unknown) => {
       if (!this.#isOver) this.#onFailure(error as MeshError)
     })
   }
@@ -42,13 +42,13 @@ export class Standing {
   }
 
   /** `isWorthRetrying` gets the error, and whether a session was lost meanwhile. */
-  async #makeUntilMade(isWorthRetrying: (error: MeshError, isLost: boolean) => boolean): Promise<void> {
-    this.#isMaking = true
+  async #createWithRetry(isWorthRetrying: (error: MeshError, isLost: boolean) => boolean): Promise<void> {
+    this.#isCreating = true
     try {
       for (;;) {
         const losses = this.#losses
         try {
-          return await this.#makeOnce()
+          return await this.#createOnce()
         } catch (error) {
           if (this.#isOver || !(error instanceof MeshError) || !isWorthRetrying(error, losses !== this.#losses)) {
             throw error
@@ -56,7 +56,7 @@ export class Standing {
         }
       }
     } finally {
-      this.#isMaking = false
+      this.#isCreating = false
     }
   }
 }

@@ -60,31 +60,31 @@ interface SentFrame {
 }
 
 export class Settles {
-  readonly #host: SessionContext
+  readonly #context: SessionContext
   readonly #callbacks: SettleCallbacks
   readonly #deadlines: Deadlines
   /** Runs that were not sent yet. */
   #items: Mutable<SettleItem>[] = []
-  #gathering = new Batch()
+  #nextBatch = new Batch()
   readonly #frames = new Map<number, SentFrame>()
-  readonly #underWay = new Set<Batch>()
+  readonly #inFlight = new Set<Batch>()
   #lastTag = 0
   #resend = false
 
-  constructor(host: SessionContext, callbacks: SettleCallbacks) {
+  constructor(context: SessionContext, callbacks: SettleCallbacks) {
     this.#callbacks = callbacks
-    this.#host = host
-    this.#deadlines = new Deadlines(host.clock, (nowMs) => this.#expire(nowMs))
+    this.#context = context
+    this.#deadlines = new Deadlines(context.clock, (nowMs) => this.#expire(nowMs))
   }
 
   /** The prefix of message ids. */
   get idPrefix(): string {
-    return this.#host.identity.idPrefix
+    return this.#context.identity.idPrefix
   }
 
   /** Reports a settle to the telemetry, if there is one. */
   trace(message: Message, outcome: SettleOutcome, settled: Promise<void> | undefined): void {
-    const { telemetry } = this.#host
+    const { telemetry } = this.#context
     if (telemetry === undefined) return
     const operation =
       outcome === SettleOutcome.accepted ? 'ack' : outcome === SettleOutcome.rejected ? 'reject' : 'nack'
@@ -93,7 +93,7 @@ export class Settles {
 
   /** Adds a settle whose confirmation no caller awaits. */
   add(settle: Settle): void {
-    const { consumer, delivery, outcome, ms, error } = this.#understood(settle)
+    const { consumer, delivery, outcome, ms, error } = this.#downgrade(settle)
     const last = this.#items[this.#items.length - 1]
     // Deliveries are mostly settled in order.
     if (
@@ -107,33 +107,33 @@ export class Settles {
       last.count++
       return
     }
-    if (last === undefined) this.#host.wake()
+    if (last === undefined) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
   }
 
   /** Resumes a suspended consumer. */
   resume(consumer: number): void {
-    if (this.#items.length === 0) this.#host.wake()
+    if (this.#items.length === 0) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: 1, count: 0, outcome: SettleOutcome.resumed, ms: 0 })
   }
 
   /** Flushes the pending settles immediately, and not at the end of the event-loop turn. */
   sendNow(): void {
-    this.#host.sendNow()
+    this.#context.sendNow()
   }
 
   /** Resolves when the cluster has applied the settle. Rejects with LeaseLost or SessionLost, or at the deadline. */
   settle(settle: Settle): Promise<void> {
-    const deadlineMs = this.#host.wake() + this.#host.commandTimeoutMs
+    const deadlineMs = this.#context.scheduleFlush() + this.#context.commandTimeoutMs
     this.add(settle)
     this.#deadlines.add(deadlineMs)
     return new Promise((resolve, reject) => {
-      this.#gathering.waiters.push({ settle, deadlineMs, resolve, reject, isOver: false })
+      this.#nextBatch.waiters.push({ settle, deadlineMs, resolve, reject, isOver: false })
     })
   }
 
   mayFloat<T>(what: string, promise: Promise<T>): Promise<T> {
-    return this.#host.mayFloat(what, promise)
+    return this.#context.allowUnawaited(what, promise)
   }
 
   /** Sends the pending settles. Only allowed while attached. */
@@ -144,10 +144,10 @@ export class Settles {
     }
     if (this.#items.length === 0) return
     const items = this.#items.length === 1 ? this.#items : merge(this.#items)
-    const batch = this.#gathering
-    this.#underWay.add(batch)
+    const batch = this.#nextBatch
+    this.#inFlight.add(batch)
     this.#items = []
-    this.#gathering = new Batch()
+    this.#nextBatch = new Batch()
     for (let i = 0; i < items.length; i += limits.frameSettlesMax) {
       for (const part of inFrames(items.slice(i, i + limits.frameSettlesMax), itemBytes)) {
         const frame = { tag: ++this.#lastTag, batch, items: part }
@@ -161,7 +161,7 @@ export class Settles {
   /**
    * Sends an empty settle frame, to acknowledge outcomes (`seen`) when no other frame is due. Its response is ignored.
    */
-  tellSeen(send: (frame: Uint8Array) => void): void {
+  sendSeen(send: (frame: Uint8Array) => void): void {
     send(this.#encode(++this.#lastTag, []))
   }
 
@@ -173,14 +173,14 @@ export class Settles {
     const { batch } = frame
     batch.stale.push(...stale)
     if (--batch.framesOpen > 0) return
-    this.#underWay.delete(batch)
+    this.#inFlight.delete(batch)
     for (const [consumer, first, count] of batch.stale) this.#callbacks.stale(consumer, first, count)
     if (batch.stale.length > 0) {
       const count = batch.stale.reduce((sum, [, , each]) => sum + each, 0)
-      this.#host.logger.debug('deliveries went back before they were settled', { count })
+      this.#context.logger.debug('deliveries went back before they were settled', { count })
     }
     for (const waiter of batch.waiters) finish(waiter, batch.stale)
-    for (const tell of batch.onAnswer) tell()
+    for (const notify of batch.onAnswer) notify()
   }
 
   attached(): void {
@@ -190,19 +190,19 @@ export class Settles {
   /** Drops the pending settles of a consumer that no longer exists, and fails their callers. */
   forget(consumer: number, error: MeshError): void {
     this.#items = this.#items.filter((item) => item.consumer !== consumer)
-    if (this.#items.length === 0) for (const tell of this.#gathering.onAnswer.splice(0)) tell()
+    if (this.#items.length === 0) for (const notify of this.#nextBatch.onAnswer.splice(0)) notify()
     for (const waiter of this.#allWaiters()) if (waiter.settle.consumer === consumer) fail(waiter, error)
   }
 
   sessionLost(error: MeshError): void {
-    const batches = [...this.#underWay, this.#gathering]
+    const batches = [...this.#inFlight, this.#nextBatch]
     this.#items = []
-    this.#gathering = new Batch()
+    this.#nextBatch = new Batch()
     this.#frames.clear()
-    this.#underWay.clear()
+    this.#inFlight.clear()
     for (const { waiters, onAnswer } of batches) {
       for (const waiter of waiters) fail(waiter, error)
-      for (const tell of onAnswer) tell()
+      for (const notify of onAnswer) notify()
     }
   }
 
@@ -214,45 +214,45 @@ export class Settles {
   /** The runs of settles of one consumer that are not confirmed. Their deliveries still count as held. */
   unconfirmed(consumer: number): [first: number, count: number][] {
     const runs: [number, number][] = []
-    const gather = (items: readonly SettleItem[]) => {
+    const collect = (items: readonly SettleItem[]) => {
       for (const item of items) {
         if (item.consumer !== consumer || item.count === 0 || staysOpen(item.outcome)) continue
         runs.push([item.firstDelivery, item.count])
       }
     }
-    for (const { items } of this.#frames.values()) gather(items)
-    gather(this.#items)
+    for (const { items } of this.#frames.values()) collect(items)
+    collect(this.#items)
     return runs
   }
 
   /** Resolves when the cluster has confirmed every settle so far, including unsent ones. */
   async barrier(): Promise<void> {
-    const batches = this.#items.length === 0 ? [...this.#underWay] : [...this.#underWay, this.#gathering]
+    const batches = this.#items.length === 0 ? [...this.#inFlight] : [...this.#inFlight, this.#nextBatch]
     await Promise.all(batches.map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
   /** Resolves when the cluster has confirmed every settle that was sent so far. */
   async answered(): Promise<void> {
-    await Promise.all([...this.#underWay].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
+    await Promise.all([...this.#inFlight].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
   /** Downgrades a settle to the outcomes and fields of release 0.1.0 while the cluster runs that machine version. */
-  #understood(settle: Settle): Settle {
+  #downgrade(settle: Settle): Settle {
     const { outcome, error } = settle
     if (outcome <= SettleOutcome.extended && error === undefined) return settle
-    if (this.#host.machineVersion.isUsable(FAILURES_VERSION)) return settle
+    if (this.#context.machineVersion.isUsable(FAILURES_VERSION)) return settle
     const { consumer, delivery, ms } = settle
     return { consumer, delivery, outcome: formerOutcomes[outcome] ?? outcome, ms }
   }
 
   #encode(tag: number, items: readonly SettleItem[]): Uint8Array {
-    const { session, epoch } = this.#host.identity
+    const { session, epoch } = this.#context.identity
     return encodeSettleFrame({ group: GROUP, session, epoch, tag, seen: this.#callbacks.seen() }, items)
   }
 
   *#allWaiters(): IterableIterator<Waiter> {
-    for (const batch of this.#underWay) yield* batch.waiters
-    yield* this.#gathering.waiters
+    for (const batch of this.#inFlight) yield* batch.waiters
+    yield* this.#nextBatch.waiters
   }
 
   #expire(nowMs: number): number {
@@ -263,7 +263,7 @@ export class Settles {
       if (waiter.deadlineMs <= nowMs) due.push(waiter)
       else if (waiter.deadlineMs < earliestMs) earliestMs = waiter.deadlineMs
     }
-    const { code, message } = this.#host.problem()
+    const { code, message } = this.#context.problem()
     // The settle is still sent after the deadline: a caller's decision about a delivery is never withdrawn.
     const problem = `settle: no answer before the deadline; ${message}`
     for (const waiter of due) fail(waiter, new MeshError(code, problem, { outcome: 'unknown' }))
@@ -308,7 +308,10 @@ function fail(waiter: Waiter, error: MeshError): void {
 function merge(items: Mutable<SettleItem>[]): SettleItem[] {
   items.sort(
     (a, b) =>
-      a.consumer - b.consumer || rank(a.outcome) - rank(b.outcome) || a.ms - b.ms || a.firstDelivery - b.firstDelivery,
+      a.consumer - b.consumer ||
+      sortKey(a.outcome) - sortKey(b.outcome) ||
+      a.ms - b.ms ||
+      a.firstDelivery - b.firstDelivery,
   )
   const merged: Mutable<SettleItem>[] = []
   for (const item of items) {
@@ -327,7 +330,7 @@ function merge(items: Mutable<SettleItem>[]): SettleItem[] {
   return merged
 }
 
-function rank(outcome: SettleOutcome): number {
+function sortKey(outcome: SettleOutcome): number {
   return staysOpen(outcome) ? 0 : outcome
 }
 

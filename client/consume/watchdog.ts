@@ -6,67 +6,70 @@ import type { Clock } from '../base/clock.ts'
 import type { Consumer } from './consumer.ts'
 
 /** Time between two checks, milliseconds. */
-const LOOK_MS = 30_000
+const CHECK_MS = 30_000
 /** A consumer counts as stalled after this many consecutive failed checks. */
 const STRIKES_MAX = 2
 
-export interface WatchdogHost {
+export interface WatchdogCallbacks {
   consumers(): Iterable<Consumer>
   /** Queries the queue's number of ready messages. Rejects if the query fails. */
   ready(queue: string): Promise<number>
   stalled(queue: string): void
 }
 
-interface Look {
+interface Observation {
   readonly lastDelivery: number
   strikes: number
 }
 
 export class Watchdog {
   readonly #clock: Clock
-  readonly #host: WatchdogHost
+  readonly #callbacks: WatchdogCallbacks
   /** The consumers that were idle at the last check. */
-  #looks = new Map<Consumer, Look>()
+  #observations = new Map<Consumer, Observation>()
   #cancel = () => {}
 
-  constructor(clock: Clock, host: WatchdogHost) {
+  constructor(clock: Clock, callbacks: WatchdogCallbacks) {
     this.#clock = clock
-    this.#host = host
+    this.#callbacks = callbacks
   }
 
   /** Starts the checks. Called after each new attachment. */
   start(): void {
     this.stop()
-    this.#cancel = this.#clock.setTimer(LOOK_MS, () => this.#look(), 'periodic')
+    this.#cancel = this.#clock.setTimer(CHECK_MS, () => this.#check(), 'periodic')
   }
 
   stop(): void {
     this.#cancel()
-    this.#looks.clear()
+    this.#observations.clear()
   }
 
-  #look(): void {
-    const former = this.#looks
-    this.#looks = new Map()
-    for (const consumer of this.#host.consumers()) {
+  #check(): void {
+    const former = this.#observations
+    this.#observations = new Map()
+    for (const consumer of this.#callbacks.consumers()) {
       if (!consumer.isIdle) continue
       const { lastDelivery } = consumer
-      const look = former.get(consumer)
-      if (look?.lastDelivery === lastDelivery) this.#suspect(consumer, look)
-      this.#looks.set(consumer, look?.lastDelivery === lastDelivery ? look : { lastDelivery, strikes: 0 })
+      const observation = former.get(consumer)
+      if (observation?.lastDelivery === lastDelivery) this.#suspect(consumer, observation)
+      this.#observations.set(
+        consumer,
+        observation?.lastDelivery === lastDelivery ? observation : { lastDelivery, strikes: 0 },
+      )
     }
-    this.#cancel = this.#clock.setTimer(LOOK_MS, () => this.#look(), 'periodic')
+    this.#cancel = this.#clock.setTimer(CHECK_MS, () => this.#check(), 'periodic')
   }
 
-  #suspect(consumer: Consumer, look: Look): void {
+  #suspect(consumer: Consumer, observation: Observation): void {
     const decide = (ready: number) => {
       // A message that arrived during the query shows that the consumer works.
-      const isPassedOver = ready > 0 && consumer.isIdle && consumer.lastDelivery === look.lastDelivery
-      look.strikes = isPassedOver ? look.strikes + 1 : 0
-      if (look.strikes < STRIKES_MAX || this.#looks.get(consumer) !== look) return
-      look.strikes = 0
-      this.#host.stalled(consumer.queue)
+      const isStalled = ready > 0 && consumer.isIdle && consumer.lastDelivery === observation.lastDelivery
+      observation.strikes = isStalled ? observation.strikes + 1 : 0
+      if (observation.strikes < STRIKES_MAX || this.#observations.get(consumer) !== observation) return
+      observation.strikes = 0
+      this.#callbacks.stalled(consumer.queue)
     }
-    this.#host.ready(consumer.queue).then(decide, () => {})
+    this.#callbacks.ready(consumer.queue).then(decide, () => {})
   }
 }

@@ -24,7 +24,7 @@ export function encodeChecked(
 }
 
 /** The same for a request or a reply, which has a lower size limit. */
-export function encodeVolatile(body: unknown, options: MessageProperties | undefined, trace?: Trace): Uint8Array {
+export function encodeRequestOrReply(body: unknown, options: MessageProperties | undefined, trace?: Trace): Uint8Array {
   return encodeChecked(body, options, trace, limits.smallMessageBytesMax)
 }
 

@@ -7,17 +7,17 @@ import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { decodeTyped } from '../../wire/message/content-type.ts'
 import { decodeBody, decodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
-import { judge, type StandardSchema, type Verdict } from './schema.ts'
+import { type StandardSchema, type ValidationResult, validateBody } from './schema.ts'
 
 const nothing = new Uint8Array(0)
 const notDecoded = Symbol('not decoded')
 
-export abstract class Content {
+export abstract class LazyContent {
   #bytes: Uint8Array
   #parts: { readonly body: Uint8Array; readonly properties: MessageProperties | undefined } | undefined
   #body: unknown = notDecoded
   /** The validation error, if the body does not match the receiver's schema. */
-  #misfit: MeshError | undefined
+  #validationError: MeshError | undefined
 
   abstract readonly id: string
   abstract readonly topic: string
@@ -46,7 +46,7 @@ export abstract class Content {
   }
 
   get body(): unknown {
-    if (this.#misfit !== undefined) throw this.#misfit
+    if (this.#validationError !== undefined) throw this.#validationError
     if (this.#body === notDecoded) {
       const { body } = this.#read()
       const { contentType } = this
@@ -91,15 +91,15 @@ export abstract class Content {
    * Validates the body, and replaces it with the schema's output. If the body is invalid, `problem` returns the error
    * from then on. Returns a promise if the validator is asynchronous.
    */
-  fit(schema: StandardSchema): Promise<void> | undefined {
+  validate(schema: StandardSchema): Promise<void> | undefined {
     if (this.problem !== undefined) return undefined
-    const keep = (verdict: Verdict) => {
-      if (verdict.error === undefined) this.#body = verdict.value
-      else this.#misfit = verdict.error
+    const store = (result: ValidationResult) => {
+      if (result.error === undefined) this.#body = result.value
+      else this.#validationError = result.error
     }
-    const fitting = judge(schema, this.#body, `message ${this.id} on '${this.topic}'`)
-    if (fitting instanceof Promise) return fitting.then(keep)
-    keep(fitting)
+    const validation = validateBody(schema, this.#body, `message ${this.id} on '${this.topic}'`)
+    if (validation instanceof Promise) return validation.then(store)
+    store(validation)
     return undefined
   }
 
@@ -148,12 +148,15 @@ export abstract class Content {
  * Validates the bodies. Invalid messages stay in the list, so that the application can inspect or reject them. Reading
  * their `body` throws the error.
  */
-export function fitted<M extends Content>(messages: M[], schema: StandardSchema | undefined): M[] | Promise<M[]> {
-  const checking = schema === undefined ? [] : messages.map((message) => message.fit(schema))
+export function validated<M extends LazyContent>(
+  messages: M[],
+  schema: StandardSchema | undefined,
+): M[] | Promise<M[]> {
+  const checking = schema === undefined ? [] : messages.map((message) => message.validate(schema))
   return checking.some((each) => each !== undefined) ? Promise.all(checking).then(() => messages) : messages
 }
 
-function undecodable({ id, topic }: Content, error: unknown): MeshError {
+function undecodable({ id, topic }: LazyContent, error: unknown): MeshError {
   return new MeshError('Protocol', `message ${id} on '${topic}' cannot be decoded: ${errorText(error)}`, {
     cause: error,
   })

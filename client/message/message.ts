@@ -9,9 +9,16 @@ import type { Headers } from '../../wire/message/message.ts'
 import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { delay } from '../base/options.ts'
-import { Content } from './lazy-content.ts'
+import { LazyContent } from './lazy-content.ts'
 import type { RetrySettings } from './retry.ts'
-import { accepted, type Ending, type NackOptions, nackEnding, type RejectOptions, rejectEnding } from './settlement.ts'
+import {
+  accepted,
+  type Ending,
+  type NackOptions,
+  nackSettlement,
+  type RejectOptions,
+  rejectSettlement,
+} from './settlement.ts'
 
 /**
  * The type of a body if the application names none. As with `JSON.parse`, TypeScript then allows any use of the body.
@@ -137,9 +144,9 @@ export interface LeaseSettings extends RetrySettings {
 }
 
 /** The subscription to which a delivery was dispatched. */
-export interface DeliveryTaker {
+export interface DeliveryOwner {
   /** Called when the delivery is settled or lost. */
-  letGo(delivery: Delivery): void
+  release(delivery: Delivery): void
   /** The lease of the delivery has expired by the client's clock. The delivery stays open. */
   expired(delivery: Delivery): void
 }
@@ -150,12 +157,12 @@ export interface DeliveryHolder {
   take(waiting: Deque<Delivery>): Delivery | undefined
   /** Whether the consumer has stopped dispatching. Its buffered messages are then about to be requeued. */
   readonly isStopped: boolean
-  settleQuietly(delivery: Delivery, ending: Ending): void
+  settleQuietly(delivery: Delivery, settlement: Ending): void
   /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
   discard(delivery: Delivery): void
   /** The prefix of message ids. */
   readonly idPrefix: string
-  settle(delivery: Delivery, ending: Ending): Promise<void>
+  settle(delivery: Delivery, settlement: Ending): Promise<void>
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Whether this consumer uses this settle sender, and so belongs to the same client. */
   isOf(settles: object): boolean
@@ -166,22 +173,22 @@ export interface DeliveryHolder {
   /** The backoff settings for a redelivery after a failure. */
   retryOf(delivery: Delivery): RetrySettings
   /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
-  mayFloat(what: string, promise: Promise<void>): Promise<void>
+  allowUnawaited(what: string, promise: Promise<void>): Promise<void>
 }
 
 /** `rejection` is the reason why the message was not acknowledged. */
-type AfterTransaction = (refusal: MeshError | undefined) => void
+type AfterTransaction = (rejection: MeshError | undefined) => void
 
 const nothing = new Uint8Array(0)
 
 /** A message of a queue, held by a consumer until it is settled or lost. */
-export class Delivery extends Content implements Message {
+export class Delivery extends LazyContent implements Message {
   readonly number: number
   readonly holder: DeliveryHolder
   /** The message as it arrived. */
   row: IncomingDelivery
   /** The subscription to which the message was dispatched. */
-  taker: DeliveryTaker | undefined
+  owner: DeliveryOwner | undefined
   /** The settings of that subscription. Undefined: those of the consumer apply. */
   lease: LeaseSettings | undefined
   readonly #idPrefix: string
@@ -194,13 +201,13 @@ export class Delivery extends Content implements Message {
    * When the message was dispatched; undefined while it is buffered. This time and the next ones are by the client's
    * clock.
    */
-  handedMs: number | undefined
+  dispatchedMs: number | undefined
   /** The message's position in the order of arrival, over all consumers that this client has on the queue. */
   arrival = 0
   /** The lease is valid at least until this time. */
-  sureUntilMs = 0
+  confirmedUntilMs = 0
   /** The latest end of the lease that was requested, whether or not the cluster has confirmed it. */
-  askedUntilMs = 0
+  requestedUntilMs = 0
   /**
    * True if the lease has expired by the client's clock while the message is being handled. The cluster may still
    * accept a settle.
@@ -302,12 +309,12 @@ export class Delivery extends Content implements Message {
   }
 
   nack(options?: NackOptions): Promise<void> {
-    const readEnding = () => nackEnding(options, this.attempt, this.holder.retryOf(this))
-    return this.#settle('nack', readEnding, signalOf(options))
+    const readSettlement = () => nackSettlement(options, this.attempt, this.holder.retryOf(this))
+    return this.#settle('nack', readSettlement, signalOf(options))
   }
 
   reject(options?: RejectOptions): Promise<void> {
-    return this.#settle('reject', () => rejectEnding(options), signalOf(options))
+    return this.#settle('reject', () => rejectSettlement(options), signalOf(options))
   }
 
   extend(ms: number, options?: CallOptions): Promise<void> {
@@ -315,8 +322,8 @@ export class Delivery extends Content implements Message {
   }
 
   /** Settles the message with any outcome of the protocol. */
-  end(ending: Ending): Promise<void> {
-    return this.#settle('settle', () => ending, undefined)
+  end(settlement: Ending): Promise<void> {
+    return this.#settle('settle', () => settlement, undefined)
   }
 
   /** Records that the SDK has settled the message, so the application no longer can. */
@@ -336,11 +343,11 @@ export class Delivery extends Content implements Message {
   }
 
   /** Records the transaction's outcome. After a `rejection` the message is open again. */
-  decided(refusal: MeshError | undefined): void {
+  decided(rejection: MeshError | undefined): void {
     if (this.#state !== 'enlisted') return
-    this.#state = refusal === undefined ? 'settled' : 'open'
-    if (refusal === undefined) this.holder.settled(this)
-    this.#tellDecided(refusal)
+    this.#state = rejection === undefined ? 'settled' : 'open'
+    if (rejection === undefined) this.holder.settled(this)
+    this.#notifyDecided(rejection)
   }
 
   /**
@@ -353,8 +360,8 @@ export class Delivery extends Content implements Message {
     return true
   }
 
-  #tellDecided(refusal: MeshError | undefined): void {
-    for (const tell of this.#afterTransaction.splice(0)) tell(refusal)
+  #notifyDecided(rejection: MeshError | undefined): void {
+    for (const notify of this.#afterTransaction.splice(0)) notify(rejection)
   }
 
   /** Marks the lease as lost, and aborts the message's signal. */
@@ -362,21 +369,21 @@ export class Delivery extends Content implements Message {
     if (this.#state !== 'open' && this.#state !== 'enlisted') return
     this.#state = error
     this.#controller?.abort(error)
-    this.#tellDecided(error)
+    this.#notifyDecided(error)
   }
 
   /** Aborts the message's signal, and leaves the message open. A settle may still arrive in time. */
-  warn(error: MeshError): void {
+  abortSignal(error: MeshError): void {
     this.#controller ??= new AbortController()
     this.#controller.abort(error)
   }
 
   /** `readSettlement` throws if the application passed an invalid option. The message then stays open. */
-  #settle(what: string, readEnding: () => Ending, signal: AbortSignal | undefined): Promise<void> {
+  #settle(what: string, readSettlement: () => Ending, signal: AbortSignal | undefined): Promise<void> {
     const settle = () => {
-      const ending = readEnding()
+      const settlement = readSettlement()
       this.#state = 'settled'
-      return this.holder.settle(this, ending)
+      return this.holder.settle(this, settlement)
     }
     return this.#attempt(what, settle, signal)
   }
@@ -389,7 +396,7 @@ export class Delivery extends Content implements Message {
     } catch (error) {
       done = Promise.reject(error)
     }
-    return this.holder.mayFloat(what, done)
+    return this.holder.allowUnawaited(what, done)
   }
 
   #problem(): Error | undefined {
@@ -406,7 +413,7 @@ export function deadLettersOf(deaths: readonly Death[] = []): DeadLetter[] {
   })
 }
 
-export interface VolatileFields {
+export interface RequestReplyFields {
   readonly id: string
   readonly topic: string
   readonly wallMs: number
@@ -414,7 +421,7 @@ export interface VolatileFields {
 }
 
 /** A request or a reply. It was never in a queue, so there is nothing to settle. */
-export class VolatileMessage extends Content implements Message {
+export class RequestReplyMessage extends LazyContent implements Message {
   readonly id: string
   readonly topic: string
   readonly exchange = undefined
@@ -427,7 +434,7 @@ export class VolatileMessage extends Content implements Message {
   #controller: AbortController | undefined
   #abortedBy: MeshError | undefined
 
-  constructor({ id, topic, wallMs, bytes }: VolatileFields) {
+  constructor({ id, topic, wallMs, bytes }: RequestReplyFields) {
     super(bytes)
     this.id = id
     this.topic = topic

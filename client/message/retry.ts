@@ -10,6 +10,6 @@ export interface RetrySettings {
 export const defaultRetry: RetrySettings = { retryInitialMs: 100, retryMaxMs: 30_000, isOwnRetry: false }
 
 /** The backoff after this attempt. There is none after the first, since most first failures are transient. */
-export function retryPauseMs(attempt: number, { retryInitialMs, retryMaxMs }: RetrySettings): number {
+export function backoffMs(attempt: number, { retryInitialMs, retryMaxMs }: RetrySettings): number {
   return attempt <= 1 ? 0 : Math.min(retryMaxMs, retryInitialMs * 2 ** (attempt - 2))
 }

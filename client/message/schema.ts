@@ -31,7 +31,7 @@ interface SchemaIssue {
 }
 
 /** The result of validating a body: the schema's output, or the error. */
-export type Verdict = { readonly value: unknown; readonly error?: undefined } | { readonly error: MeshError }
+export type ValidationResult = { readonly value: unknown; readonly error?: undefined } | { readonly error: MeshError }
 
 /** The most issues of one body that an error lists. */
 const ISSUES_SHOWN = 3
@@ -45,11 +45,15 @@ export function checkSchema(call: string, schema: unknown): void {
 }
 
 /** Validates a body. The error lists the invalid paths, and names the message as `subject`. */
-export function judge(schema: StandardSchema, body: unknown, whose: string): Verdict | Promise<Verdict> {
-  const read = (result: SchemaResult<unknown>): Verdict =>
-    result.issues === undefined ? { value: result.value } : { error: misfit(whose, result.issues) }
-  const fail = (error: unknown): Verdict => {
-    const problem = `the schema for ${whose} failed: ${errorText(error)}`
+export function validateBody(
+  schema: StandardSchema,
+  body: unknown,
+  subject: string,
+): ValidationResult | Promise<ValidationResult> {
+  const read = (result: SchemaResult<unknown>): ValidationResult =>
+    result.issues === undefined ? { value: result.value } : { error: validationError(subject, result.issues) }
+  const fail = (error: unknown): ValidationResult => {
+    const problem = `the schema for ${subject} failed: ${errorText(error)}`
     return { error: new MeshError('Validation', problem, { cause: error }) }
   }
   try {
@@ -64,10 +68,14 @@ export function judge(schema: StandardSchema, body: unknown, whose: string): Ver
  * Validates a body that is about to be sent. Throws MeshError Validation if it is invalid. Returns a promise if the
  * validator is asynchronous.
  */
-export function checkFit(schema: StandardSchema, body: unknown, whose: string): Promise<Verdict> | undefined {
-  const fitting = judge(schema, body, whose)
-  if (fitting instanceof Promise) return fitting
-  if (fitting.error !== undefined) throw fitting.error
+export function validateOutgoing(
+  schema: StandardSchema,
+  body: unknown,
+  subject: string,
+): Promise<ValidationResult> | undefined {
+  const validation = validateBody(schema, body, subject)
+  if (validation instanceof Promise) return validation
+  if (validation.error !== undefined) throw validation.error
   return undefined
 }
 
@@ -75,8 +83,8 @@ export function checkFit(schema: StandardSchema, body: unknown, whose: string): 
  * Waits for an asynchronous validator before a message is sent. Resolves with the milliseconds that are left of
  * `timeoutMs`. Rejects with Validation if the body is invalid, with Timeout at the deadline, and with Aborted.
  */
-export function untilFit(
-  fitting: Promise<Verdict>,
+export function awaitValidation(
+  validation: Promise<ValidationResult>,
   clock: Clock,
   timeoutMs: number,
   signal: AbortSignal | undefined,
@@ -96,17 +104,17 @@ export function untilFit(
     const abort = () => end(aborted(signal!, 'not-applied'))
     const cancelAbort = signal === undefined ? () => {} : onAbort(signal, abort)
     if (signal?.aborted) return abort()
-    void fitting.then(({ error }) => end(error))
+    void validation.then(({ error }) => end(error))
   })
 }
 
-function misfit(whose: string, issues: readonly SchemaIssue[]): MeshError {
+function validationError(subject: string, issues: readonly SchemaIssue[]): MeshError {
   const texts = issues.slice(0, ISSUES_SHOWN).map(({ message, path = [] }) => {
     const keys = path.map((step) => (typeof step === 'object' ? step.key : step))
     return `${placeOf('body', keys.map(stepOf))}: ${message}`
   })
   if (issues.length > ISSUES_SHOWN) texts.push(`and ${issues.length - ISSUES_SHOWN} more`)
-  return new MeshError('Validation', `${whose} does not fit its schema: ${texts.join('; ')}`)
+  return new MeshError('Validation', `${subject} does not fit its schema: ${texts.join('; ')}`)
 }
 
 function stepOf(key: PropertyKey): string | number {

@@ -8,7 +8,7 @@ import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { boundedText } from '../../wire/values/truncate.ts'
 import { delay, isOptions, refuseUnknown } from '../base/options.ts'
 import { textOf } from '../base/serialize-error.ts'
-import { type RetrySettings, retryPauseMs } from './retry.ts'
+import { backoffMs, type RetrySettings } from './retry.ts'
 
 /** The longest error text that is stored with a message, characters. */
 const ERROR_CHARS_MAX = 1_000
@@ -76,39 +76,39 @@ export const accepted: Ending = { outcome: SettleOutcome.accepted, ms: 0 }
 export const givenBack: Ending = { outcome: SettleOutcome.postponed, ms: 0 }
 
 /** Errors that do not count as a failure of the handler that throws them. */
-const excused = new WeakSet<object>()
+const exempt = new WeakSet<object>()
 
 /** Marks an error so that the attempt does not count as a failure if a handler throws it. */
-export function excuse(error: MeshError): void {
-  excused.add(error)
+export function exemptFromFailure(error: MeshError): void {
+  exempt.add(error)
 }
 
 /** The settlement for a handler that threw this value. */
-export function thrownEnding(thrown: unknown, attempt: number, retry: RetrySettings): Ending {
-  if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, error: shortText(thrown) }
+export function thrownSettlement(thrown: unknown, attempt: number, retry: RetrySettings): Ending {
+  if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, error: truncatedError(thrown) }
   if (thrown instanceof RetryAfterError) return { outcome: SettleOutcome.postponed, ms: thrown.ms }
-  if (thrown instanceof MeshError && excused.has(thrown)) {
-    return { outcome: SettleOutcome.postponed, ms: retryPauseMs(attempt, retry) }
+  if (thrown instanceof MeshError && exempt.has(thrown)) {
+    return { outcome: SettleOutcome.postponed, ms: backoffMs(attempt, retry) }
   }
-  return failure(attempt, retry, shortText(thrown))
+  return failure(attempt, retry, truncatedError(thrown))
 }
 
 /** Throws MeshError Validation. */
-export function nackEnding(options: NackOptions | undefined, attempt: number, retry: RetrySettings): Ending {
+export function nackSettlement(options: NackOptions | undefined, attempt: number, retry: RetrySettings): Ending {
   refuseUnknown('nack', options, NACK_OPTIONS)
   const { delayMs, failed, error } = options ?? {}
-  const ms = delayMs === undefined ? retryPauseMs(attempt, retry) : delay('delayMs', delayMs)
+  const ms = delayMs === undefined ? backoffMs(attempt, retry) : delay('delayMs', delayMs)
   if (failed === false) return { outcome: SettleOutcome.postponed, ms }
-  const text = error === undefined ? undefined : shortText(error)
+  const text = error === undefined ? undefined : truncatedError(error)
   return delayMs === undefined
     ? failure(attempt, retry, text)
     : withError({ outcome: SettleOutcome.released, ms }, text)
 }
 
 /** Ignores an argument that is not an options object, as in `stored.then(message.reject.bind(message))`. */
-export function rejectEnding(options: unknown): Ending {
+export function rejectSettlement(options: unknown): Ending {
   const error = isOptions(options) ? options.error : undefined
-  return withError({ outcome: SettleOutcome.rejected, ms: 0 }, error === undefined ? undefined : shortText(error))
+  return withError({ outcome: SettleOutcome.rejected, ms: 0 }, error === undefined ? undefined : truncatedError(error))
 }
 
 /**
@@ -117,14 +117,14 @@ export function rejectEnding(options: unknown): Ending {
  */
 function failure(attempt: number, retry: RetrySettings, error: string | undefined): Ending {
   const outcome = retry.isOwnRetry ? SettleOutcome.released : SettleOutcome.failed
-  return withError({ outcome, ms: retryPauseMs(attempt, retry) }, error)
+  return withError({ outcome, ms: backoffMs(attempt, retry) }, error)
 }
 
-function withError(ending: Ending, error: string | undefined): Ending {
-  return error === undefined ? ending : { ...ending, error }
+function withError(settlement: Ending, error: string | undefined): Ending {
+  return error === undefined ? settlement : { ...settlement, error }
 }
 
 /** The text of a thrown value, truncated for storage. */
-export function shortText(thrown: unknown): string {
+export function truncatedError(thrown: unknown): string {
   return boundedText(textOf(thrown), ERROR_CHARS_MAX)
 }

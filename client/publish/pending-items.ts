@@ -8,7 +8,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { rejectWithCaller } from '../base/caller-stack.ts'
-import type { Identity } from '../connection/session-identity.ts'
+import type { SessionIdentity } from '../connection/session-identity.ts'
 import type { Outgoing } from './sequencer.ts'
 
 /** The confirmation of a publish: a majority of the nodes has the message on disk. */
@@ -48,10 +48,15 @@ export class PublishItem implements Outgoing {
   ordinal = 0
   /** Stops listening to the caller's signal. */
   unwatch: (() => void) | undefined
-  readonly #identity: Identity
+  readonly #identity: SessionIdentity
   #resolve!: (ack: PubAck | Promise<never>) => void
 
-  constructor(identity: Identity, { destination, bytes, attributes }: Packed, charge: number, deadlineMs: number) {
+  constructor(
+    identity: SessionIdentity,
+    { destination, bytes, attributes }: Packed,
+    charge: number,
+    deadlineMs: number,
+  ) {
     this.#identity = identity
     this.topic = destination
     this.message = bytes
@@ -63,7 +68,7 @@ export class PublishItem implements Outgoing {
     })
   }
 
-  judged(sequence: number, error: MeshError | undefined, result?: Result): void {
+  complete(sequence: number, error: MeshError | undefined, result?: Result): void {
     if (this.isOver) return
     if (error !== undefined) return this.fail(error)
     this.isOver = true
@@ -80,7 +85,7 @@ export class PublishItem implements Outgoing {
 }
 
 /** Builds the confirmation. Only a duplicate has a `result`, which identifies the first message with its `dedupId`. */
-export function ackOf(identity: Identity, sequence: number, result: Result | undefined): PubAck {
+export function ackOf(identity: SessionIdentity, sequence: number, result: Result | undefined): PubAck {
   if (result === undefined) return { id: identity.messageId(sequence) }
   return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true }
 }
@@ -95,7 +100,7 @@ export class CommandItem implements Outgoing {
   readonly promise: Promise<Result>
   isOver = false
   ordinal = 0
-  #isJudged = false
+  #isComplete = false
   readonly #onResult: OnResult | undefined
   #resolve!: (result: Result) => void
   #reject!: (error: unknown) => void
@@ -111,9 +116,9 @@ export class CommandItem implements Outgoing {
     })
   }
 
-  judged(_sequence: number, error: MeshError | undefined, result: Result = {}): void {
-    if (this.#isJudged) return
-    this.#isJudged = true
+  complete(_sequence: number, error: MeshError | undefined, result: Result = {}): void {
+    if (this.#isComplete) return
+    this.#isComplete = true
     if (error !== undefined) return this.fail(error)
     try {
       this.#onResult?.(result, this.isOver)

@@ -3,8 +3,8 @@ import { MeshError } from '../../wire/errors.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { limits } from '../../wire/limits.ts'
-import type { Identity } from '../connection/session-identity.ts'
-import { excuse } from '../message/settlement.ts'
+import type { SessionIdentity } from '../connection/session-identity.ts'
+import { exemptFromFailure } from '../message/settlement.ts'
 import { ackOf, type Packed, type Result } from './pending-items.ts'
 import type { Outgoing } from './sequencer.ts'
 
@@ -33,7 +33,7 @@ export interface TransactionContent {
    * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is
    * the reason in that case.
    */
-  readonly decided: (refusal: MeshError | undefined) => void
+  readonly decided: (rejection: MeshError | undefined) => void
 }
 
 /** Throws MeshError PayloadTooLarge if one frame cannot hold the transaction. */
@@ -58,7 +58,7 @@ export function contentOf(
   return { builder, messages: messages.length, keys, decided }
 }
 
-export class TransactionItem implements Outgoing {
+export class PendingTransaction implements Outgoing {
   readonly command = undefined
   readonly topic = ''
   readonly attributes = undefined
@@ -74,36 +74,36 @@ export class TransactionItem implements Outgoing {
   ordinal = 0
   /** Stops listening to the caller's signal. */
   unwatch: (() => void) | undefined
-  readonly #identity: Identity
+  readonly #identity: SessionIdentity
   readonly #messages: number
-  readonly #tellDecided: TransactionContent['decided']
+  readonly #onDecided: TransactionContent['decided']
   readonly #ids: (string | undefined)[]
   #isDecided = false
   #resolve!: (result: TransactionResult) => void
   #reject!: (error: MeshError) => void
 
-  constructor(identity: Identity, content: TransactionContent, charge: number, deadlineMs: number) {
+  constructor(identity: SessionIdentity, content: TransactionContent, charge: number, deadlineMs: number) {
     this.#identity = identity
     this.#messages = content.messages
-    this.#tellDecided = content.decided
+    this.#onDecided = content.decided
     this.builder = content.builder
     this.charge = charge
     this.deadlineMs = deadlineMs
     this.#ids = new Array(content.builder.count).fill(undefined)
-    this.parts = this.#ids.map((_, place) => new Part(this, place))
+    this.parts = this.#ids.map((_, index) => new Part(this, index))
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
     })
   }
 
-  judged(_sequence: number, error: MeshError | undefined): void {
-    if (error !== undefined) this.refused(error)
+  complete(_sequence: number, error: MeshError | undefined): void {
+    if (error !== undefined) this.rejected(error)
   }
 
   /** Records that the message at this index was applied, and with it the whole transaction. */
-  applied(place: number, sequence: number, result: Result | undefined): void {
-    this.#ids[place] ??= ackOf(this.#identity, sequence, result).id
+  applied(index: number, sequence: number, result: Result | undefined): void {
+    this.#ids[index] ??= ackOf(this.#identity, sequence, result).id
     // Duplicates are reported before the other messages.
     if (this.#isDecided || this.#ids.includes(undefined)) return
     this.#decide(undefined)
@@ -113,7 +113,7 @@ export class TransactionItem implements Outgoing {
   }
 
   /** Called when the cluster has rejected the transaction, or has lost the session. */
-  refused(error: MeshError): void {
+  rejected(error: MeshError): void {
     this.#decide(error)
     this.fail(error)
   }
@@ -126,12 +126,12 @@ export class TransactionItem implements Outgoing {
     this.#reject(error)
   }
 
-  #decide(refusal: MeshError | undefined): void {
+  #decide(rejection: MeshError | undefined): void {
     if (this.#isDecided) return
     this.#isDecided = true
     // A full disk or queue is no failure of the handler that made the transaction.
-    if (refusal?.code === 'DiskFull' || refusal?.code === 'QueueFull') excuse(refusal)
-    this.#tellDecided(refusal)
+    if (rejection?.code === 'DiskFull' || rejection?.code === 'QueueFull') exemptFromFailure(rejection)
+    this.#onDecided(rejection)
   }
 
   #end(): void {
@@ -146,13 +146,13 @@ class Part implements Outgoing {
   readonly message = undefined
   readonly attributes = undefined
   readonly charge: number
-  readonly #whole: TransactionItem
-  readonly #place: number
+  readonly #whole: PendingTransaction
+  readonly #index: number
 
-  constructor(whole: TransactionItem, place: number) {
+  constructor(whole: PendingTransaction, index: number) {
     this.#whole = whole
-    this.#place = place
-    this.charge = place === 0 ? whole.charge : 0
+    this.#index = index
+    this.charge = index === 0 ? whole.charge : 0
   }
 
   get deadlineMs(): number {
@@ -167,9 +167,9 @@ class Part implements Outgoing {
     return this.#whole.ordinal
   }
 
-  judged(sequence: number, error: MeshError | undefined, result: Result | undefined): void {
-    if (error === undefined) this.#whole.applied(this.#place, sequence, result)
-    else this.#whole.refused(error)
+  complete(sequence: number, error: MeshError | undefined, result: Result | undefined): void {
+    if (error === undefined) this.#whole.applied(this.#index, sequence, result)
+    else this.#whole.rejected(error)
   }
 
   fail(error: MeshError): void {

@@ -97,23 +97,23 @@ export function attributesOf(
   }
   if (dedupMs !== undefined && dedupId === undefined) throw new MeshError('Validation', 'dedupMs needs a dedupId')
   const needsQueue = flag('requireQueue', requireQueue, requiresQueue)
-  const pauseMs = delayMs === undefined ? 0 : delay('delayMs', delayMs, limits.ageMsMax)
+  const validDelayMs = delayMs === undefined ? 0 : delay('delayMs', delayMs, limits.ageMsMax)
   const isOrdered = key !== undefined || priority !== undefined
-  const isTimed = pauseMs > 0 || deliverAt !== undefined || ttlMs !== undefined
+  const isTimed = validDelayMs > 0 || deliverAt !== undefined || ttlMs !== undefined
   if (!isOrdered && !isTimed && dedupId === undefined) return needsQueue ? queueRequired : undefined
   return {
     key: key === undefined ? undefined : checkText('key', key),
     priority: priority === undefined ? undefined : wholeNumber('priority', priority, 0, limits.priorityMax),
-    delayMs: pauseMs === 0 ? undefined : pauseMs,
+    delayMs: validDelayMs === 0 ? undefined : validDelayMs,
     deliverAtMs: deliverAt === undefined ? undefined : time('deliverAt', deliverAt),
     ttlMs: ttlMs === undefined ? undefined : delay('ttlMs', positive('ttlMs', ttlMs, 0), limits.ageMsMax),
     requireQueue: needsQueue ? 1 : undefined,
     dedupId: dedupId === undefined ? undefined : checkText('dedupId', dedupId),
-    dedupMs: dedupId === undefined ? undefined : rememberedMs(dedupMs),
+    dedupMs: dedupId === undefined ? undefined : dedupWindowMs(dedupMs),
   }
 }
 
-function rememberedMs(dedupMs: number | undefined): number {
+function dedupWindowMs(dedupMs: number | undefined): number {
   return delay('dedupMs', positive('dedupMs', dedupMs, defaults.dedupMs), limits.dedupMsMax)
 }
 

@@ -15,22 +15,22 @@ import { Deadlines } from '../base/deadlines.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { isOptions, positive, refuseUnknown, type Settings } from '../base/options.ts'
 import { within } from '../base/timeouts.ts'
-import type { MachineVersion } from '../connection/feature-gate.ts'
-import type { Identity } from '../connection/session-identity.ts'
+import type { FeatureGate } from '../connection/feature-gate.ts'
+import type { SessionIdentity } from '../connection/session-identity.ts'
 import { checkSize, encodeChecked } from '../message/encode.ts'
-import { checkFit, type StandardSchema, untilFit, type Verdict } from '../message/schema.ts'
+import { awaitValidation, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import { KeyOrder } from './key-order.ts'
 import { CommandItem, type OnResult, type Packed, type PubAck, PublishItem, type Result } from './pending-items.ts'
 import {
+  PendingTransaction,
   type TransactionContent,
-  TransactionItem,
   type TransactionOptions,
   type TransactionResult,
 } from './pending-transaction.ts'
 import { attributesOf, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.ts'
 import { type Outgoing, Sequencer } from './sequencer.ts'
 import type { SessionContext } from './session-context.ts'
-import { KnownNames } from './topic-check-cache.ts'
+import { TopicCheckCache } from './topic-check-cache.ts'
 
 /** The share of the client's buffer that a batch may fill. The rest is for calls that fail if the buffer is full. */
 const BATCH_SHARE = 0.5
@@ -43,34 +43,34 @@ const LARGE_MESSAGES_VERSION = 4
 const SEND_VERSION = 4
 const TRANSACTIONS_VERSION = 4
 
-type Item = PublishItem | CommandItem | TransactionItem
+type Item = PublishItem | CommandItem | PendingTransaction
 
 /** Waits before a message is sent. Resolves with the milliseconds that are left of `timeoutMs`. */
 type Wait = (timeoutMs: number, signal: AbortSignal | undefined) => Promise<number>
 
 export class Publisher {
   readonly sequencer: Sequencer
-  readonly #identity: Identity
+  readonly #identity: SessionIdentity
   readonly #settings: Settings
   readonly #clock: Clock
-  readonly #host: SessionContext
-  readonly #rules: MachineVersion
+  readonly #context: SessionContext
+  readonly #featureGate: FeatureGate
   readonly #deadlines: Deadlines
-  readonly #topics = new KnownNames(checkTopic)
-  readonly #destinations = new KnownNames(checkDestination)
+  readonly #topics = new TopicCheckCache(checkTopic)
+  readonly #destinations = new TopicCheckCache(checkDestination)
   /** Publishes that wait for something before they can be sent, such as an asynchronous validator. */
   readonly #preparing = new Set<Promise<unknown>>()
   readonly #keyOrder = new KeyOrder()
   #preparingBytes = 0
   #closed: MeshError | undefined
 
-  constructor(host: SessionContext, settings: Settings) {
-    const { identity, clock } = host
-    this.#rules = host.machineVersion
+  constructor(context: SessionContext, settings: Settings) {
+    const { identity, clock } = context
+    this.#featureGate = context.machineVersion
     this.#identity = identity
     this.#settings = settings
     this.#clock = clock
-    this.#host = host
+    this.#context = context
     this.sequencer = new Sequencer(identity, settings.maxInFlight)
     this.#deadlines = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
   }
@@ -108,7 +108,8 @@ export class Publisher {
       refuseUnknown(call, options, PUBLISH_OPTIONS, isSend ? 'second' : 'third')
       if (isSend) checkQueueName(name)
       else this.#topics.check(name)
-      const fitting = schema && checkFit(schema, body, `the message to ${isSend ? 'the queue ' : ''}'${name}'`)
+      const validation =
+        schema && validateOutgoing(schema, body, `the message to ${isSend ? 'the queue ' : ''}'${name}'`)
       const message: Packed = {
         destination: isSend ? queueDestination(name) : name,
         bytes: encodeChecked(body, options, callersTrace()),
@@ -116,9 +117,9 @@ export class Publisher {
       }
       const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
       const wait = isSend
-        ? (this.#untilTaken(message.bytes) ?? this.#untilInForce(SEND_VERSION, "'send' to a queue"))
+        ? (this.#untilSizeSupported(message.bytes) ?? this.#untilInForce(SEND_VERSION, "'send' to a queue"))
         : this.#untilSupported(message)
-      return this.#submit(message, timeoutMs, options?.signal, isAdmitted, fitting, wait)
+      return this.#submit(message, timeoutMs, options?.signal, isAdmitted, validation, wait)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -140,28 +141,28 @@ export class Publisher {
   transact(
     content: TransactionContent,
     options: TransactionOptions | undefined,
-    fitting: Promise<Verdict> | undefined,
+    validation: Promise<ValidationResult> | undefined,
   ): Promise<TransactionResult> {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const signal = options?.signal
     const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
     const untilSupported = this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
-    const put = (leftMs: number, isAdmitted: boolean) =>
-      this.#putTransaction(content, charge, leftMs, signal, isAdmitted)
+    const enqueue = (leftMs: number, isAdmitted: boolean) =>
+      this.#enqueueTransaction(content, charge, leftMs, signal, isAdmitted)
     const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))
-    if (fitting === undefined && untilSupported === undefined && !isBlocked) return put(timeoutMs, false)
+    if (validation === undefined && untilSupported === undefined && !isBlocked) return enqueue(timeoutMs, false)
     const { earlier, release } = this.#keyOrder.reserve(content.keys)
-    const waiting = this.#wait(charge, timeoutMs, signal, false, fitting, untilSupported, earlier)
-    const refuse = (error: MeshError) => {
+    const waiting = this.#wait(charge, timeoutMs, signal, false, validation, untilSupported, earlier)
+    const reject = (error: MeshError) => {
       content.decided(error)
       throw error
     }
-    const putting = waiting.then((leftMs) => put(leftMs, true), refuse)
+    const enqueuing = waiting.then((leftMs) => enqueue(leftMs, true), reject)
     waiting.then(release, release)
-    return this.prepared(putting)
+    return this.prepared(enqueuing)
   }
 
-  #putTransaction(
+  #enqueueTransaction(
     content: TransactionContent,
     charge: number,
     timeoutMs: number,
@@ -176,7 +177,7 @@ export class Publisher {
       content.decided(problem)
       return Promise.reject(problem)
     }
-    const item = new TransactionItem(this.#identity, content, charge, this.#host.wake() + timeoutMs)
+    const item = new PendingTransaction(this.#identity, content, charge, this.#context.scheduleFlush() + timeoutMs)
     if (signal !== undefined)
       item.unwatch = onAbort(signal, () => this.#abort(item, signal, item.builder === undefined))
     this.sequencer.push(item)
@@ -201,34 +202,38 @@ export class Publisher {
     timeoutMs: number,
     signal: AbortSignal | undefined,
     isAdmitted: boolean,
-    fitting: Promise<Verdict> | undefined,
+    validation: Promise<ValidationResult> | undefined,
     untilSupported: Wait | undefined,
   ): Promise<PubAck> {
-    if (fitting === undefined && untilSupported === undefined && !this.#keyOrder.isBlocked(message.attributes?.key)) {
-      return this.#put(message, timeoutMs, signal, isAdmitted)
+    if (
+      validation === undefined &&
+      untilSupported === undefined &&
+      !this.#keyOrder.isBlocked(message.attributes?.key)
+    ) {
+      return this.#enqueue(message, timeoutMs, signal, isAdmitted)
     }
-    return this.#putLater(message, timeoutMs, signal, isAdmitted, fitting, untilSupported)
+    return this.#enqueueLater(message, timeoutMs, signal, isAdmitted, validation, untilSupported)
   }
 
   /**
    * Enqueues the message once its body is validated, the cluster supports the call, and earlier messages with the same
    * key are enqueued.
    */
-  #putLater(
+  #enqueueLater(
     message: Packed,
     timeoutMs: number,
     signal: AbortSignal | undefined,
     isAdmitted: boolean,
-    fitting: Promise<Verdict> | undefined,
+    validation: Promise<ValidationResult> | undefined,
     untilSupported: Wait | undefined,
   ): Promise<PubAck> {
     const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
     const key = message.attributes?.key
     const { earlier, release } = this.#keyOrder.reserve(key === undefined ? [] : [key])
-    const waiting = this.#wait(charge, timeoutMs, signal, isAdmitted, fitting, untilSupported, earlier)
-    const putting = waiting.then((leftMs) => this.#put(message, leftMs, signal, true))
+    const waiting = this.#wait(charge, timeoutMs, signal, isAdmitted, validation, untilSupported, earlier)
+    const enqueuing = waiting.then((leftMs) => this.#enqueue(message, leftMs, signal, true))
     waiting.then(release, release)
-    return this.prepared(putting).catch(throwWithCaller)
+    return this.prepared(enqueuing).catch(throwWithCaller)
   }
 
   /**
@@ -239,23 +244,30 @@ export class Publisher {
     timeoutMs: number,
     signal: AbortSignal | undefined,
     isAdmitted: boolean,
-    fitting: Promise<Verdict> | undefined,
+    validation: Promise<ValidationResult> | undefined,
     untilSupported: Wait | undefined,
     earlier: Promise<unknown> | undefined,
   ): Promise<number> {
     const problem = this.#closed ?? (isAdmitted ? undefined : this.#overload(charge))
     if (problem !== undefined) return Promise.reject(problem)
     const wait = async () => {
-      let leftMs = fitting === undefined ? timeoutMs : await untilFit(fitting, this.#clock, timeoutMs, signal)
+      let leftMs =
+        validation === undefined ? timeoutMs : await awaitValidation(validation, this.#clock, timeoutMs, signal)
       if (untilSupported !== undefined) leftMs = await untilSupported(leftMs, signal)
       if (earlier === undefined) return leftMs
       const passed = earlier.then((value) => ({ value }))
-      return await untilFit(passed, this.#clock, leftMs, signal, 'an earlier message with the same key was not sent')
+      return await awaitValidation(
+        passed,
+        this.#clock,
+        leftMs,
+        signal,
+        'an earlier message with the same key was not sent',
+      )
     }
     this.#preparingBytes += charge
     return wait().finally(() => {
       this.#preparingBytes -= charge
-      this.sequencer.tellProgress()
+      this.sequencer.notifyProgress()
     })
   }
 
@@ -284,7 +296,7 @@ export class Publisher {
         const leftMs = deadlineMs - this.#clock.now()
         if (this.#closed !== undefined) return this.#closed
         if (signal?.aborted) return aborted(signal, 'not-applied')
-        if (leftMs <= 0) return new MeshError('Overloaded', `no room in the buffer; ${this.#host.problem().message}`)
+        if (leftMs <= 0) return new MeshError('Overloaded', `no room in the buffer; ${this.#context.problem().message}`)
         await within(this.#clock, leftMs, Promise.race([this.sequencer.progress(), abortion]))
       }
       return undefined
@@ -302,12 +314,12 @@ export class Publisher {
    * Returns undefined if the cluster already accepts messages of this size. The machine version that it waits for also
    * includes message attributes and `send`.
    */
-  #untilTaken({ length }: Uint8Array): Wait | undefined {
+  #untilSizeSupported({ length }: Uint8Array): Wait | undefined {
     const limit = limits.smallMessageBytesMax
-    if (length <= limit || this.#rules.isInForce(LARGE_MESSAGES_VERSION)) return undefined
+    if (length <= limit || this.#featureGate.isInForce(LARGE_MESSAGES_VERSION)) return undefined
     return async (timeoutMs, signal) => {
       try {
-        return await this.#rules.until(LARGE_MESSAGES_VERSION, 'larger messages', timeoutMs, signal)
+        return await this.#featureGate.until(LARGE_MESSAGES_VERSION, 'larger messages', timeoutMs, signal)
       } catch (error) {
         if (!(error instanceof MeshError) || error.code !== 'Unsupported') throw error
         const problem = `the message has ${length} bytes, above the limit of ${limit}: ${error.message}`
@@ -318,9 +330,13 @@ export class Publisher {
 
   /** Returns undefined if the cluster already supports every feature that the message uses. */
   #untilSupported({ bytes, attributes }: Packed): Wait | undefined {
-    const untilTaken = this.#untilTaken(bytes)
-    if (untilTaken !== undefined || attributes === undefined || this.#rules.isInForce(ATTRIBUTES_VERSION)) {
-      return untilTaken
+    const untilSizeSupported = this.#untilSizeSupported(bytes)
+    if (
+      untilSizeSupported !== undefined ||
+      attributes === undefined ||
+      this.#featureGate.isInForce(ATTRIBUTES_VERSION)
+    ) {
+      return untilSizeSupported
     }
     const names = Object.entries(attributes).flatMap(([name, value]) => (value === undefined ? [] : [`'${name}'`]))
     return this.#untilInForce(ATTRIBUTES_VERSION, `${names.join(' and ')} of messages`)
@@ -328,18 +344,18 @@ export class Publisher {
 
   /** Returns undefined if this machine version is already in force. `feature` names the feature in the error. */
   #untilInForce(version: number, feature: string): Wait | undefined {
-    if (this.#rules.isInForce(version)) return undefined
-    return (timeoutMs, signal) => this.#rules.until(version, feature, timeoutMs, signal)
+    if (this.#featureGate.isInForce(version)) return undefined
+    return (timeoutMs, signal) => this.#featureGate.until(version, feature, timeoutMs, signal)
   }
 
   /** `isAdmitted` skips the check of the buffer limit, which the caller has already made. */
-  #put(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
+  #enqueue(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES
     const overload = isAdmitted ? undefined : this.#overload(charge)
     if (overload !== undefined) return Promise.reject(overload)
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
-    const item = new PublishItem(this.#identity, message, charge, this.#host.wake() + timeoutMs)
+    const item = new PublishItem(this.#identity, message, charge, this.#context.scheduleFlush() + timeoutMs)
     if (signal !== undefined)
       item.unwatch = onAbort(signal, () => this.#abort(item, signal, item.message === undefined))
     this.sequencer.push(item)
@@ -362,7 +378,7 @@ export class Publisher {
     const problem = this.#closed ?? commandProblem(command)
     if (problem !== undefined) return Promise.reject(problem)
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
-    const item = new CommandItem(command, MESSAGE_OVERHEAD_BYTES, this.#host.wake() + timeoutMs, onResult)
+    const item = new CommandItem(command, MESSAGE_OVERHEAD_BYTES, this.#context.scheduleFlush() + timeoutMs, onResult)
     if (signal !== undefined) {
       const unwatch = onAbort(signal, () => this.#abort(item, signal, this.sequencer.isSent(item)))
       item.promise.then(unwatch, unwatch)
@@ -397,7 +413,7 @@ export class Publisher {
 
   #late(item: Outgoing, isSent: boolean): MeshError {
     const what = item.command?.type ?? (item.topic === '' ? 'transaction' : publishTo(item.topic))
-    const { code, message, isAttached } = this.#host.problem()
+    const { code, message, isAttached } = this.#context.problem()
     if (isSent)
       return new MeshError(code, `${what}: no outcome before the deadline; ${message}`, { outcome: 'unknown' })
     // The client is attached and the item is still unsent: earlier items fill the whole window.

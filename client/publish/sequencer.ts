@@ -23,7 +23,7 @@ import type { OutcomeNotice } from '../../wire/frames/session.ts'
 import { limits, outcomeFlow } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { meshErrorOf } from '../base/errors.ts'
-import { GROUP, type Identity } from '../connection/session-identity.ts'
+import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
 /** The most bytes in frames without an outcome. A stalled socket may buffer as much. */
@@ -54,7 +54,7 @@ export interface Outgoing {
    * Reports the item's outcome. Without `error` it was applied. This may be called several times; only the first call
    * counts.
    */
-  judged(sequence: number, error: MeshError | undefined, result: OutcomeNotice['result']): void
+  complete(sequence: number, error: MeshError | undefined, result: OutcomeNotice['result']): void
 }
 
 interface SentFrame {
@@ -65,11 +65,11 @@ interface SentFrame {
   /** The items are applied atomically, so the frame cannot be split. */
   readonly isTransaction?: true
   /** How many of the items have an outcome. */
-  judged: number
+  completed: number
 }
 
 export class Sequencer {
-  readonly #identity: Identity
+  readonly #identity: SessionIdentity
   readonly #inFlightMax: number
   readonly #unsent = new Deque<Outgoing>()
   /** The number of items that were withdrawn and are still in the queue of unsent items. It may be too high. */
@@ -82,15 +82,15 @@ export class Sequencer {
   /** True if the frames of an earlier attachment have yet to be resent on this one. */
   #resend = false
   /** True from the rejection of a frame until all sent frames have their outcomes. */
-  #isDoubting = false
+  #isProbing = false
   /** While probing: the one frame that was sent on this attachment. */
-  #doubted: SentFrame | undefined
+  #probe: SentFrame | undefined
   #pushed = 0
   /**
    * The sequences whose outcomes the cluster retains until a frame acknowledges them (`seen`). They ascend, except for
    * outcomes that arrived twice.
    */
-  #kept: number[] = []
+  #retained: number[] = []
   /** The number of outcomes since the sequence `#countedFrom`. */
   #outcomes = 0
   #countedFrom = 0
@@ -99,7 +99,7 @@ export class Sequencer {
   readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
   #onProgress: (() => void)[] = []
 
-  constructor(identity: Identity, inFlightMax: number) {
+  constructor(identity: SessionIdentity, inFlightMax: number) {
     this.#identity = identity
     this.#inFlightMax = inFlightMax
   }
@@ -117,8 +117,8 @@ export class Sequencer {
    * True while frames are sent one at a time. No other frame may be sent then, or the next rejection would be
    * ambiguous.
    */
-  get isDoubting(): boolean {
-    return this.#isDoubting
+  get isProbing(): boolean {
+    return this.#isProbing
   }
 
   /** Whether any publish waits for its outcome. */
@@ -137,7 +137,7 @@ export class Sequencer {
   barrier(): Promise<void> {
     return new Promise((resolve) => {
       this.#barriers.push({ ordinal: this.#pushed, resolve })
-      this.#tellBarriers()
+      this.#resolveBarriers()
     })
   }
 
@@ -149,13 +149,13 @@ export class Sequencer {
   /** The client knows every outcome up to this sequence. */
   get seen(): number {
     const oldest = this.#frames.first
-    return oldest === undefined ? this.#lastSequence : oldest.first - 1 + oldest.judged
+    return oldest === undefined ? this.#lastSequence : oldest.first - 1 + oldest.completed
   }
 
   /** Returns `seen` for a frame that is sent now. */
-  tellSeen(): number {
+  reportSeen(): number {
     const seen = this.seen
-    if (this.#kept.length > 0) this.#kept = this.#kept.filter((sequence) => sequence > seen)
+    if (this.#retained.length > 0) this.#retained = this.#retained.filter((sequence) => sequence > seen)
     return seen
   }
 
@@ -164,7 +164,7 @@ export class Sequencer {
    * must then acknowledge them.
    */
   get owesSeen(): boolean {
-    return this.#kept.length >= outcomeFlow.reportedFrom && this.#kept[0]! <= this.seen
+    return this.#retained.length >= outcomeFlow.reportedFrom && this.#retained[0]! <= this.seen
   }
 
   push(item: Outgoing): void {
@@ -184,34 +184,34 @@ export class Sequencer {
       this.#unsent.keep((each) => !each.isOver)
       this.#withdrawn = 0
     }
-    this.#tellBarriers()
+    this.#resolveBarriers()
   }
 
   /** Sends as many items as the window allows. Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
-    if (this.#isDoubting) {
+    if (this.#isProbing) {
       const oldest = this.#frames.first
       if (oldest !== undefined) return this.#sendAlone(oldest, send)
-      this.#isDoubting = false
+      this.#isProbing = false
     }
     if (this.#resend) {
       this.#resend = false
-      for (const { bytes } of this.#frames) send(restampLogFrame(bytes, this.#identity.epoch, this.tellSeen()))
+      for (const { bytes } of this.#frames) send(restampLogFrame(bytes, this.#identity.epoch, this.reportSeen()))
     }
     while (this.#inFlight < this.#window && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) {
       const item = this.#unsent.first
       if (item === undefined) return
       if (item.isOver) this.#unsent.shift()
-      else if (item.builder !== undefined) this.#keep(this.#transactionFrame(item, item.builder), send)
-      else this.#keep(item.command === undefined ? this.#publishFrame() : this.#controlFrame(item.command), send)
+      else if (item.builder !== undefined) this.#sendFrame(this.#transactionFrame(item, item.builder), send)
+      else this.#sendFrame(item.command === undefined ? this.#publishFrame() : this.#controlFrame(item.command), send)
     }
   }
 
   /** Called when the node has ended the attachment because it rejected a frame. */
-  refused(error: MeshError): void {
+  rejected(error: MeshError): void {
     const oldest = this.#frames.first
-    if (oldest !== undefined && oldest === this.#doubted) this.#replace(oldest, error)
-    this.#isDoubting = true
+    if (oldest !== undefined && oldest === this.#probe) this.#replace(oldest, error)
+    this.#isProbing = true
   }
 
   /** Confirms every publish up to `upTo`. Rejections among them were reported before. */
@@ -219,7 +219,7 @@ export class Sequencer {
     if (upTo > this.#lastSequence) throw new MeshError('Protocol', 'the node confirmed a sequence that was never sent')
     for (const frame of this.#frames) {
       if (frame.first > upTo) break
-      if (!frame.isControl) this.#judge(frame, upTo)
+      if (!frame.isControl) this.#complete(frame, upTo)
     }
     this.#trim()
   }
@@ -230,8 +230,8 @@ export class Sequencer {
       if (item === undefined) continue
       const error = code === undefined ? undefined : meshErrorOf(code, message, { outcome: 'not-applied' })
       if (code !== undefined || result !== undefined) this.#countOutcome(sequence)
-      item.judged(sequence, error, result)
-      if (frame.isControl) this.#judge(frame, sequence)
+      item.complete(sequence, error, result)
+      if (frame.isControl) this.#complete(frame, sequence)
       this.#trim()
       return
     }
@@ -246,34 +246,34 @@ export class Sequencer {
       throw new MeshError('Protocol', 'the node knows sequences that were never sent')
     for (const notice of outcomes) this.outcome(notice)
     // Acknowledgements on the earlier attachment may have been lost. The cluster still retains exactly these outcomes.
-    this.#kept = outcomes.map(({ sequence }) => sequence)
-    for (const frame of this.#frames) if (frame.first <= lastSequence) this.#judge(frame, lastSequence)
+    this.#retained = outcomes.map(({ sequence }) => sequence)
+    for (const frame of this.#frames) if (frame.first <= lastSequence) this.#complete(frame, lastSequence)
     this.#trim()
     this.#resend = true
-    this.#doubted = undefined
+    this.#probe = undefined
   }
 
   /** Fails the sent items, whose outcomes are lost with the session. Unsent items wait for the next session. */
   sessionLost(error: MeshError): void {
     const frames = [...this.#frames]
     this.#frames.clear()
-    this.#kept = []
+    this.#retained = []
     this.#lastSequence = 0
     this.#countedFrom = 0
     this.#limitedUntil = 0
     this.#inFlight = 0
     this.#inFlightBytes = 0
-    this.#isDoubting = false
-    for (const { first, items, judged } of frames) {
-      for (let i = judged; i < items.length; i++) this.#giveUp(items[i]!, first + i, error)
+    this.#isProbing = false
+    for (const { first, items, completed } of frames) {
+      for (let i = completed; i < items.length; i++) this.#giveUp(items[i]!, first + i, error)
     }
-    this.#tellBarriers()
+    this.#resolveBarriers()
   }
 
   /** Resolves all barriers, since no further outcomes will arrive. */
   end(): void {
     for (const { resolve } of this.#barriers.splice(0)) resolve()
-    this.tellProgress()
+    this.notifyProgress()
   }
 
   /** All sent and unsent items, for code that checks deadlines. */
@@ -292,7 +292,7 @@ export class Sequencer {
   }
 
   #countOutcome(sequence: number): void {
-    this.#kept.push(sequence)
+    this.#retained.push(sequence)
     if (sequence - this.#countedFrom >= limits.outcomesPerSessionMax) {
       this.#countedFrom = sequence
       this.#outcomes = 0
@@ -302,9 +302,9 @@ export class Sequencer {
   }
 
   #sendAlone(frame: SentFrame, send: (frame: Uint8Array) => void): void {
-    if (frame === this.#doubted) return
-    this.#doubted = frame
-    send(restampLogFrame(frame.bytes, this.#identity.epoch, this.tellSeen()))
+    if (frame === this.#probe) return
+    this.#probe = frame
+    send(restampLogFrame(frame.bytes, this.#identity.epoch, this.reportSeen()))
   }
 
   /**
@@ -316,9 +316,15 @@ export class Sequencer {
     const parts = items.length === 1 || isControl || isTransaction ? undefined : splitFrame(bytes, this.#stamp(first))
     const frames = items.map((item, i): SentFrame => {
       const part = parts?.[i]
-      if (part === undefined) item.judged(first + i, error, undefined)
-      const stands = part ?? emptyFrame(this.#stamp(first + i))
-      return { first: first + i, items: [item], bytes: stands, isControl: false, judged: Number(i < frame.judged) }
+      if (part === undefined) item.complete(first + i, error, undefined)
+      const replacement = part ?? emptyFrame(this.#stamp(first + i))
+      return {
+        first: first + i,
+        items: [item],
+        bytes: replacement,
+        isControl: false,
+        completed: Number(i < frame.completed),
+      }
     })
     const others = [...this.#frames].slice(1)
     this.#frames.clear()
@@ -328,14 +334,14 @@ export class Sequencer {
 
   #giveUp(item: Outgoing, sequence: number, error: MeshError): void {
     this.#charged -= item.charge
-    item.judged(sequence, error, undefined)
+    item.complete(sequence, error, undefined)
   }
 
   #publishFrame(): SentFrame {
     const builder = new PublishFrameBuilder()
     const items: Outgoing[] = []
-    const room = this.#window - this.#inFlight
-    for (let item = this.#unsent.first; item !== undefined && items.length < room; item = this.#unsent.first) {
+    const capacity = this.#window - this.#inFlight
+    for (let item = this.#unsent.first; item !== undefined && items.length < capacity; item = this.#unsent.first) {
       if (!item.isOver) {
         if (item.command !== undefined || item.builder !== undefined || !builder.fits(item.topic, item.message!.length))
           break
@@ -347,7 +353,7 @@ export class Sequencer {
     }
     const first = this.#lastSequence + 1
     const bytes = builder.finish(this.#stamp(first))
-    return { first, items, bytes, isControl: false, judged: 0 }
+    return { first, items, bytes, isControl: false, completed: 0 }
   }
 
   #transactionFrame(item: Outgoing, builder: PublishFrameBuilder): SentFrame {
@@ -355,21 +361,21 @@ export class Sequencer {
     item.builder = undefined
     const first = this.#lastSequence + 1
     const bytes = builder.finish(this.#stamp(first))
-    return { first, items: item.parts!, bytes, isControl: false, isTransaction: true, judged: 0 }
+    return { first, items: item.parts!, bytes, isControl: false, isTransaction: true, completed: 0 }
   }
 
   #controlFrame(command: ControlCommand): SentFrame {
     const first = this.#lastSequence + 1
     const bytes = encodeControlFrame(this.#stamp(first), command)
-    return { first, items: [this.#unsent.shift()!], bytes, isControl: true, judged: 0 }
+    return { first, items: [this.#unsent.shift()!], bytes, isControl: true, completed: 0 }
   }
 
   #stamp(sequence: number) {
     const { session, epoch } = this.#identity
-    return { group: GROUP, session, epoch, sequence, seen: this.tellSeen() }
+    return { group: GROUP, session, epoch, sequence, seen: this.reportSeen() }
   }
 
-  #keep(frame: SentFrame, send: (frame: Uint8Array) => void): void {
+  #sendFrame(frame: SentFrame, send: (frame: Uint8Array) => void): void {
     this.#lastSequence += frame.items.length
     this.#inFlight += frame.items.length
     this.#inFlightBytes += frame.bytes.length
@@ -377,35 +383,35 @@ export class Sequencer {
     send(frame.bytes)
   }
 
-  #judge(frame: SentFrame, upTo: number): void {
+  #complete(frame: SentFrame, upTo: number): void {
     const { first, items } = frame
     const end = Math.min(items.length, upTo - first + 1)
-    for (let i = frame.judged; i < end; i++) {
+    for (let i = frame.completed; i < end; i++) {
       const item = items[i]!
       this.#charged -= item.charge
-      item.judged(first + i, undefined, undefined)
+      item.complete(first + i, undefined, undefined)
     }
-    if (end <= frame.judged) return
-    this.#inFlight -= end - frame.judged
-    frame.judged = end
+    if (end <= frame.completed) return
+    this.#inFlight -= end - frame.completed
+    frame.completed = end
   }
 
   #trim(): void {
-    for (let frame = this.#frames.first; frame?.judged === frame?.items.length; frame = this.#frames.first) {
+    for (let frame = this.#frames.first; frame?.completed === frame?.items.length; frame = this.#frames.first) {
       if (frame === undefined) break
       this.#inFlightBytes -= frame.bytes.length
       this.#frames.shift()
     }
-    this.#tellBarriers()
+    this.#resolveBarriers()
   }
 
   /** Wakes the callers that wait for buffer space. */
-  tellProgress(): void {
-    if (this.#onProgress.length > 0) for (const tell of this.#onProgress.splice(0)) tell()
+  notifyProgress(): void {
+    if (this.#onProgress.length > 0) for (const notify of this.#onProgress.splice(0)) notify()
   }
 
-  #tellBarriers(): void {
-    this.tellProgress()
+  #resolveBarriers(): void {
+    this.notifyProgress()
     if (this.#barriers.length === 0) return
     const oldest = this.#frames.first?.items[0] ?? this.#oldestUnsent()
     const passed = oldest === undefined ? this.#pushed : oldest.ordinal - 1

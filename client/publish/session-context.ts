@@ -4,8 +4,8 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { StatusFeed } from '../base/status.ts'
-import type { MachineVersion } from '../connection/feature-gate.ts'
-import type { Identity } from '../connection/session-identity.ts'
+import type { FeatureGate } from '../connection/feature-gate.ts'
+import type { SessionIdentity } from '../connection/session-identity.ts'
 import type { Telemetry } from '../tracing/telemetry.ts'
 import type { OnResult, Result } from './pending-items.ts'
 
@@ -19,24 +19,24 @@ export interface Problem {
 export interface SessionContext {
   /** Identifies the client in client/base/handler-context.ts. */
   readonly client: object
-  readonly identity: Identity
+  readonly identity: SessionIdentity
   readonly clock: Clock
   readonly logger: Logger
   readonly feed: StatusFeed
   readonly telemetry: Telemetry | undefined
-  readonly machineVersion: MachineVersion
+  readonly machineVersion: FeatureGate
   /** The timeout of commands and settles, milliseconds. */
   readonly commandTimeoutMs: number
   /**
    * Schedules a flush for the end of the event-loop turn, or before the next event if `isUrgent`. Returns the monotonic
    * time at which the flush was first scheduled, milliseconds.
    */
-  wake(isUrgent?: boolean): number
+  scheduleFlush(isUrgent?: boolean): number
   /** Flushes all pending frames immediately. */
   sendNow(): void
   problem(): Problem
   /** Sends a control command (see `Publisher.command`). */
   command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result>
   /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
-  mayFloat<T>(what: string, promise: Promise<T>): Promise<T>
+  allowUnawaited<T>(what: string, promise: Promise<T>): Promise<T>
 }

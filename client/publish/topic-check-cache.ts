@@ -1,7 +1,7 @@
 /** Validates topic names, and caches the valid ones, since most applications publish to a few topics many times. */
-const KNOWN_NAMES_MAX = 1024
+const CACHED_NAMES_MAX = 1024
 
-export class KnownNames {
+export class TopicCheckCache {
   readonly #known = new Set<string>()
   readonly #check: (name: string) => void
 
@@ -14,7 +14,7 @@ export class KnownNames {
   check(name: string): void {
     if (this.#known.has(name)) return
     this.#check(name)
-    if (this.#known.size >= KNOWN_NAMES_MAX) this.#known.clear()
+    if (this.#known.size >= CACHED_NAMES_MAX) this.#known.clear()
     this.#known.add(name)
   }
 }

@@ -62,7 +62,7 @@ export async function findMessage(
   for (;;) {
     const found = (await requests.query('find', { message, consistent: true }, { signal })) as FoundMessage
     published = found.published ?? published
-    if (found.rest === undefined) return whereabouts({ ...found, ...(published && { published }) })
+    if (found.rest === undefined) return resultOf({ ...found, ...(published && { published }) })
     message = { ...message, ...found.rest }
   }
 }
@@ -76,7 +76,7 @@ function readId(id: unknown, prefix: string): { session: number; sequence: numbe
   return { session: Number(session), sequence: Number(sequence) }
 }
 
-function whereabouts({ copies, published, isKnown }: FoundMessage): MessageWhereabouts {
+function resultOf({ copies, published, isKnown }: FoundMessage): MessageWhereabouts {
   const isGone = isKnown === true || published !== undefined
   return {
     state: copies.length > 0 ? 'queued' : isGone ? 'gone' : isKnown === false ? 'unpublished' : 'unknown',

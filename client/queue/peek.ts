@@ -5,7 +5,7 @@ import { type DeathReason, deathReasons, type OutgoingDelivery } from '../../wir
 import { defaults } from '../../wire/limits.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { integer, refuseUnknown } from '../base/options.ts'
-import { Content } from '../message/lazy-content.ts'
+import { LazyContent } from '../message/lazy-content.ts'
 import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
 
 /** The most messages that a node returns for one query. */
@@ -49,7 +49,7 @@ export type StoredMessage<T = unknown> = Pick<
 /** A row of the response to `peek`. */
 export type IncomingStored = OutgoingDelivery
 
-export class Stored extends Content implements StoredMessage {
+export class Stored extends LazyContent implements StoredMessage {
   readonly id: string
   readonly topic: string
   readonly exchange: string | undefined

@@ -19,12 +19,12 @@ import { aborted, type CallOptions, signalOf } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import { integer, refuseUnknown, type Settings } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
-import { fitted } from '../message/lazy-content.ts'
+import { validated } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { PublishOptions } from '../publish/publish-options.ts'
-import { askNewer } from '../request/optional-query.ts'
+import { optionalQuery } from '../request/optional-query.ts'
 import { closedError, type Session } from '../session.ts'
 import { HandlerSubscription } from '../subscribe/handler-subscription.ts'
 import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
@@ -153,7 +153,7 @@ export class Queue<T = Body, Given = T> {
    * `maxPriority` and `amqp` cannot change: another value rejects with `Precondition`, which names the difference.
    */
   declare(settings?: QueueChanges, options?: CallOptions): Promise<void> {
-    return this.#session.mayFloat('declare', this.#declare(settings ?? {}, signalOf(options)))
+    return this.#session.allowUnawaited('declare', this.#declare(settings ?? {}, signalOf(options)))
   }
 
   /**
@@ -181,7 +181,7 @@ export class Queue<T = Body, Given = T> {
     options: ConsumeOptions = {},
   ): Promise<Subscription> | MessageIterator<T> {
     if (typeof first === 'function') {
-      return this.#session.mayFloat('consume', this.#consume(first as Handler, options), true)
+      return this.#session.allowUnawaited('consume', this.#consume(first as Handler, options), true)
     }
     this.#session.checkOpen()
     if (typeof options === 'function') throw new MeshError('Validation', 'consume takes the handler before the options')
@@ -197,7 +197,7 @@ export class Queue<T = Body, Given = T> {
   /** The same with a `signal`. */
   bind(pattern: string, options: CallOptions): Promise<void>
   bind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.mayFloat('bind', this.#bind(pattern, signalOf(options)))
+    return this.#session.allowUnawaited('bind', this.#bind(pattern, signalOf(options)))
   }
 
   /**
@@ -207,7 +207,7 @@ export class Queue<T = Body, Given = T> {
   /** The same with a `signal`. */
   unbind(pattern: string, options: CallOptions): Promise<void>
   unbind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.mayFloat('unbind', this.#unbind(pattern, signalOf(options)))
+    return this.#session.allowUnawaited('unbind', this.#unbind(pattern, signalOf(options)))
   }
 
   /** Deletes the queue with its messages, and cancels its consumers. Also resolves if there is no such queue. */
@@ -218,7 +218,7 @@ export class Queue<T = Body, Given = T> {
     const signal = signalOf(options)
     if (!signal?.aborted) this.#session.ownBindings.forget(this.name)
     const deleting = this.#command({ type: 'deleteQueue', queue: this.name }, signal)
-    return this.#session.mayFloat('delete', unlessAbsent(deleting))
+    return this.#session.allowUnawaited('delete', unlessAbsent(deleting))
   }
 
   /**
@@ -278,10 +278,10 @@ export class Queue<T = Body, Given = T> {
    */
   async peek(options?: PeekOptions): Promise<StoredMessage<T>[]> {
     const { signal, ...query } = readPeekOptions(options)
-    const rows = (await this.#ask('peek', "'peek'", query, signal)) as readonly IncomingStored[]
+    const rows = (await this.#query('peek', "'peek'", query, signal)) as readonly IncomingStored[]
     const { idPrefix } = this.#session.settles
     const messages = rows.map((row) => new Stored(row, idPrefix))
-    return (await fitted(messages, this.#schema)) as StoredMessage<Body>[]
+    return (await validated(messages, this.#schema)) as StoredMessage<Body>[]
   }
 
   /**
@@ -290,7 +290,7 @@ export class Queue<T = Body, Given = T> {
    */
   async inFlight(options?: InFlightOptions): Promise<HeldMessage[]> {
     const { max, signal } = readInFlightOptions(options)
-    const rows = (await this.#ask('inFlight', "'inFlight'", { max }, signal)) as readonly Row[]
+    const rows = (await this.#query('inFlight', "'inFlight'", { max }, signal)) as readonly Row[]
     const { idPrefix } = this.#session.settles
     return rows.map((row) => heldMessage(row, idPrefix))
   }
@@ -302,12 +302,12 @@ export class Queue<T = Body, Given = T> {
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
-    return (await askNewer(this.#session.requests, 'consumers', query, signalOf(options))) as QueueConsumer[]
+    return (await optionalQuery(this.#session.requests, 'consumers', query, signalOf(options))) as QueueConsumer[]
   }
 
   /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
-    return (await this.#ask('deadLetters', 'dead letters', {}, signalOf(options))) as DeadLetterCount[]
+    return (await this.#query('deadLetters', 'dead letters', {}, signalOf(options))) as DeadLetterCount[]
   }
 
   /**
@@ -372,7 +372,7 @@ export class Queue<T = Body, Given = T> {
   }
 
   /** Sends a query that needs a newer machine version. */
-  async #ask(
+  async #query(
     what: 'peek' | 'inFlight' | 'deadLetters',
     feature: string,
     fields: Omit<Query, 'id' | 'what'>,

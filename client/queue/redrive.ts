@@ -13,7 +13,7 @@ import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
-interface Pace {
+interface TransferOptions {
   /** The most messages to move per second, from 1 to 1,000,000. Default: no limit. */
   readonly perSecond?: number
   /** Called with the number of messages moved so far, whenever the client sees it change. */
@@ -23,13 +23,13 @@ interface Pace {
 }
 
 /** Options of `queue.redrive`. */
-export interface RedriveOptions extends DeadLetterFilter, Pace {
+export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
   /** The target queue. Default: the queue that each dead letter came from. */
   readonly to?: string
 }
 
 /** Options of `queue.move`. */
-export interface MoveOptions extends Pace {
+export interface MoveOptions extends TransferOptions {
   /** The target queue, which must exist. */
   readonly to: string
   /** The most messages to move, the oldest first, from 1 to 1,000,000,000. Default: all. */
@@ -47,8 +47,8 @@ interface Progress {
 /** The machine version that introduced redrives. */
 const REDRIVE_VERSION = 4
 /** The first and the longest poll interval, milliseconds. The first is short, since most redrives are. */
-const PAUSE_MS = 50
-const PAUSE_MS_MAX = 1_000
+const POLL_MS = 50
+const POLL_MS_MAX = 1_000
 
 /** The highest values that the cluster accepts. */
 const PER_SECOND_MAX = 1_000_000
@@ -74,8 +74,8 @@ export async function redrive(
   checkQueueName(queue)
   const { to } = options
   if (to !== undefined) checkQueueName(to)
-  const fields = { ...readFilter(options), ...(to !== undefined && { to }), ...paceOf(options) }
-  return await carryOut({ type: 'redrive', queue, ...fields, mayStop: true }, options, session, timeoutMs)
+  const fields = { ...readFilter(options), ...(to !== undefined && { to }), ...rateOf(options) }
+  return await transfer({ type: 'redrive', queue, ...fields, mayStop: true }, options, session, timeoutMs)
 }
 
 export async function move(queue: string, options: MoveOptions, session: Session, timeoutMs: number): Promise<number> {
@@ -84,18 +84,18 @@ export async function move(queue: string, options: MoveOptions, session: Session
   const { to, max } = options ?? {}
   if (to === undefined) throw new MeshError('Validation', 'move needs the option `to`, the name of a queue')
   checkQueueName(to)
-  const fields = { to, ...(max !== undefined && { max: integer('max', max, 1, MOVED_MAX) }), ...paceOf(options) }
-  return await carryOut({ type: 'move', queue, ...fields, mayStop: true }, options, session, timeoutMs)
+  const fields = { to, ...(max !== undefined && { max: integer('max', max, 1, MOVED_MAX) }), ...rateOf(options) }
+  return await transfer({ type: 'move', queue, ...fields, mayStop: true }, options, session, timeoutMs)
 }
 
-function paceOf({ perSecond }: Pace): Pick<Pace, 'perSecond'> {
+function rateOf({ perSecond }: TransferOptions): Pick<TransferOptions, 'perSecond'> {
   return perSecond === undefined ? {} : { perSecond: integer('perSecond', perSecond, 1, PER_SECOND_MAX) }
 }
 
 /** Resolves with the number of moved messages when all are moved. */
-async function carryOut(
+async function transfer(
   command: Extract<ControlCommand, { readonly type: 'redrive' | 'move' }>,
-  { perSecond, onProgress, signal }: Pace,
+  { perSecond, onProgress, signal }: TransferOptions,
   session: Session,
   timeoutMs: number,
 ): Promise<number> {
@@ -127,8 +127,8 @@ async function follow(
   signal: AbortSignal | undefined,
 ): Promise<number> {
   let moved = 0
-  for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-    const redrives = await ask(queue, session, signal)
+  for (let pollMs = POLL_MS; ; pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
+    const redrives = await poll(queue, session, signal)
     const progress = redrives?.find(({ redrive }) => redrive === id)
     const hasProgressed = progress !== undefined && progress.moved !== moved
     if (hasProgressed) {
@@ -139,8 +139,8 @@ async function follow(
     const { clock } = session
     // A test awaits this call without advancing its virtual clock. The cluster needs a millisecond after each full log
     // entry.
-    if (clock.advance && !hasRate && (hasProgressed || pauseMs === PAUSE_MS)) await clock.advance(hasProgressed ? 1 : 0)
-    else await pause(clock, pauseMs, signal)
+    if (clock.advance && !hasRate && (hasProgressed || pollMs === POLL_MS)) await clock.advance(hasProgressed ? 1 : 0)
+    else await sleep(clock, pollMs, signal)
   }
 }
 
@@ -159,7 +159,7 @@ function resultOf(progress: Progress | undefined, moved: number): number {
 }
 
 /** Polls the queue's redrives. Returns undefined after a retryable error, since the redrive continues regardless. */
-async function ask(
+async function poll(
   queue: string,
   { requests }: Session,
   signal: AbortSignal | undefined,
@@ -173,7 +173,7 @@ async function ask(
   }
 }
 
-function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
+function sleep(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     let unwatch = () => {}
     const cancel = clock.setTimer(ms, () => {

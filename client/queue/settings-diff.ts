@@ -19,27 +19,27 @@ interface Declaration {
  * existing queue. If it fails, the rejection is returned unchanged.
  */
 export async function withDifferences(
-  refusal: MeshError,
+  rejection: MeshError,
   queue: string,
   { durable = true, exclusive = false }: Declaration,
-  ask: () => Promise<Required<Declaration>>,
+  query: () => Promise<Required<Declaration>>,
 ): Promise<MeshError> {
   let stats: Required<Declaration>
   try {
-    stats = await ask()
+    stats = await query()
   } catch {
-    return refusal
+    return rejection
   }
   const differences: string[] = []
-  const compare = (name: string, is: boolean, asked: boolean) => {
-    if (is !== asked) differences.push(`is ${is ? '' : 'not '}${name}, declare asked for ${name}: ${asked}`)
+  const compare = (name: string, is: boolean, declared: boolean) => {
+    if (is !== declared) differences.push(`is ${is ? '' : 'not '}${name}, declare asked for ${name}: ${declared}`)
   }
   compare('durable', stats.durable, durable)
   compare('exclusive', stats.exclusive, exclusive)
   // The queue has been replaced meanwhile.
-  if (differences.length === 0) return refusal
-  const { code, outcome, message } = refusal
+  if (differences.length === 0) return rejection
+  const { code, outcome, message } = rejection
   // An exclusive queue may belong to another session, and the rejection says so.
   const subject = stats.exclusive ? `${message}: it` : `the queue '${queue}'`
-  return new MeshError(code, `${subject} ${differences.join('; it ')}`, { outcome, cause: refusal })
+  return new MeshError(code, `${subject} ${differences.join('; it ')}`, { outcome, cause: rejection })
 }

@@ -13,7 +13,7 @@ import { refuseUnknown, type Settings } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { type Body, Delivery, type Message } from '../message/message.ts'
-import { checkFit, type StandardSchema, type Verdict } from '../message/schema.ts'
+import { type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
 import type { Packed } from '../publish/pending-items.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
@@ -66,7 +66,7 @@ class Collector implements Transaction {
   readonly #messages: Packed[] = []
   readonly #deliveries: Delivery[] = []
   readonly #acks: DeliveryAck[] = []
-  readonly #fitting: Promise<Verdict>[] = []
+  readonly #validations: Promise<ValidationResult>[] = []
   #isClosed = false
 
   static {
@@ -103,14 +103,14 @@ class Collector implements Transaction {
     this.#isClosed = true
     const messages = this.#messages.length
     if (messages === 0 && this.#acks.length === 0) return Promise.resolve({ ids: [] })
-    const content = contentOf(this.#messages, this.#acks, (refusal) => this.decided(refusal))
-    const fitting = this.#fitting.length === 0 ? undefined : Promise.all(this.#fitting).then(firstMisfit)
-    return this.#session.publisher.transact(content, options, fitting)
+    const content = contentOf(this.#messages, this.#acks, (rejection) => this.decided(rejection))
+    const validation = this.#validations.length === 0 ? undefined : Promise.all(this.#validations).then(firstInvalid)
+    return this.#session.publisher.transact(content, options, validation)
   }
 
   /** Passes the outcome on to the acknowledged messages. After a rejection they are open again. */
-  decided(refusal: MeshError | undefined): void {
-    for (const delivery of this.#deliveries) delivery.decided(refusal)
+  decided(rejection: MeshError | undefined): void {
+    for (const delivery of this.#deliveries) delivery.decided(rejection)
   }
 
   #add(
@@ -119,12 +119,12 @@ class Collector implements Transaction {
     options: MessageOptions | undefined,
     requiresQueue: boolean,
     schema: StandardSchema | undefined,
-    whose: string,
+    subject: string,
   ): void {
     this.#checkOpen()
     refuseUnknown('a message of a transaction', options, MESSAGE_OPTIONS, 'third')
-    const fitting = schema && checkFit(schema, body, whose)
-    if (fitting !== undefined) this.#fitting.push(fitting)
+    const validation = schema && validateOutgoing(schema, body, subject)
+    if (validation !== undefined) this.#validations.push(validation)
     const from = callersTrace()
     const bytes = encodeChecked(body, options, this.#settings.telemetry?.activeTrace?.(from) ?? from)
     this.#messages.push({ destination, bytes, attributes: attributesOf(options, requiresQueue) })
@@ -135,6 +135,6 @@ class Collector implements Transaction {
   }
 }
 
-function firstMisfit(verdicts: readonly Verdict[]): Verdict {
-  return verdicts.find(({ error }) => error !== undefined) ?? verdicts[0]!
+function firstInvalid(results: readonly ValidationResult[]): ValidationResult {
+  return results.find(({ error }) => error !== undefined) ?? results[0]!
 }

@@ -1,13 +1,13 @@
 /** Sends queries that nodes of older releases do not support. */
 import { MeshError } from '../../wire/errors.ts'
 import type { Query } from '../../wire/frames/session.ts'
-import type { Requests } from './requester.ts'
+import type { Requester } from './requester.ts'
 
 /**
  * Rejects with Unsupported if the connected node is of an older release. The cluster's machine version does not matter.
  */
-export async function askNewer(
-  requests: Requests,
+export async function optionalQuery(
+  requests: Requester,
   what: Query['what'],
   query: Omit<Query, 'id' | 'what'>,
   signal: AbortSignal | undefined,

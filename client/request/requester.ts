@@ -24,11 +24,11 @@ import { meshErrorOf } from '../base/errors.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { positive, refuseUnknown } from '../base/options.ts'
 import { thrownError } from '../base/serialize-error.ts'
-import { encodeVolatile } from '../message/encode.ts'
-import { type Message, VolatileMessage } from '../message/message.ts'
-import { checkFit, type StandardSchema, untilFit, type Verdict } from '../message/schema.ts'
+import { encodeRequestOrReply } from '../message/encode.ts'
+import { type Message, RequestReplyMessage } from '../message/message.ts'
+import { awaitValidation, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import type { SessionContext } from '../publish/session-context.ts'
-import { KnownNames } from '../publish/topic-check-cache.ts'
+import { TopicCheckCache } from '../publish/topic-check-cache.ts'
 
 /** The most pending requests. A node has the same limit for each session. */
 const REQUESTS_MAX = 65_536
@@ -80,11 +80,11 @@ interface Waiting {
   readonly reject: (error: MeshError) => void
 }
 
-export class Requests {
+export class Requester {
   readonly #timeoutMs: number
-  readonly #host: SessionContext
+  readonly #context: SessionContext
   readonly #deadlines: Deadlines
-  readonly #topics = new KnownNames(checkTopic)
+  readonly #topics = new TopicCheckCache(checkTopic)
   readonly #waiting = new NumberTable<Waiting>()
   /** Queries are read-only, so they are resent on each new attachment. */
   readonly #queries = new Map<number, Query>()
@@ -96,14 +96,14 @@ export class Requests {
   #withdrawn: number[] = []
   /** True if no more requests or queries are sent on this attachment. */
   #isHeld = false
-  #onRest: (() => void)[] = []
+  #onDrained: (() => void)[] = []
   #lastNumber = 0
   #closed: MeshError | undefined
 
-  constructor(host: SessionContext, timeoutMs: number) {
+  constructor(context: SessionContext, timeoutMs: number) {
     this.#timeoutMs = timeoutMs
-    this.#host = host
-    this.#deadlines = new Deadlines(host.clock, (nowMs) => this.#expire(nowMs))
+    this.#context = context
+    this.#deadlines = new Deadlines(context.clock, (nowMs) => this.#expire(nowMs))
   }
 
   request(
@@ -112,7 +112,7 @@ export class Requests {
     options: RequestOptions | undefined,
     schema: StandardSchema | undefined,
   ): Promise<Message> {
-    const { telemetry } = this.#host
+    const { telemetry } = this.#context
     if (telemetry === undefined) return this.#request(topic, body, options, schema)
     const request = (traced: RequestOptions | undefined) => this.#request(topic, body, traced, schema)
     return telemetry.send('request', topic, options, callersTrace(), request)
@@ -128,22 +128,22 @@ export class Requests {
     const { signal } = options ?? {}
     let timeoutMs: number
     let message: Uint8Array
-    let fitting: Promise<Verdict> | undefined
+    let validation: Promise<ValidationResult> | undefined
     try {
       refuseUnknown('request', options, REQUEST_OPTIONS, 'third')
       this.#topics.check(topic)
-      if (schema !== undefined) fitting = checkFit(schema, body, `the request to '${topic}'`)
-      message = encodeVolatile(body, options, callersTrace())
+      if (schema !== undefined) validation = validateOutgoing(schema, body, `the request to '${topic}'`)
+      message = encodeRequestOrReply(body, options, callersTrace())
       timeoutMs = Math.min(positive('timeoutMs', options?.timeoutMs, this.#timeoutMs), limits.delayMsMax)
     } catch (error) {
       return Promise.reject(error)
     }
-    if (fitting === undefined) return this.#ask(topic, message, timeoutMs, signal)
-    const fits = untilFit(fitting, this.#host.clock, timeoutMs, signal)
-    return fits.then((leftMs) => this.#ask(topic, message, leftMs, signal))
+    if (validation === undefined) return this.#enqueue(topic, message, timeoutMs, signal)
+    const validated = awaitValidation(validation, this.#context.clock, timeoutMs, signal)
+    return validated.then((leftMs) => this.#enqueue(topic, message, leftMs, signal))
   }
 
-  #ask(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal | undefined): Promise<Message> {
+  #enqueue(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal | undefined): Promise<Message> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (this.#waiting.size >= REQUESTS_MAX) {
       return Promise.reject(new MeshError('Overloaded', 'too many requests wait for replies'))
@@ -158,7 +158,7 @@ export class Requests {
 
   #sendEarly(): void {
     const count = this.#earlyCount
-    this.#host.sendNow()
+    this.#context.sendNow()
     this.#earlyCount = 2 * count
   }
 
@@ -211,8 +211,8 @@ export class Requests {
    * Resolves when no request that was sent still waits for its reply. Queries do not count, since they are sent again
    * anyway.
    */
-  async rested(): Promise<void> {
-    if (this.#awaitsReply()) await new Promise<void>((resolve) => this.#onRest.push(resolve))
+  async drained(): Promise<void> {
+    if (this.#awaitsReply()) await new Promise<void>((resolve) => this.#onDrained.push(resolve))
   }
 
   attached(): void {
@@ -221,7 +221,7 @@ export class Requests {
   }
 
   replied(items: readonly RepliedItem[]): void {
-    const wallMs = this.#host.clock.wallMs()
+    const wallMs = this.#context.clock.wallMs()
     for (const [number, bytes, code, text, thrown] of items) {
       const waiting = this.#take(number)
       if (waiting === undefined) continue
@@ -232,7 +232,7 @@ export class Requests {
         waiting.reject(meshErrorOf(error, `${waiting.what}: ${text ?? error}`, { cause }))
       } else {
         const fields = { id: `reply-${number}`, topic: waiting.topic, wallMs, bytes }
-        const reply = new VolatileMessage(fields)
+        const reply = new RequestReplyMessage(fields)
         if (reply.problem === undefined) waiting.resolve(reply as never)
         else
           waiting.reject(new MeshError('Protocol', reply.problem.message, { outcome: 'applied', cause: reply.problem }))
@@ -270,7 +270,7 @@ export class Requests {
 
   #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
     // If no other call is pending, the next events are unlikely to add calls to the batch. So the flush is urgent.
-    const deadlineMs = this.#host.wake(this.#waiting.size === 0) + timeoutMs
+    const deadlineMs = this.#context.scheduleFlush(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
     return new Promise<T>((resolve) => {
       this.#waiting.set(number, {
@@ -316,7 +316,7 @@ export class Requests {
   #take(number: number): Waiting | undefined {
     const waiting = this.#waiting.delete(number)
     this.#queries.delete(number)
-    if (this.#onRest.length > 0 && !this.#awaitsReply()) for (const tell of this.#onRest.splice(0)) tell()
+    if (this.#onDrained.length > 0 && !this.#awaitsReply()) for (const notify of this.#onDrained.splice(0)) notify()
     return waiting
   }
 
@@ -333,7 +333,7 @@ export class Requests {
       }
       const isQuery = this.#queries.has(number)
       this.#take(number)
-      const { code, message } = this.#host.problem()
+      const { code, message } = this.#context.problem()
       if (isSent) {
         reject(new MeshError('Timeout', `${what}: no answer in time`, { outcome: isQuery ? 'not-applied' : 'unknown' }))
       } else reject(new MeshError(code, `${what}: not sent in time; ${message}`, { outcome: 'not-applied' }))

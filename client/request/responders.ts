@@ -16,9 +16,9 @@ import { onAbort } from '../base/abort.ts'
 import { closedFor, runFor, type Task, Tasks } from '../base/handler-context.ts'
 import { readThrown } from '../base/serialize-error.ts'
 import { isThenable, within } from '../base/timeouts.ts'
-import { Standing } from '../consume/session-resource.ts'
-import { encodeVolatile } from '../message/encode.ts'
-import { type Message, VolatileMessage } from '../message/message.ts'
+import { SessionResource } from '../consume/session-resource.ts'
+import { encodeRequestOrReply } from '../message/encode.ts'
+import { type Message, RequestReplyMessage } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
@@ -40,7 +40,7 @@ const UNLISTEN_TIMEOUT_MS = 2_000
 
 /** A request that is being answered. */
 interface Running {
-  readonly message: VolatileMessage
+  readonly message: RequestReplyMessage
   readonly task: Task
   readonly pattern: string
   /** Its index in `#running`. */
@@ -48,7 +48,7 @@ interface Running {
 }
 
 export class Responders {
-  readonly #host: SessionContext
+  readonly #context: SessionContext
   readonly #responders: Responder[] = []
   #replies: ReplyItem[] = []
   /** Requests that are being answered, in no order. */
@@ -57,11 +57,11 @@ export class Responders {
   readonly tasks: Tasks
   /** The responders of each topic. Topics without a responder are not remembered. */
   readonly #byTopic = new Map<string, Rounds<Responder>>()
-  #onRest: (() => void)[] = []
+  #onDrained: (() => void)[] = []
 
-  constructor(host: SessionContext) {
-    this.#host = host
-    this.tasks = new Tasks(host.client)
+  constructor(context: SessionContext) {
+    this.#context = context
+    this.tasks = new Tasks(context.client)
   }
 
   async respond(
@@ -72,12 +72,12 @@ export class Responders {
   ): Promise<Subscription> {
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'respond needs a function that answers')
-    const responder = new Responder(pattern, schema === undefined ? handler : checking(schema, handler), this)
+    const responder = new Responder(pattern, schema === undefined ? handler : validating(schema, handler), this)
     this.#responders.push(responder)
     this.#byTopic.clear()
     responder.signal = signal
     try {
-      await responder.standing.make()
+      await responder.resource.create()
     } catch (error) {
       this.#remove(responder)
       throw error
@@ -92,19 +92,19 @@ export class Responders {
 
   /** Takes requests that were sent to this client. */
   requested(items: readonly RequestedItem[]): void {
-    const wallMs = this.#host.clock.wallMs()
+    const wallMs = this.#context.clock.wallMs()
     for (const item of items) this.#take(item, wallMs)
   }
 
   #take([token, topic, bytes]: RequestedItem, wallMs: number): void {
     const responder = this.#responderFor(topic)
-    if (responder === undefined) return this.#refuse(token, `no responder for '${topic}' here`)
-    if (this.#running.length >= RUNNING_MAX) return this.#refuse(token, 'the responder is overloaded')
-    const message = new VolatileMessage({ id: token, topic, wallMs, bytes })
+    if (responder === undefined) return this.#reject(token, `no responder for '${topic}' here`)
+    if (this.#running.length >= RUNNING_MAX) return this.#reject(token, 'the responder is overloaded')
+    const message = new RequestReplyMessage({ id: token, topic, wallMs, bytes })
     const { problem } = message
     if (problem !== undefined)
       return this.#reply([token, null, `the request cannot be decoded: ${errorText(problem.cause)}`])
-    const processing = this.#host.telemetry?.process(message, undefined)
+    const processing = this.#context.telemetry?.process(message, undefined)
     const task = this.tasks.begin(processing === undefined ? traceOf(message) : processing.trace)
     const running: Running = { message, task, pattern: responder.pattern, at: this.#running.length }
     this.#running.push(running)
@@ -138,7 +138,7 @@ export class Responders {
     this.#replies = []
     for (const responder of this.#responders) {
       responder.listener = undefined
-      responder.standing.sessionLost()
+      responder.resource.sessionLost()
     }
   }
 
@@ -153,8 +153,8 @@ export class Responders {
   }
 
   /** Resolves when no request is being answered. */
-  async rested(): Promise<void> {
-    if (this.#running.length > 0) await new Promise<void>((resolve) => this.#onRest.push(resolve))
+  async drained(): Promise<void> {
+    if (this.#running.length > 0) await new Promise<void>((resolve) => this.#onDrained.push(resolve))
   }
 
   /** Ends all responders and aborts the signals of running handlers, because the client is closed. */
@@ -168,27 +168,27 @@ export class Responders {
     if (responder.listener !== undefined) {
       const command = { type: 'unlisten', listener: responder.listener } as const
       responder.listener = undefined
-      await this.#host.command(command, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS)).catch(() => {})
+      await this.#context.command(command, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS)).catch(() => {})
     }
     this.#remove(responder)
-    await within(this.#host.clock, timeoutMs, this.rested())
+    await within(this.#context.clock, timeoutMs, this.drained())
     responder.end(undefined)
   }
 
   async listen(responder: Responder): Promise<void> {
-    const { pattern, standing, signal } = responder
+    const { pattern, resource, signal } = responder
     const begin: OnResult = ({ listener }, isLate) => {
       if (typeof listener !== 'number') throw new MeshError('Protocol', 'the answer to listen names no listener')
-      if (!isLate && !standing.isOver) responder.listener = listener
-      else this.#host.command({ type: 'unlisten', listener }, this.#host.commandTimeoutMs).catch(() => {})
+      if (!isLate && !resource.isOver) responder.listener = listener
+      else this.#context.command({ type: 'unlisten', listener }, this.#context.commandTimeoutMs).catch(() => {})
     }
-    await this.#host.command({ type: 'listen', pattern }, this.#host.commandTimeoutMs, begin, signal)
+    await this.#context.command({ type: 'listen', pattern }, this.#context.commandTimeoutMs, begin, signal)
   }
 
   /** Ends a responder that could not be registered again after a lost session. */
   lost(responder: Responder, error: MeshError): void {
     this.#remove(responder)
-    this.#host.feed.tell({ type: 'responderEnded', pattern: responder.pattern, error })
+    this.#context.feed.emit({ type: 'responderEnded', pattern: responder.pattern, error })
     responder.end(error)
   }
 
@@ -202,7 +202,7 @@ export class Responders {
       if (this.#byTopic.size >= TOPICS_MAX) this.#byTopic.clear()
       this.#byTopic.set(topic, rounds)
     }
-    return rounds.next(Math.floor(this.#host.clock.random() * DRAWS))
+    return rounds.next(Math.floor(this.#context.clock.random() * DRAWS))
   }
 
   #answered(running: Running, answer: unknown): void {
@@ -210,7 +210,7 @@ export class Responders {
     let bytes: Uint8Array
     try {
       const { body, headers, contentType } = answer instanceof Reply ? answer : new Reply(answer, {})
-      bytes = encodeVolatile(body, { headers, contentType, correlationId: message.correlationId })
+      bytes = encodeRequestOrReply(body, { headers, contentType, correlationId: message.correlationId })
     } catch (error) {
       return this.#failed(running, error, 'the reply cannot be sent: ')
     }
@@ -220,20 +220,20 @@ export class Responders {
 
   #failed(running: Running, error: unknown, prefix = ''): void {
     const { message, pattern } = running
-    const { text, facts } = readThrown(error)
-    this.#reply([message.id, null, `${prefix}${text}`, facts])
+    const { text, info } = readThrown(error)
+    this.#reply([message.id, null, `${prefix}${text}`, info])
     this.#done(running)
-    this.#host.logger.error('a handler failed', { error, pattern })
+    this.#context.logger.error('a handler failed', { error, pattern })
   }
 
   /** Rejects a request that no handler has seen, so that the cluster may try another responder. */
-  #refuse(token: string, problem: string): void {
+  #reject(token: string, problem: string): void {
     this.#reply([token, null, problem, { unseen: true }])
   }
 
   #reply(item: ReplyItem): void {
     // If no other request is being answered, no later event adds a reply.
-    if (this.#replies.length === 0) this.#host.wake(this.#running.length <= 1)
+    if (this.#replies.length === 0) this.#context.scheduleFlush(this.#running.length <= 1)
     this.#replies.push(item)
   }
 
@@ -250,19 +250,19 @@ export class Responders {
       this.#running[at] = last
       last.at = at
     }
-    if (this.#running.length > 0 || this.#onRest.length === 0) return
-    for (const resolve of this.#onRest.splice(0)) resolve()
+    if (this.#running.length > 0 || this.#onDrained.length === 0) return
+    for (const resolve of this.#onDrained.splice(0)) resolve()
   }
 }
 
 /** Wraps a handler with schema validation. An invalid request fails, and its requester gets the error. */
-function checking(schema: StandardSchema, handler: Handler): Handler {
+function validating(schema: StandardSchema, handler: Handler): Handler {
   const answer = (message: Message) => {
-    const { problem } = message as VolatileMessage
+    const { problem } = message as RequestReplyMessage
     if (problem !== undefined) throw problem
     return handler(message)
   }
-  return (message) => (message as VolatileMessage).fit(schema)?.then(() => answer(message)) ?? answer(message)
+  return (message) => (message as RequestReplyMessage).validate(schema)?.then(() => answer(message)) ?? answer(message)
 }
 
 class Responder implements Subscription {
@@ -272,7 +272,7 @@ class Responder implements Subscription {
   readonly #responders: Responders
   /** The number that the cluster gave the listener; undefined while the cluster has no such listener. */
   listener: number | undefined
-  readonly standing: Standing
+  readonly resource: SessionResource
   /** Aborts the first `listen`. */
   signal: AbortSignal | undefined
   #closing: Promise<void> | undefined
@@ -282,7 +282,7 @@ class Responder implements Subscription {
     this.pattern = pattern
     this.handler = handler
     this.#responders = responders
-    this.standing = new Standing(
+    this.resource = new SessionResource(
       () => responders.listen(this),
       (error) => responders.lost(this, error),
     )
@@ -294,7 +294,7 @@ class Responder implements Subscription {
   }
 
   close({ timeoutMs = CLOSE_TIMEOUT_MS }: CloseOptions = {}): Promise<void> {
-    this.standing.end()
+    this.resource.end()
     this.#closing ??= this.#responders.close(this, timeoutMs)
     return closedFor(this.#closing, [this.#responders.tasks], undefined)
   }
@@ -304,7 +304,7 @@ class Responder implements Subscription {
   }
 
   end(error: MeshError | undefined): void {
-    this.standing.end()
+    this.resource.end()
     this.#end(error)
   }
 }

@@ -10,83 +10,84 @@ import { MeshError } from '../../wire/errors.ts'
 import type { Consumer } from '../consume/consumer.ts'
 import type { ClaimHost } from '../consume/consumer-setup.ts'
 import type { Delivery } from '../message/message.ts'
-import { type Lane, Lanes, type Taker } from './pattern-buffers.ts'
-import { Crowding } from './starvation-guard.ts'
-import { Strays } from './undeliverable.ts'
+import { type PatternBuffer, PatternBuffers, type Subscriber } from './pattern-buffers.ts'
+import { StarvationGuard } from './starvation-guard.ts'
+import { Undeliverable } from './undeliverable.ts'
 
-interface Leaving {
+interface ClosingConsumer {
   readonly consumer: Consumer
   readonly drop: () => Promise<void>
 }
 
-export class SharedQueue {
-  readonly #lanes: Lanes
-  readonly #strays: Strays
-  readonly #crowding: Crowding
-  #takers: readonly Taker[] = []
+export class Dispatcher {
+  readonly #buffers: PatternBuffers
+  readonly #undeliverable: Undeliverable
+  readonly #starvationGuard: StarvationGuard
+  #subscribers: readonly Subscriber[] = []
   /** Maps each consumer to the subscription that created it. */
-  readonly #consumers = new Map<Consumer, Taker>()
+  readonly #consumers = new Map<Consumer, Subscriber>()
   /**
    * Consumers of closed subscriptions. They stay until other subscriptions have settled the messages they delivered.
    */
-  #leaving: Leaving[] = []
-  #isDealing = false
-  #isAskedAgain = false
+  #closing: ClosingConsumer[] = []
+  #isDispatching = false
+  #needsPass = false
 
   /** Without a name the queue is private to this session, and its only subscription takes every message. */
-  constructor(name: string | undefined, host: ClaimHost) {
-    this.#lanes = new Lanes(name !== undefined, (topic) => this.#strays.adopt(topic))
-    this.#strays = new Strays(
+  constructor(name: string | undefined, context: ClaimHost) {
+    this.#buffers = new PatternBuffers(name !== undefined, (topic) => this.#undeliverable.adopt(topic))
+    this.#undeliverable = new Undeliverable(
       name ?? '',
-      host,
-      () => this.deal(),
+      context,
+      () => this.dispatch(),
       () => this.#consumers.size,
     )
-    this.#crowding = new Crowding(name ?? '', host, this.#lanes, this.#strays)
+    this.#starvationGuard = new StarvationGuard(name ?? '', context, this.#buffers, this.#undeliverable)
   }
 
   get isUnused(): boolean {
-    return this.#takers.length === 0 && this.#consumers.size === 0
+    return this.#subscribers.length === 0 && this.#consumers.size === 0
   }
 
-  join(taker: Taker, consumer: Consumer): void {
-    this.#consumers.set(consumer, taker)
-    this.#setTakers([...this.#takers, taker])
+  register(subscriber: Subscriber, consumer: Consumer): void {
+    this.#consumers.set(consumer, subscriber)
+    this.#setSubscribers([...this.#subscribers, subscriber])
   }
 
   /** Stops dispatching to this subscription. */
-  leave(taker: Taker): void {
-    if (this.#takers.includes(taker)) this.#setTakers(this.#takers.filter((each) => each !== taker))
+  unregister(subscriber: Subscriber): void {
+    if (this.#subscribers.includes(subscriber))
+      this.#setSubscribers(this.#subscribers.filter((each) => each !== subscriber))
   }
 
   /** Sorts the buffered messages again after this client has added or removed a binding of the queue. */
-  rebound(): void {
-    this.#lanes.setTakers(this.#takers)
-    this.deal()
+  bindingsChanged(): void {
+    this.#buffers.setSubscribers(this.#subscribers)
+    this.dispatch()
   }
 
   /** Buffers a delivery until a subscription has capacity for it. */
-  keep(delivery: Delivery): void {
-    this.#lanes.put(delivery)
+  buffer(delivery: Delivery): void {
+    this.#buffers.insert(delivery)
   }
 
   /** Dispatches buffered messages until no matching subscription has capacity. */
-  deal(): void {
+  dispatch(): void {
     // A handler that settles synchronously calls this method again. The loop below handles that without recursion.
-    this.#isAskedAgain = true
-    if (this.#isDealing) return
-    this.#isDealing = true
+    this.#needsPass = true
+    if (this.#isDispatching) return
+    this.#isDispatching = true
     try {
-      while (this.#isAskedAgain) {
-        this.#isAskedAgain = false
-        this.#dealOnce()
+      while (this.#needsPass) {
+        this.#needsPass = false
+        this.#dispatchPass()
       }
     } finally {
       // The loop calls the application's logger, which may throw.
-      this.#isDealing = false
+      this.#isDispatching = false
     }
-    if (this.#leaving.length > 0) void this.#dropIdle()
-    this.#crowding.watch(this.#takers)
+    if (this.#closing.length > 0) void this.#dropIdle()
+    this.#starvationGuard.watch(this.#subscribers)
   }
 
   /**
@@ -94,11 +95,11 @@ export class SharedQueue {
    * no other subscription is handling a message that it delivered. Resolves when the cluster has applied the settles
    * and cancellations that are possible now.
    */
-  async part(taker: Taker, consumer: Consumer, drop: () => Promise<void>): Promise<void> {
+  async close(subscriber: Subscriber, consumer: Consumer, drop: () => Promise<void>): Promise<void> {
     const error = new MeshError('Closed', 'the subscription is closed')
-    const isShared = consumer.isInHandsBeside(taker)
-    for (const each of this.#consumers.keys()) if (each !== consumer || isShared) each.giveBackOf(taker, error)
-    if (isShared) this.#leaving.push({ consumer, drop })
+    const isShared = consumer.isUsedByOthers(subscriber)
+    for (const each of this.#consumers.keys()) if (each !== consumer || isShared) each.requeueAllOf(subscriber, error)
+    if (isShared) this.#closing.push({ consumer, drop })
     else await this.#drop({ consumer, drop })
     await this.#dropIdle()
   }
@@ -106,26 +107,26 @@ export class SharedQueue {
   /** Removes a consumer that has ended. */
   forget(consumer: Consumer): void {
     this.#consumers.delete(consumer)
-    this.#leaving = this.#leaving.filter((each) => each.consumer !== consumer)
+    this.#closing = this.#closing.filter((each) => each.consumer !== consumer)
   }
 
   /** Requeues a message that cannot be decoded or does not match its schema. */
-  refuse(delivery: Delivery, error: MeshError): void {
-    this.#strays.refuse(delivery, error)
+  requeueInvalid(delivery: Delivery, error: MeshError): void {
+    this.#undeliverable.requeueInvalid(delivery, error)
   }
 
-  #setTakers(takers: readonly Taker[]): void {
-    this.#takers = takers
-    this.#lanes.setTakers(takers)
-    this.#strays.expectNewcomers()
-    if (takers.length < 2) this.#crowding.stop()
-    if (takers.length === 0) this.#strays.stop()
+  #setSubscribers(subscribers: readonly Subscriber[]): void {
+    this.#subscribers = subscribers
+    this.#buffers.setSubscribers(subscribers)
+    this.#undeliverable.startGracePeriod()
+    if (subscribers.length < 2) this.#starvationGuard.stop()
+    if (subscribers.length === 0) this.#undeliverable.stop()
   }
 
-  #dealOnce(): void {
-    for (const lane of this.#lanes) lane.isBlocked = false
-    for (let lane = this.#nextLane(); lane !== undefined; lane = this.#nextLane()) {
-      if (!this.#handOut(lane)) lane.isBlocked = true
+  #dispatchPass(): void {
+    for (const buffer of this.#buffers) buffer.isBlocked = false
+    for (let buffer = this.#nextBuffer(); buffer !== undefined; buffer = this.#nextBuffer()) {
+      if (!this.#dispatchFirst(buffer)) buffer.isBlocked = true
     }
   }
 
@@ -133,51 +134,53 @@ export class SharedQueue {
    * Returns the buffer with the earliest message, so that a subscription with several buffers gets its messages in
    * order.
    */
-  #nextLane(): Lane | undefined {
-    let next: Lane | undefined
-    for (const lane of this.#lanes) {
-      const { first } = lane
-      if (lane.isBlocked || first === undefined) continue
+  #nextBuffer(): PatternBuffer | undefined {
+    let next: PatternBuffer | undefined
+    for (const buffer of this.#buffers) {
+      const { first } = buffer
+      if (buffer.isBlocked || first === undefined) continue
       const best = next?.first
-      if (best === undefined || (best.isBehind(first) ?? best.arrival > first.arrival)) next = lane
+      if (best === undefined || (best.isBehind(first) ?? best.arrival > first.arrival)) next = buffer
     }
     return next
   }
 
-  #handOut(lane: Lane): boolean {
-    if (lane.takers.length === 0) {
+  #dispatchFirst(buffer: PatternBuffer): boolean {
+    if (buffer.subscribers.length === 0) {
       // After the last subscription is closed, cancelling its consumer requeues these messages.
-      if (this.#takers.length > 0) this.#strays.sendBack(lane)
+      if (this.#subscribers.length > 0) this.#undeliverable.requeueUnmatched(buffer)
       return false
     }
-    const first = lane.first!
+    const first = buffer.first!
     // Only messages of queues with `singleActive` have a fencing token.
-    const isForOne = first.fencingToken !== undefined
-    const taker = isForOne ? lane.activeTaker(this.#consumers.get(first.holder as Consumer)) : lane.nextTaker()
-    if (taker === undefined) {
-      if (lane.isPassedOver) this.#strays.makeWay(lane)
+    const isSingleActive = first.fencingToken !== undefined
+    const subscriber = isSingleActive
+      ? buffer.activeSubscriber(this.#consumers.get(first.holder as Consumer))
+      : buffer.nextSubscriber()
+    if (subscriber === undefined) {
+      if (buffer.isBypassed) this.#undeliverable.requeueStuck(buffer)
       return false
     }
-    first.lease = taker.lease
-    const delivery = first.holder.take(lane.waiting)
+    first.lease = subscriber.lease
+    const delivery = first.holder.take(buffer.waiting)
     if (delivery === undefined) return false
     if (delivery.problem !== undefined) {
-      this.#strays.refuse(delivery, delivery.problem)
+      this.#undeliverable.requeueInvalid(delivery, delivery.problem)
       return true
     }
-    lane.handedOut++
-    lane.isPassedOver = false
-    delivery.taker = taker
-    taker.take(delivery)
+    buffer.dispatched++
+    buffer.isBypassed = false
+    delivery.owner = subscriber
+    subscriber.take(delivery)
     return true
   }
 
   async #dropIdle(): Promise<void> {
-    const idle = this.#leaving.filter(({ consumer }) => consumer.handed === 0)
-    await Promise.all(idle.map((leaving) => this.#drop(leaving)))
+    const idle = this.#closing.filter(({ consumer }) => consumer.dispatched === 0)
+    await Promise.all(idle.map((closing) => this.#drop(closing)))
   }
 
-  async #drop({ consumer, drop }: Leaving): Promise<void> {
+  async #drop({ consumer, drop }: ClosingConsumer): Promise<void> {
     consumer.stop()
     this.forget(consumer)
     await drop()

@@ -3,18 +3,18 @@ import type { MeshError } from '../../wire/errors.ts'
 import { runFor, type Task } from '../base/handler-context.ts'
 import { callerGoneOn, isThenable } from '../base/timeouts.ts'
 import type { Delivery } from '../message/message.ts'
-import { accepted, type Ending, RetryAfterError, thrownEnding } from '../message/settlement.ts'
+import { accepted, type Ending, RetryAfterError, thrownSettlement } from '../message/settlement.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
-import { BaseSubscription, type Handler, type SubscriptionHost } from './subscription.ts'
+import { BaseSubscription, type Handler, type SubscriptionContext } from './subscription.ts'
 
 export class HandlerSubscription extends BaseSubscription {
   readonly #handler: Handler
   /** True once `subscribe` has returned the subscription to its caller, so that a handler can refer to it. */
   #isStarted = false
 
-  private constructor(settings: SubscribeSettings, handler: Handler, host: SubscriptionHost) {
-    super(settings, host)
+  private constructor(settings: SubscribeSettings, handler: Handler, context: SubscriptionContext) {
+    super(settings, context)
     this.#handler = handler
   }
 
@@ -22,28 +22,28 @@ export class HandlerSubscription extends BaseSubscription {
   static async start(
     settings: SubscribeSettings,
     handler: Handler,
-    host: SubscriptionHost,
+    context: SubscriptionContext,
   ): Promise<HandlerSubscription> {
-    const subscription = new HandlerSubscription(settings, handler, host)
+    const subscription = new HandlerSubscription(settings, handler, context)
     try {
       await subscription.begin()
     } catch (error) {
       subscription.abandon(error as MeshError)
       throw error
     }
-    void callerGoneOn(host.clock).then(() => {
+    void callerGoneOn(context.clock).then(() => {
       subscription.#isStarted = true
       subscription.dispatch()
     })
     return subscription
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#isStarted && !this.isFull
   }
 
-  protected give(delivery: Delivery): void {
-    const processing = this.host.telemetry?.process(delivery, this.settings.queue)
+  protected deliver(delivery: Delivery): void {
+    const processing = this.context.telemetry?.process(delivery, this.settings.queue)
     const task = this.tasks.begin(processing === undefined ? traceOf(delivery) : processing.trace)
     try {
       const run = () => runFor(task, this.#handler, delivery)
@@ -62,7 +62,9 @@ export class HandlerSubscription extends BaseSubscription {
 
   #handled(delivery: Delivery, task: Task): void {
     // The handler may not have awaited its transaction.
-    this.#finish(delivery, task, (refusal) => (refusal === undefined ? accepted : this.#endingOf(delivery, refusal)))
+    this.#finish(delivery, task, (rejection) =>
+      rejection === undefined ? accepted : this.#settlementOf(delivery, rejection),
+    )
   }
 
   #failed(delivery: Delivery, task: Task, error: unknown): void {
@@ -70,24 +72,24 @@ export class HandlerSubscription extends BaseSubscription {
     const { queue } = this.settings
     const fields = { error, pattern, queue, id: delivery.id }
     try {
-      if (error instanceof RetryAfterError) this.host.logger.debug('a handler postponed a message', fields)
-      else this.host.logger.error('a handler failed', fields)
+      if (error instanceof RetryAfterError) this.context.logger.debug('a handler postponed a message', fields)
+      else this.context.logger.error('a handler failed', fields)
     } finally {
-      this.#finish(delivery, task, () => this.#endingOf(delivery, error))
+      this.#finish(delivery, task, () => this.#settlementOf(delivery, error))
     }
   }
 
-  #endingOf({ attempt }: Delivery, thrown: unknown): Ending {
-    return thrownEnding(thrown, attempt, this.settings)
+  #settlementOf({ attempt }: Delivery, thrown: unknown): Ending {
+    return thrownSettlement(thrown, attempt, this.settings)
   }
 
   /**
    * Settles the message unless the handler has settled it. If it is part of a transaction, waits for that outcome
    * first.
    */
-  #finish(delivery: Delivery, task: Task, endingOf: (refusal: MeshError | undefined) => Ending): void {
-    const finish = (refusal: MeshError | undefined) => {
-      if (delivery.isOpen) delivery.holder.settleQuietly(delivery, endingOf(refusal))
+  #finish(delivery: Delivery, task: Task, settlementOf: (rejection: MeshError | undefined) => Ending): void {
+    const finish = (rejection: MeshError | undefined) => {
+      if (delivery.isOpen) delivery.holder.settleQuietly(delivery, settlementOf(rejection))
       this.tasks.end(task)
     }
     if (!delivery.afterTransaction(finish)) finish(undefined)

@@ -4,7 +4,7 @@ import { Loop, type Task } from '../base/handler-context.ts'
 import type { Delivery, Message } from '../message/message.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
-import { BaseSubscription, type MessageIterator, type SubscriptionHost } from './subscription.ts'
+import { BaseSubscription, type MessageIterator, type SubscriptionContext } from './subscription.ts'
 
 interface Waiting {
   readonly resolve: (result: IteratorResult<Message>) => void
@@ -12,7 +12,7 @@ interface Waiting {
 }
 
 /** A warning is logged when a loop has been blocked by its unsettled messages for this long, milliseconds. */
-const PATIENCE_MS = 5_000
+const WARN_AFTER_MS = 5_000
 
 /**
  * The consumer is set up at once, so that no message between `subscribe` and the start of the loop is missed. If the
@@ -26,10 +26,10 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   #waiting: Waiting[] = []
   /** Undefined while the subscription is open. */
   #ending: { error: MeshError | undefined } | undefined
-  #cancelPatience: (() => void) | undefined
+  #cancelWarning: (() => void) | undefined
 
-  constructor(settings: SubscribeSettings, host: SubscriptionHost) {
-    super(settings, host)
+  constructor(settings: SubscribeSettings, context: SubscriptionContext) {
+    super(settings, context)
     this.ready = this.begin()
     this.ready.catch((error: unknown) => {
       if (this.#ending === undefined) this.fail(error as MeshError)
@@ -37,7 +37,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   }
 
   next(): Promise<IteratorResult<Message>> {
-    this.#loop?.asks()
+    this.#loop?.onNext()
     if (this.#ending !== undefined) return this.#afterEnd(this.#ending)
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
@@ -50,7 +50,7 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   async return(): Promise<IteratorResult<Message>> {
     const finished = this.finish(0)
     // A call of `close` may be waiting for the loop's unsettled messages.
-    this.giveUp()
+    this.stopWaiting()
     await finished
     return { done: true, value: undefined }
   }
@@ -65,8 +65,8 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     return this.#loop !== undefined
   }
 
-  get hasRoom(): boolean {
-    return this.#waiting.length > this.checking && !this.isFull
+  get hasCapacity(): boolean {
+    return this.#waiting.length > this.validating && !this.isFull
   }
 
   /**
@@ -75,33 +75,33 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
    */
   protected override dispatch(): void {
     for (const delivery of this.timedOut) {
-      if (this.#waiting.length <= this.checking || !this.isFull) break
+      if (this.#waiting.length <= this.validating || !this.isFull) break
       delivery.holder.discard(delivery)
     }
     super.dispatch()
   }
 
-  protected give(delivery: Delivery): void {
-    const task = this.tasks.begin(this.host.telemetry?.traceOf?.(delivery) ?? traceOf(delivery))
+  protected deliver(delivery: Delivery): void {
+    const task = this.tasks.begin(this.context.telemetry?.traceOf?.(delivery) ?? traceOf(delivery))
     this.#tasks.set(delivery, task)
-    this.#loop?.gets(task)
+    this.#loop?.onMessage(task)
     this.#waiting.shift()!.resolve({ done: false, value: delivery })
   }
 
-  override letGo(delivery: Delivery): void {
-    super.letGo(delivery)
+  override release(delivery: Delivery): void {
+    super.release(delivery)
     const task = this.#tasks.get(delivery)
     // A message that did not match its schema never reached the loop, and has no task.
     if (task !== undefined) this.tasks.end(task)
     this.#tasks.delete(delivery)
-    this.#cancelPatience?.()
-    this.#cancelPatience = undefined
+    this.#cancelWarning?.()
+    this.#cancelWarning = undefined
     this.#watchAcks()
   }
 
   protected ended(error: MeshError | undefined): void {
-    this.#cancelPatience?.()
-    this.#cancelPatience = undefined
+    this.#cancelWarning?.()
+    this.#cancelWarning = undefined
     if (this.#ending !== undefined) return
     this.#ending = { error }
     const waiting = this.#waiting
@@ -120,14 +120,14 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   /** Warns about a loop that does not settle its messages. It would otherwise stall without any sign of the cause. */
   #watchAcks(): void {
     if (this.#waiting.length === 0 || !this.isFull || this.#ending !== undefined) return
-    this.#cancelPatience ??= this.host.clock.setTimer(PATIENCE_MS, () => this.#warn())
+    this.#cancelWarning ??= this.context.clock.setTimer(WARN_AFTER_MS, () => this.#warn())
   }
 
   #warn(): void {
-    const { pattern, handed } = this
+    const { pattern, inFlight } = this
     const { queue } = this.settings
-    const problem = `${handed} messages of the subscription to '${pattern}' are open, and none was settled for ${PATIENCE_MS / 1_000} s`
+    const problem = `${inFlight} messages of the subscription to '${pattern}' are open, and none was settled for ${WARN_AFTER_MS / 1_000} s`
     const advice = 'the loop gets no more messages until it calls ack(), nack() or reject() on these'
-    this.host.logger.warn(`${problem}: ${advice}`, { pattern, queue, open: handed })
+    this.context.logger.warn(`${problem}: ${advice}`, { pattern, queue, open: inFlight })
   }
 }

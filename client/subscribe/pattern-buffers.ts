@@ -6,14 +6,14 @@
 import { Deque } from '../../wire/collections/deque.ts'
 import { TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
-import type { Delivery, DeliveryTaker, LeaseSettings } from '../message/message.ts'
+import type { Delivery, DeliveryOwner, LeaseSettings } from '../message/message.ts'
 
 /** What the dispatcher needs from a subscription. */
-export interface Taker extends DeliveryTaker {
+export interface Subscriber extends DeliveryOwner {
   readonly pattern: string
   readonly lease: LeaseSettings
   /** Whether the subscription can take a message now. */
-  readonly hasRoom: boolean
+  readonly hasCapacity: boolean
   /** Whether the subscription has run past a visibility timeout, and has not recovered since. */
   readonly isOverdue: boolean
   take(delivery: Delivery): void
@@ -22,21 +22,21 @@ export interface Taker extends DeliveryTaker {
 /** The size of the cache from topic to buffer. A full cache is cleared. */
 const TOPICS_MAX = 4_096
 
-export class Lane {
-  readonly takers: readonly Taker[]
+export class PatternBuffer {
+  readonly subscribers: readonly Subscriber[]
   readonly waiting = new Deque<Delivery>()
   /** True if no message of this buffer can be dispatched in the current pass. */
   isBlocked = false
   /** True while the subscribers of this buffer make no progress. New messages are then requeued, not buffered. */
-  isPassedOver = false
+  isBypassed = false
   /** The number of dispatched messages, in total and as of the last check (starvation-guard.ts). */
-  handedOut = 0
-  handedBefore = 0
+  dispatched = 0
+  dispatchedBefore = 0
   /** The index of the next subscriber in the round robin. */
-  #turn = 0
+  #nextIndex = 0
 
-  constructor(takers: readonly Taker[]) {
-    this.takers = takers
+  constructor(subscribers: readonly Subscriber[]) {
+    this.subscribers = subscribers
   }
 
   /** The first message that can still be dispatched. */
@@ -52,34 +52,34 @@ export class Lane {
    * Picks the subscriber for a queue with `singleActive`: that of the active consumer, or the first one if its pattern
    * does not match. Returns undefined while that subscriber is at capacity.
    */
-  activeTaker(ofConsumer: Taker | undefined): Taker | undefined {
-    const isHere = ofConsumer !== undefined && this.takers.includes(ofConsumer)
-    const taker = isHere ? ofConsumer : this.takers[0]
-    return taker?.hasRoom ? taker : undefined
+  activeSubscriber(ofConsumer: Subscriber | undefined): Subscriber | undefined {
+    const isHere = ofConsumer !== undefined && this.subscribers.includes(ofConsumer)
+    const subscriber = isHere ? ofConsumer : this.subscribers[0]
+    return subscriber?.hasCapacity ? subscriber : undefined
   }
 
   /** Returns the next subscriber with capacity, in round-robin order. */
-  nextTaker(): Taker | undefined {
-    const { length } = this.takers
+  nextSubscriber(): Subscriber | undefined {
+    const { length } = this.subscribers
     for (let i = 0; i < length; i++) {
-      const at = (this.#turn + i) % length
-      const taker = this.takers[at]!
-      if (!taker.hasRoom) continue
-      this.#turn = at + 1
-      return taker
+      const at = (this.#nextIndex + i) % length
+      const subscriber = this.subscribers[at]!
+      if (!subscriber.hasCapacity) continue
+      this.#nextIndex = at + 1
+      return subscriber
     }
     return undefined
   }
 }
 
-export class Lanes {
-  readonly #byTakers = new Map<string, Lane>()
-  readonly #byTopic = new Map<string, Lane>()
+export class PatternBuffers {
+  readonly #bySubscribers = new Map<string, PatternBuffer>()
+  readonly #byTopic = new Map<string, PatternBuffer>()
   /** Undefined if every subscriber takes every message. */
   readonly #matches: ((pattern: string, topic: string) => boolean) | undefined
   /** Whether a topic that matches no pattern is dispatched to the subscribers nevertheless. */
   readonly #isWantedAnyway: (topic: string) => boolean
-  #takers: readonly Taker[] = []
+  #subscribers: readonly Subscriber[] = []
   #arrivals = 0
 
   constructor(isSorted: boolean, isWantedAnyway: (topic: string) => boolean) {
@@ -87,17 +87,17 @@ export class Lanes {
     this.#isWantedAnyway = isWantedAnyway
   }
 
-  [Symbol.iterator](): IterableIterator<Lane> {
-    return this.#byTakers.values()
+  [Symbol.iterator](): IterableIterator<PatternBuffer> {
+    return this.#bySubscribers.values()
   }
 
   /** Replaces the subscribers, and sorts the buffered messages into new buffers. */
-  setTakers(takers: readonly Taker[]): void {
-    const waiting = [...this].flatMap((lane) => [...lane.waiting])
-    this.#takers = [...takers]
-    this.#byTakers.clear()
+  setSubscribers(subscribers: readonly Subscriber[]): void {
+    const waiting = [...this].flatMap((buffer) => [...buffer.waiting])
+    this.#subscribers = [...subscribers]
+    this.#bySubscribers.clear()
     this.#byTopic.clear()
-    for (const delivery of waiting.sort((a, b) => a.arrival - b.arrival)) if (delivery.isOpen) this.put(delivery)
+    for (const delivery of waiting.sort((a, b) => a.arrival - b.arrival)) if (delivery.isOpen) this.insert(delivery)
   }
 
   /**
@@ -105,13 +105,13 @@ export class Lanes {
    * A message without a key also moves past messages with keys, because other messages without a key may be buffered
    * before them.
    */
-  put(delivery: Delivery): void {
+  insert(delivery: Delivery): void {
     if (delivery.arrival === 0) delivery.arrival = ++this.#arrivals
     const isPassed = delivery.key === undefined ? undefined : false
     this.of(delivery).waiting.insert(delivery, (other) => other.isBehind(delivery) ?? isPassed)
   }
 
-  of({ row: { dispatchTopic, topic: published, exchange } }: Delivery): Lane {
+  of({ row: { dispatchTopic, topic: published, exchange } }: Delivery): PatternBuffer {
     const topic = dispatchTopic ?? published
     // A message from any other exchange has a routing key and no topic, so patterns do not apply to it.
     const isOnTopic = dispatchTopic !== undefined || exchange === undefined || exchange === TOPICS_EXCHANGE
@@ -119,16 +119,16 @@ export class Lanes {
     const name = isOnTopic ? topic : `\0${topic}`
     const known = this.#byTopic.get(name)
     if (known !== undefined) return known
-    let fits = this.#takers.map(({ pattern }) => this.#matches?.(pattern, topic) ?? true)
-    if (!fits.includes(true) && (!isOnTopic || this.#isWantedAnyway(topic))) fits = fits.map(() => true)
-    const key = fits.map(Number).join('')
-    let lane = this.#byTakers.get(key)
-    if (lane === undefined) {
-      lane = new Lane(this.#takers.filter((_, i) => fits[i]))
-      this.#byTakers.set(key, lane)
+    let matches = this.#subscribers.map(({ pattern }) => this.#matches?.(pattern, topic) ?? true)
+    if (!matches.includes(true) && (!isOnTopic || this.#isWantedAnyway(topic))) matches = matches.map(() => true)
+    const key = matches.map(Number).join('')
+    let buffer = this.#bySubscribers.get(key)
+    if (buffer === undefined) {
+      buffer = new PatternBuffer(this.#subscribers.filter((_, i) => matches[i]))
+      this.#bySubscribers.set(key, buffer)
     }
     if (this.#byTopic.size >= TOPICS_MAX) this.#byTopic.clear()
-    this.#byTopic.set(name, lane)
-    return lane
+    this.#byTopic.set(name, buffer)
+    return buffer
   }
 }

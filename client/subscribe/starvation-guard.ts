@@ -5,33 +5,33 @@
  */
 
 import type { ClaimHost } from '../consume/consumer-setup.ts'
-import type { Lane, Lanes, Taker } from './pattern-buffers.ts'
-import type { Strays } from './undeliverable.ts'
+import type { PatternBuffer, PatternBuffers, Subscriber } from './pattern-buffers.ts'
+import type { Undeliverable } from './undeliverable.ts'
 
 /** Time between two checks, milliseconds. A buffer that dispatches nothing in that time counts as stuck. */
-const LOOK_MS = 3_000
+const CHECK_MS = 3_000
 
-export class Crowding {
+export class StarvationGuard {
   readonly #queue: string
-  readonly #host: ClaimHost
-  readonly #lanes: Lanes
-  readonly #strays: Strays
-  #takers: readonly Taker[] = []
+  readonly #context: ClaimHost
+  readonly #buffers: PatternBuffers
+  readonly #undeliverable: Undeliverable
+  #subscribers: readonly Subscriber[] = []
   #cancelTimer: (() => void) | undefined
 
-  constructor(queue: string, host: ClaimHost, lanes: Lanes, strays: Strays) {
+  constructor(queue: string, context: ClaimHost, buffers: PatternBuffers, undeliverable: Undeliverable) {
     this.#queue = queue
-    this.#host = host
-    this.#lanes = lanes
-    this.#strays = strays
+    this.#context = context
+    this.#buffers = buffers
+    this.#undeliverable = undeliverable
   }
 
   /** Starts periodic checks, which continue while messages are buffered or being requeued. */
-  watch(takers: readonly Taker[]): void {
-    this.#takers = takers
+  watch(takers: readonly Subscriber[]): void {
+    this.#subscribers = takers
     if (takers.length < 2 || this.#cancelTimer !== undefined || !this.#isWaiting()) return
-    for (const lane of this.#lanes) lane.handedBefore = lane.handedOut
-    this.#cancelTimer = this.#host.clock.setTimer(LOOK_MS, () => this.#look())
+    for (const buffer of this.#buffers) buffer.dispatchedBefore = buffer.dispatched
+    this.#cancelTimer = this.#context.clock.setTimer(CHECK_MS, () => this.#check())
   }
 
   stop(): void {
@@ -40,40 +40,41 @@ export class Crowding {
   }
 
   #isWaiting(): boolean {
-    for (const lane of this.#lanes) if (lane.isPassedOver || lane.first !== undefined) return true
+    for (const buffer of this.#buffers) if (buffer.isBypassed || buffer.first !== undefined) return true
     return false
   }
 
-  #look(): void {
+  #check(): void {
     this.#cancelTimer = undefined
-    const isSomebodyIdle = this.#takers.some(({ hasRoom }) => hasRoom)
-    const stuck: Lane[] = []
-    for (const lane of this.#lanes) {
-      const hasRecovered = lane.first === undefined && lane.takers.some(({ hasRoom }) => hasRoom)
-      if (hasRecovered || (!isSomebodyIdle && !isHung(lane))) lane.isPassedOver = false
-      else if (lane.isPassedOver || (lane.first !== undefined && lane.handedOut === lane.handedBefore)) stuck.push(lane)
+    const isAnyIdle = this.#subscribers.some(({ hasCapacity }) => hasCapacity)
+    const stuck: PatternBuffer[] = []
+    for (const buffer of this.#buffers) {
+      const hasRecovered = buffer.first === undefined && buffer.subscribers.some(({ hasCapacity }) => hasCapacity)
+      if (hasRecovered || (!isAnyIdle && !isHung(buffer))) buffer.isBypassed = false
+      else if (buffer.isBypassed || (buffer.first !== undefined && buffer.dispatched === buffer.dispatchedBefore))
+        stuck.push(buffer)
     }
-    if (stuck.length > 0) void this.#makeWay(stuck)
-    this.watch(this.#takers)
+    if (stuck.length > 0) void this.#requeueStuck(stuck)
+    this.watch(this.#subscribers)
   }
 
   /**
    * Requeues the messages of these buffers if that helps: the queue has ready messages for the idle subscriptions, or
    * the handlers are hung and another client consumes the queue.
    */
-  async #makeWay(stuck: readonly Lane[]): Promise<void> {
-    const info = await this.#host.factsOf(this.#queue).catch(() => undefined)
+  async #requeueStuck(stuck: readonly PatternBuffer[]): Promise<void> {
+    const info = await this.#context.queueInfo(this.#queue).catch(() => undefined)
     if (info === undefined) return
-    const hasOthers = this.#strays.noteConsumers(info.consumers)
-    for (const lane of stuck) {
-      if (info.ready === 0 && !(hasOthers && isHung(lane))) continue
-      if (lane.handedOut !== lane.handedBefore || lane.nextTaker() !== undefined) continue
-      lane.isPassedOver = true
-      this.#strays.makeWay(lane)
+    const hasOthers = this.#undeliverable.noteConsumers(info.consumers)
+    for (const buffer of stuck) {
+      if (info.ready === 0 && !(hasOthers && isHung(buffer))) continue
+      if (buffer.dispatched !== buffer.dispatchedBefore || buffer.nextSubscriber() !== undefined) continue
+      buffer.isBypassed = true
+      this.#undeliverable.requeueStuck(buffer)
     }
   }
 }
 
-function isHung({ takers }: Lane): boolean {
-  return takers.length > 0 && takers.every(({ isOverdue }) => isOverdue)
+function isHung({ subscribers }: PatternBuffer): boolean {
+  return subscribers.length > 0 && subscribers.every(({ isOverdue }) => isOverdue)
 }

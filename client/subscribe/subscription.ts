@@ -8,11 +8,11 @@ import { onAbort } from '../base/abort.ts'
 import { closedFor, Tasks } from '../base/handler-context.ts'
 import { within } from '../base/timeouts.ts'
 import { Consumer } from '../consume/consumer.ts'
-import { Claim, type ClaimHost } from '../consume/consumer-setup.ts'
+import { type ClaimHost, ConsumerSetup } from '../consume/consumer-setup.ts'
 import type { Delivery, Message } from '../message/message.ts'
 import { givenBack } from '../message/settlement.ts'
-import type { SharedQueue } from './dispatcher.ts'
-import type { Taker } from './pattern-buffers.ts'
+import type { Dispatcher } from './dispatcher.ts'
+import type { Subscriber } from './pattern-buffers.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
 
 /**
@@ -66,52 +66,52 @@ export interface MessageIterator<T = unknown> extends Subscription, AsyncIterabl
 }
 
 /** The session's services for subscriptions. */
-export interface SubscriptionHost extends ClaimHost {
+export interface SubscriptionContext extends ClaimHost {
   /** All live subscriptions of the client. */
   readonly subscriptions: Set<BaseSubscription>
   /** Returns the dispatcher of a queue. Without a name it returns a new one, for a private queue. */
-  sharedQueue(name: string | undefined): SharedQueue
+  dispatcherOf(name: string | undefined): Dispatcher
 }
 
 const CLOSE_TIMEOUT_MS = 30_000
 /** How long a closing subscription waits for the cluster to requeue its messages, milliseconds. */
 const CANCEL_TIMEOUT_MS = 2_000
 
-export abstract class BaseSubscription implements Subscription, Taker {
+export abstract class BaseSubscription implements Subscription, Subscriber {
   readonly pattern: string
   readonly closed: Promise<void>
   /** The messages that application code is handling. */
   readonly tasks: Tasks
   protected readonly settings: SubscribeSettings
-  protected readonly host: SubscriptionHost
-  protected readonly claim: Claim
-  protected readonly queue: SharedQueue
+  protected readonly context: SubscriptionContext
+  protected readonly setup: ConsumerSetup
+  protected readonly queue: Dispatcher
   /** The number of dispatched messages that are neither settled nor lost. */
-  protected handed = 0
+  protected inFlight = 0
   /** The number of those messages whose asynchronous schema validation is still running. */
-  protected checking = 0
+  protected validating = 0
   /** Those of the messages whose leases have expired, oldest first. */
   protected readonly timedOut = new Set<Delivery>()
   readonly #consumer: Consumer
   #closing: Promise<number> | undefined
   /** Stops waiting for the messages that are handed out. */
-  #waitNoMore = () => {}
+  #stopWaiting = () => {}
   #end!: (error: MeshError | undefined) => void
 
-  constructor(settings: SubscribeSettings, host: SubscriptionHost) {
+  constructor(settings: SubscribeSettings, context: SubscriptionContext) {
     this.pattern = settings.pattern
     this.settings = settings
-    this.host = host
-    this.tasks = new Tasks(host.client)
-    this.queue = host.sharedQueue(this.settings.queue)
-    this.#consumer = new Consumer(this.settings, host.settles, host.clock, {
-      keep: (delivery) => this.queue.keep(delivery),
+    this.context = context
+    this.tasks = new Tasks(context.client)
+    this.queue = context.dispatcherOf(this.settings.queue)
+    this.#consumer = new Consumer(this.settings, context.settles, context.clock, {
+      buffer: (delivery) => this.queue.buffer(delivery),
       ready: () => this.dispatch(),
       suspended: () => this.#suspended(),
-      lost: (delivery) => host.feed.leaseLost(delivery),
+      lost: (delivery) => context.feed.leaseLost(delivery),
       cancelled: (error) => this.cancelled(error),
     })
-    this.claim = new Claim(this.settings, this.#consumer, host, (error) => this.fail(error))
+    this.setup = new ConsumerSetup(this.settings, this.#consumer, context, (error) => this.fail(error))
     this.closed = new Promise((resolve, reject) => {
       this.#end = (error) => (error === undefined ? resolve() : reject(error))
     })
@@ -132,25 +132,25 @@ export abstract class BaseSubscription implements Subscription, Taker {
 
   /** Whether this subscription is at its own limit. It must not use the prefetch of other subscriptions. */
   protected get isFull(): boolean {
-    return this.handed >= Math.min(this.settings.concurrency, this.settings.prefetch)
+    return this.inFlight >= Math.min(this.settings.concurrency, this.settings.prefetch)
   }
 
-  abstract readonly hasRoom: boolean
+  abstract readonly hasCapacity: boolean
 
   get isOverdue(): boolean {
     return this.timedOut.size > 0 || this.#consumer.isSuspended
   }
 
   take(delivery: Delivery): void {
-    this.handed++
+    this.inFlight++
     const { schema } = this.settings
-    if (schema === undefined) return this.give(delivery)
-    const checking = delivery.fit(schema)
-    if (checking === undefined) return this.#checked(delivery)
-    this.checking++
-    void checking.then(() => {
-      this.checking--
-      this.#checked(delivery)
+    if (schema === undefined) return this.deliver(delivery)
+    const validating = delivery.validate(schema)
+    if (validating === undefined) return this.#validated(delivery)
+    this.validating++
+    void validating.then(() => {
+      this.validating--
+      this.#validated(delivery)
       this.dispatch()
     })
   }
@@ -160,20 +160,20 @@ export abstract class BaseSubscription implements Subscription, Taker {
     this.dispatch()
   }
 
-  letGo(delivery: Delivery): void {
-    this.handed--
+  release(delivery: Delivery): void {
+    this.inFlight--
     if (delivery.isExpired) this.timedOut.delete(delivery)
     // The message may have come through the consumer of another subscription.
-    if (this.#consumer.isSuspended && this.hasRoom) this.#consumer.resume()
+    if (this.#consumer.isSuspended && this.hasCapacity) this.#consumer.resume()
   }
 
   /**
    * Dispatches buffered messages. A suspended consumer resumes if there is capacity, and otherwise returns its buffer.
    */
   protected dispatch(): void {
-    this.queue.deal()
+    this.queue.dispatch()
     if (!this.#consumer.isSuspended) return
-    if (this.hasRoom) this.#consumer.resume()
+    if (this.hasCapacity) this.#consumer.resume()
     else this.#consumer.returnBuffered()
   }
 
@@ -182,19 +182,19 @@ export abstract class BaseSubscription implements Subscription, Taker {
     if (!this.#consumer.isSuspended || this.#closing !== undefined) return
     const { pattern, queue } = this.settings
     const problem = `${this.title} takes too long with its messages, and gets no more until it is ready for the next one`
-    this.host.logger.warn(problem, { pattern, queue, open: this.handed })
+    this.context.logger.warn(problem, { pattern, queue, open: this.inFlight })
   }
 
   /** Passes a message to application code. */
-  protected abstract give(delivery: Delivery): void
+  protected abstract deliver(delivery: Delivery): void
 
   /** Called when no more messages will be dispatched. */
   protected abstract ended(error: MeshError | undefined): void
 
   /** Registers with the dispatcher and sets up the consumer. */
   protected begin(): Promise<void> {
-    this.host.subscriptions.add(this)
-    this.queue.join(this, this.#consumer)
+    this.context.subscriptions.add(this)
+    this.queue.register(this, this.#consumer)
     const { signal } = this.settings
     if (signal !== undefined) {
       const close = () => void this.finish(CLOSE_TIMEOUT_MS)
@@ -202,23 +202,23 @@ export abstract class BaseSubscription implements Subscription, Taker {
       this.closed.then(unwatch, unwatch)
       if (signal.aborted) close()
     }
-    return this.claim.make(signal)
+    return this.setup.create(signal)
   }
 
   sessionLost(error: MeshError): void {
-    if (this.#closing === undefined) this.claim.sessionLost(error)
-    else this.#abandonClaim(error)
+    if (this.#closing === undefined) this.setup.sessionLost(error)
+    else this.#abandonSetup(error)
   }
 
   /** Stops dispatching messages to this subscription. */
   stop(): void {
-    this.queue.leave(this)
+    this.queue.unregister(this)
   }
 
   /** Called when the cluster has cancelled the consumer. */
   cancelled(error: MeshError): void {
-    if (this.#closing !== undefined) this.#abandonClaim(error)
-    else if (this.claim.cancelled(error)) this.fail(error)
+    if (this.#closing !== undefined) this.#abandonSetup(error)
+    else if (this.setup.cancelled(error)) this.fail(error)
   }
 
   async close({ timeoutMs = CLOSE_TIMEOUT_MS }: CloseOptions = {}): Promise<void> {
@@ -240,73 +240,73 @@ export abstract class BaseSubscription implements Subscription, Taker {
 
   /** Ends the subscription locally, because the client is closed and can send nothing more. */
   abandon(error: MeshError): void {
-    this.claim.abandon(error)
-    this.#part()
+    this.setup.abandon(error)
+    this.#unregister()
     this.ended(undefined)
     this.#end(undefined)
   }
 
   /** Makes a running `close` stop waiting for the messages that are being handled. */
-  protected giveUp(): void {
-    this.#waitNoMore()
+  protected stopWaiting(): void {
+    this.#stopWaiting()
   }
 
-  #checked(delivery: Delivery): void {
+  #validated(delivery: Delivery): void {
     if (!delivery.isOpen) return
     const { problem } = delivery
-    if (problem !== undefined) this.queue.refuse(delivery, problem)
-    else if (this.#closing === undefined) this.give(delivery)
+    if (problem !== undefined) this.queue.requeueInvalid(delivery, problem)
+    else if (this.#closing === undefined) this.deliver(delivery)
     else delivery.holder.settleQuietly(delivery, givenBack)
   }
 
   async #finish(timeoutMs: number): Promise<number> {
-    this.queue.leave(this)
+    this.queue.unregister(this)
     this.ended(undefined)
-    const { clock, settles } = this.host
-    const givenUp = new Promise<void>((resolve) => {
-      this.#waitNoMore = resolve
+    const { clock, settles } = this.context
+    const stopped = new Promise<void>((resolve) => {
+      this.#stopWaiting = resolve
     })
-    await within(clock, timeoutMs, Promise.race([this.tasks.done(), givenUp]))
+    await within(clock, timeoutMs, Promise.race([this.tasks.done(), stopped]))
     const unfinished = this.tasks.open
     await within(clock, CANCEL_TIMEOUT_MS, settles.barrier())
     const error = new MeshError('Closed', 'the subscription is closed')
-    await this.queue.part(this, this.#consumer, async () => {
+    await this.queue.close(this, this.#consumer, async () => {
       // Other subscriptions may have settled messages that came through this consumer.
       await within(clock, CANCEL_TIMEOUT_MS, settles.barrier())
-      await this.claim.drop(error, CANCEL_TIMEOUT_MS)
-      this.#part()
+      await this.setup.drop(error, CANCEL_TIMEOUT_MS)
+      this.#unregister()
     })
     this.#end(undefined)
     return unfinished
   }
 
   protected fail(error: MeshError): void {
-    this.#part()
+    this.#unregister()
     const { pattern } = this
     const { queue } = this.settings
     try {
-      this.host.logger.error(`${this.title} has ended, and gets no more messages: ${error.message}`, {
+      this.context.logger.error(`${this.title} has ended, and gets no more messages: ${error.message}`, {
         pattern,
         queue,
         error,
       })
     } finally {
       // The application's logger may throw.
-      this.host.feed.tell({ type: 'subscriptionEnded', pattern, error })
+      this.context.feed.emit({ type: 'subscriptionEnded', pattern, error })
       this.ended(error)
       this.#end(error)
     }
   }
 
   /** Ends the consumer locally. The cluster has already requeued its messages, so `close` has nothing left to send. */
-  #abandonClaim(error: MeshError): void {
-    this.claim.abandon(error)
-    this.queue.deal()
+  #abandonSetup(error: MeshError): void {
+    this.setup.abandon(error)
+    this.queue.dispatch()
   }
 
-  #part(): void {
-    this.queue.leave(this)
+  #unregister(): void {
+    this.queue.unregister(this)
     this.queue.forget(this.#consumer)
-    this.host.subscriptions.delete(this)
+    this.context.subscriptions.delete(this)
   }
 }

@@ -7,7 +7,7 @@ import type { Attributes, Counter, Histogram, Meter } from '@opentelemetry/api'
 /** The bucket boundaries that the conventions recommend, in seconds. */
 const explicitBucketBoundaries = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10]
 
-export class MessagingMeasures {
+export class MessagingMetrics {
   readonly #sent: Counter
   readonly #consumed: Counter
   readonly #operations: Histogram
@@ -35,15 +35,15 @@ export class MessagingMeasures {
 
   /** `errorType` is undefined if the message was accepted. */
   sent(attributes: Attributes, seconds: number, errorType: string | undefined): void {
-    const told = withError(attributes, errorType)
-    this.#sent.add(1, told)
-    this.#operations.record(seconds, told)
+    const labels = withError(attributes, errorType)
+    this.#sent.add(1, labels)
+    this.#operations.record(seconds, labels)
   }
 
   processed(attributes: Attributes, seconds: number, errorType: string | undefined): void {
-    const told = withError(attributes, errorType)
-    this.#consumed.add(1, told)
-    this.#processes.record(seconds, told)
+    const labels = withError(attributes, errorType)
+    this.#consumed.add(1, labels)
+    this.#processes.record(seconds, labels)
   }
 }
 

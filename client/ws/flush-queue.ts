@@ -8,18 +8,18 @@ const { nextTick } = process
 const resolved = Promise.resolve()
 
 const waiting: (() => void)[] = []
-let isInTurn = false
+let isRunning = false
 
 /** Calls `work`, and then the callbacks that it has queued, in order. */
-export function runTurn(work: () => void): void {
-  if (isInTurn) return work()
-  isInTurn = true
+export function runAndFlush(work: () => void): void {
+  if (isRunning) return work()
+  isRunning = true
   let begun = 0
   try {
     work()
     while (begun < waiting.length) waiting[begun++]!()
   } finally {
-    isInTurn = false
+    isRunning = false
     // After an error, the other callbacks still run. The process may go on, and their sockets must not hang.
     while (begun < waiting.length) nextTick(waiting[begun++]!)
     waiting.length = 0
@@ -28,12 +28,12 @@ export function runTurn(work: () => void): void {
 
 /** Queues a callback for the end of `runAndFlush`, or for the next tick outside it. */
 export function atTurnEnd(callback: () => void): void {
-  if (isInTurn) waiting.push(callback)
+  if (isRunning) waiting.push(callback)
   else nextTick(callback)
 }
 
 /** Queues a callback for the end of `runAndFlush`. Outside it, a microtask starts a run for the callback. */
 export function soon(callback: () => void): void {
-  if (isInTurn) waiting.push(callback)
-  else void resolved.then(() => runTurn(callback))
+  if (isRunning) waiting.push(callback)
+  else void resolved.then(() => runAndFlush(callback))
 }

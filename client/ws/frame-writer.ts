@@ -9,7 +9,7 @@ import { atTurnEnd } from './flush-queue.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
 /** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` does not include batched bytes. */
-const GATHERED_BYTES_MAX = 4095
+const BATCH_BYTES_MAX = 4095
 
 /** Random bytes for masking keys. Each key is used once. */
 const keys = new Uint8Array(8192)
@@ -19,9 +19,9 @@ export class FrameWriter {
   readonly #socket: WebSocket
   readonly #net: Duplex
   readonly #isMasked: boolean
-  #gathered: Uint8Array[] = []
+  #batch: Uint8Array[] = []
   /** The size of the batched frames with their headers. */
-  #gatheredBytes = 0
+  #batchBytes = 0
   #isScheduled = false
   #isCorked = false
 
@@ -37,22 +37,22 @@ export class FrameWriter {
     if (!this.#isOpen()) return
     if (!this.#isScheduled) {
       this.#isScheduled = true
-      atTurnEnd(this.#endTurn)
+      atTurnEnd(this.#scheduledFlush)
     }
     const { length } = frame
     if (length > SMALL_BYTES_MAX) {
-      this.#makeRoom()
+      this.#writeCorked()
       return this.#socket.send(frame, { binary: true })
     }
     const bytes = (length < LENGTH_OF_2_BYTES ? 2 : 4) + (this.#isMasked ? KEY_BYTES : 0) + length
-    if (this.#gatheredBytes + bytes > GATHERED_BYTES_MAX) this.#makeRoom()
-    this.#gathered.push(frame)
-    this.#gatheredBytes += bytes
+    if (this.#batchBytes + bytes > BATCH_BYTES_MAX) this.#writeCorked()
+    this.#batch.push(frame)
+    this.#batchBytes += bytes
   }
 
   /** Writes the batched frames without waiting for the end of the event-loop turn. */
   flush(): void {
-    this.#writeGathered()
+    this.#writeBatch()
     if (!this.#isCorked) return
     this.#isCorked = false
     this.#net.uncork()
@@ -60,7 +60,7 @@ export class FrameWriter {
 
   /** Closes the socket gracefully: the batched frames are written first. */
   close(code: number, reason?: string): void {
-    this.#writeGathered()
+    this.#writeBatch()
     this.#socket.close(code, reason)
   }
 
@@ -69,24 +69,24 @@ export class FrameWriter {
   }
 
   /** Writes the batch to the corked stream, which holds it until the flush, since more bytes follow. */
-  #makeRoom(): void {
+  #writeCorked(): void {
     if (!this.#isCorked) this.#net.cork()
     this.#isCorked = true
-    this.#writeGathered()
+    this.#writeBatch()
   }
 
-  readonly #endTurn = (): void => {
+  readonly #scheduledFlush = (): void => {
     this.#isScheduled = false
     this.flush()
   }
 
-  #writeGathered(): void {
-    if (this.#gatheredBytes === 0) return
-    const bytes = Buffer.allocUnsafe(this.#gatheredBytes)
+  #writeBatch(): void {
+    if (this.#batchBytes === 0) return
+    const bytes = Buffer.allocUnsafe(this.#batchBytes)
     let at = 0
-    for (const frame of this.#gathered) at = writeFrame(frame, bytes, at, this.#isMasked)
-    this.#gathered = []
-    this.#gatheredBytes = 0
+    for (const frame of this.#batch) at = writeFrame(frame, bytes, at, this.#isMasked)
+    this.#batch = []
+    this.#batchBytes = 0
     // ws may have answered a close of the other end meanwhile. No frame may follow that answer.
     if (this.#isOpen()) this.#net.write(bytes)
   }

@@ -7,7 +7,7 @@
  */
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
-import { runTurn } from './flush-queue.ts'
+import { runAndFlush } from './flush-queue.ts'
 import { FrameBounds } from './frame-bounds.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
@@ -29,7 +29,7 @@ export function readSmallFrames(socket: WebSocket, net: Duplex, isAccepted: bool
     ofWs.call(net, rest)
   }
   // Responses to the frames of one read are flushed as soon as the read is handled (docs/internals/adr/0016).
-  const onData = (bytes: Buffer) => runTurn(() => read(bytes))
+  const onData = (bytes: Buffer) => runAndFlush(() => read(bytes))
   // ws removes its listener after a close or an error. The field `listener` makes Node remove `onData` instead.
   net.off('data', ofWs).on('data', Object.assign(onData, { listener: ofWs }))
 }

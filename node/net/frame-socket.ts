@@ -91,14 +91,14 @@ export class WebFrameSocket implements FrameSocket {
   limitFirstFrame(): void {
     const net = this.#net
     const end = net.bytesRead + FIRST_FRAME_BYTES_MAX
-    const look = () => {
+    const check = () => {
       if (net.bytesRead <= end) return
       stop()
       this.pause()
       this.close(TOO_LARGE, 'the first frame is too long')
     }
-    const stop = () => void net.off('data', look)
-    net.on('data', look)
+    const stop = () => void net.off('data', check)
+    net.on('data', check)
     this.#socket.once('message', stop)
   }
 
@@ -157,39 +157,39 @@ export class WebFrameSocket implements FrameSocket {
 
   /** Checks with a ping whether the other end is alive. */
   answers(timeoutMs: number, done: (isAlive: boolean) => void): void {
-    const question = randomBytes(8)
+    const nonce = randomBytes(8)
     const end = (isAlive: boolean) => {
       clearTimeout(timer)
-      this.#socket.off('pong', heard).off('close', closed)
+      this.#socket.off('pong', onPong).off('close', closed)
       done(isAlive)
     }
     // Pongs for the pings of `watch` may have been buffered since before the other process ended, so they prove
     // nothing.
-    const heard = (answer: Buffer) => {
-      if (answer.equals(question)) end(true)
+    const onPong = (answer: Buffer) => {
+      if (answer.equals(nonce)) end(true)
     }
     const closed = () => end(false)
     const timer = setTimeout(closed, timeoutMs)
-    this.#socket.on('pong', heard).once('close', closed)
-    if (this.open) this.#socket.ping(question)
+    this.#socket.on('pong', onPong).once('close', closed)
+    if (this.open) this.#socket.ping(nonce)
   }
 
   watch(intervalMs: number): void {
     // Bytes are counted and not frames, since a large frame may take longer than an interval.
     let readBytes = -1
-    let silentLooks = 0
-    const look = () => {
+    let silentChecks = 0
+    const check = () => {
       const { bytesRead } = this.#net
       // While the socket is paused, no pong is read.
-      silentLooks = bytesRead === readBytes && !this.#socket.isPaused ? silentLooks + 1 : 0
+      silentChecks = bytesRead === readBytes && !this.#socket.isPaused ? silentChecks + 1 : 0
       // The ping is queued behind the buffered bytes, so the pong may take as long as sending them.
       const sendingMs = Math.min(SENDING_MS_MAX, (1_000 * this.bufferedBytes) / SLOW_BYTES_PER_SECOND)
-      if (silentLooks > sendingMs / intervalMs) return this.terminate()
+      if (silentChecks > sendingMs / intervalMs) return this.terminate()
       readBytes = bytesRead
       if (this.open) this.#socket.ping()
     }
     // After a stall of this process, pongs may be buffered. `setImmediate` lets them be read before the check.
-    const timer = setInterval(() => setImmediate(look), intervalMs)
+    const timer = setInterval(() => setImmediate(check), intervalMs)
     this.#socket.once('close', () => clearInterval(timer))
   }
 }

@@ -7,7 +7,7 @@ describe('a command on its way', () => {
     const item = new CommandItem({ type: 'listen', pattern: 'x' }, 0, 0, () => {
       throw failure
     })
-    item.judged(1, undefined, { listener: 7 })
+    item.complete(1, undefined, { listener: 7 })
     expect(item.isOver).toBe(true)
     await expect(item.promise).rejects.toBe(failure)
   })

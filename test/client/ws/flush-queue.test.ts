@@ -1,6 +1,6 @@
 import { setImmediate as nextEvent } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { atTurnEnd, runTurn, soon } from '../../../client/ws/flush-queue.ts'
+import { atTurnEnd, runAndFlush, soon } from '../../../client/ws/flush-queue.ts'
 
 function diary() {
   const events: string[] = []
@@ -9,14 +9,14 @@ function diary() {
 
 it('a turn ends with its callbacks in their order, those of callbacks and of an inner turn included', () => {
   const { events, note } = diary()
-  runTurn(() => {
+  runAndFlush(() => {
     atTurnEnd(() => atTurnEnd(note('c')))
-    runTurn(() => atTurnEnd(note('a')))
+    runAndFlush(() => atTurnEnd(note('a')))
     soon(note('b'))
     events.push('work')
   })
   expect(events).toEqual(['work', 'a', 'b', 'c'])
-  runTurn(() => {})
+  runAndFlush(() => {})
   expect(events).toHaveLength(4)
 })
 
@@ -55,9 +55,9 @@ it.each(['work', 'callback'])(
       atTurnEnd(note('last'))
       happen('work')
     }
-    expect(() => runTurn(work)).toThrow('it broke')
+    expect(() => runAndFlush(work)).toThrow('it broke')
     await nextEvent()
-    runTurn(() => atTurnEnd(note('next turn')))
+    runAndFlush(() => atTurnEnd(note('next turn')))
     expect(events).toEqual(['work', 'callback', 'last', 'next turn'])
   },
 )
