@@ -29,9 +29,9 @@ import { addNotices } from './bundle-notices.js'
 
 const root = path.resolve(import.meta.dirname, '..')
 const dist = path.join(root, 'dist')
-/** The new build is made here. */
-const fresh = path.join(root, 'dist.new')
-const former = path.join(root, 'dist.old')
+/** The new build is written here. */
+const staging = path.join(root, 'dist.new')
+const previous = path.join(root, 'dist.old')
 const command = 'bin/meshmq.js'
 /** This file holds the hash of the sources that dist/ was built from. */
 const stamp = 'built-from'
@@ -56,12 +56,12 @@ const sources = hashOfInputs()
 if (isBuiltFrom(sources)) {
   console.log('dist/ is up to date')
 } else {
-  rmSync(fresh, { recursive: true, force: true })
+  rmSync(staging, { recursive: true, force: true })
   compile()
   // npm links `bin` files as they are.
-  chmodSync(await bundleCommand(path.join(fresh, path.dirname(command))), 0o755)
-  await bundleForBrowsers(path.join(fresh, 'client/browser.js'))
-  await bundleDashboard(path.join(fresh, 'dashboard'))
+  chmodSync(await bundleCommand(path.join(staging, path.dirname(command))), 0o755)
+  await bundleForBrowsers(path.join(staging, 'client/browser.js'))
+  await bundleDashboard(path.join(staging, 'dashboard'))
   replaceDist()
 }
 linkCommand()
@@ -87,11 +87,11 @@ function isBuiltFrom(hash) {
 }
 
 function replaceDist() {
-  writeFileSync(path.join(fresh, stamp), sources)
-  rmSync(former, { recursive: true, force: true })
-  if (existsSync(dist)) renameSync(dist, former)
-  renameSync(fresh, dist)
-  rmSync(former, { recursive: true, force: true })
+  writeFileSync(path.join(staging, stamp), sources)
+  rmSync(previous, { recursive: true, force: true })
+  if (existsSync(dist)) renameSync(dist, previous)
+  renameSync(staging, dist)
+  rmSync(previous, { recursive: true, force: true })
 }
 
 /**
@@ -109,7 +109,7 @@ function linkCommand() {
 
 /**
  * Type errors fail the build, so that unchecked code is never shipped. The native compiler takes a fifth of the CPU time.
- * The one in JavaScript (`typescript`) stays for tests that read the sources through its API.
+ * The JavaScript one (`typescript`) is kept for its API, which the tidy tests and the API reference use.
  */
 function compile() {
   const tsc = path.join(
@@ -118,7 +118,7 @@ function compile() {
   )
   const run = spawnSync(
     process.execPath,
-    [tsc, '-p', path.join(root, 'tsconfig.build.json'), '--noEmitOnError', '--outDir', fresh],
+    [tsc, '-p', path.join(root, 'tsconfig.build.json'), '--noEmitOnError', '--outDir', staging],
     {
       cwd: root,
       stdio: 'inherit',

@@ -1,7 +1,7 @@
 /**
- * Bundles the command line and the node into a few files, because Node takes most of the start to find and read hundreds
- * of small ones. scripts/build.js makes the bundle that the package's `bin` names; the tests of the command line make
- * one of the sources as they are.
+ * Bundles the command line and the node into a few files, because resolving and reading hundreds of small modules
+ * dominates startup. scripts/build.js makes the bundle that the package's `bin` names; the CLI tests bundle
+ * the current sources.
  *
  * The bundle has source maps, so that stack traces name the files of the repository.
  */
@@ -42,13 +42,13 @@ export async function bundleCommand(folder) {
     metafile: true,
     logLevel: 'warning',
   })
-  refuseSlowStart(metafile)
+  checkEagerImports(metafile)
   const program = path.join(folder, 'meshmq.js')
   addNotices(program, metafile)
   return program
 }
 
-/** The fault-injection suite stays beside the bundle, because it starts files of its own as processes. */
+/** The fault-injection suite is not bundled, because it spawns its own files as processes. */
 const keepFaultSuite = {
   name: 'keep the fault-injection suite',
   setup({ onResolve }) {
@@ -57,7 +57,7 @@ const keepFaultSuite = {
 }
 
 /** Throws if every command would load a package that only some need. */
-function refuseSlowStart({ outputs }) {
+function checkEagerImports({ outputs }) {
   const [program] = Object.entries(outputs).find(([, { entryPoint }]) => entryPoint === 'node/cli/program.ts')
   const loaded = new Set([program])
   for (const file of loaded) {

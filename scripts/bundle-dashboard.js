@@ -21,7 +21,7 @@ export async function bundleDashboard(folder) {
     platform: 'browser',
     format: 'esm',
     target: 'es2022',
-    // The page's policy forbids code that is made from strings.
+    // The page's content security policy forbids `eval`.
     alias: { msgpackr: 'msgpackr/index-no-eval' },
     legalComments: 'inline',
     metafile: true,

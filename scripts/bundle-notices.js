@@ -1,6 +1,6 @@
 /**
  * Adds the license notices of the packages in a bundle to the bundle itself, as their licenses demand. They are a
- * comment in the file, so they also reach whoever gets only that file, such as a browser.
+ * comment in the file, so they are included even when only that file is distributed, as to a browser.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -8,7 +8,7 @@ import path from 'node:path'
 const root = path.resolve(import.meta.dirname, '..')
 const NOTICE_FILE = /^(licen[cs]e|copying|notice|copyright)/i
 
-/** Adds the notices for all outputs in esbuild's `metafile` to the end of `file`. Source maps stay right. */
+/** Adds the notices for all outputs in esbuild's `metafile` to the end of `file`. Source maps stay valid. */
 export function addNotices(file, metafile) {
   const inputs = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs))
   const folders = new Set(inputs.flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []))

@@ -1,12 +1,12 @@
 /**
- * Runs every program of docs/GUIDE.md as a reader would. Each becomes its own file and runs against a cluster that
- * `meshmq dev` started. The first text of each console.log call must appear in the output.
+ * Runs every example of docs/guide/ as a reader would. Each becomes its own file and runs against one cluster that
+ * `meshmq dev` started. The first string of each console.log call must appear in the output.
  *
- * The language of a program's fence says how to run it: `js` in Node; `js browser` with the browser's part of the
- * package; `ts` in Node, after the compiler has checked its types.
+ * The language of a program's fence says how to run it: `js` in Node; `js browser` with the package's browser
+ * build; `ts` in Node, after the compiler has checked its types.
  */
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
@@ -14,11 +14,11 @@ import { expect, root, runChecks, succeed } from './run.js'
 
 const PORT = 7241
 const READY_SECONDS_MAX = 60
-/** The first port of the cluster that the guide tells its reader to start. */
+/** The first port of `meshmq dev`, as the examples have it. */
 const GUIDE_PORT = 7101
 
-const guide = readFileSync(path.join(root, 'docs/GUIDE.md'), 'utf8')
-const programs = readPrograms(guide)
+const guide = path.join(root, 'docs/guide')
+const programs = readdirSync(guide).sort().flatMap(readPrograms)
 /** The folder for the cluster's data. The programs run in it. */
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-guide-'))
 const tool = (name) => path.join(root, 'node_modules', name)
@@ -29,7 +29,7 @@ const ended = new Promise((resolve) => cluster.on('close', resolve))
 try {
   await runChecks([
     ['the cluster', ready],
-    ['there are programs', () => expect(programs.length > 10, `docs/GUIDE.md has ${programs.length} programs`)],
+    ['there are programs', () => expect(programs.length > 10, `docs/guide/ has ${programs.length} programs`)],
     ...programs.map((program) => [program.heading, () => runProgram(program)]),
   ])
 } finally {
@@ -38,11 +38,12 @@ try {
   rmSync(scratch, { recursive: true, force: true })
 }
 
-function readPrograms(text) {
+function readPrograms(page) {
+  const text = readFileSync(path.join(guide, page), 'utf8')
   const found = []
   let heading
   for (const [, title, language, program] of text.matchAll(/^#+ ([^\n]*)$|^```((?:js|ts)\b[^\n]*)\n(.*?)^```$/gms)) {
-    if (title !== undefined) heading = title
+    if (title !== undefined) heading = `${page}: ${title}`
     else found.push({ heading, language, program })
   }
   return found

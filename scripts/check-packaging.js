@@ -1,6 +1,6 @@
 /**
- * Takes the tarball that the tests with processes use too, installs it into an empty project and uses it there as users will: from ESM, CommonJS,
- * TypeScript, a shell and a browser's bundle (the files of test/packaging/). Then publint and attw check the tarball.
+ * Installs the packed tarball into an empty project, and uses it from ESM, CommonJS, TypeScript, a shell and a browser
+ * bundle (the files of test/packaging/). Then publint and attw check the tarball. The process tests share this tarball.
  *
  * The project has only what a user would have. It never uses the checkout's own dist/ or node_modules.
  */
@@ -26,10 +26,10 @@ try {
   await runChecks([
     ['npm pack, npm install of the tarball into an empty project', packAndInstall],
     ['the tarball holds what users need and nothing else', contents],
-    ['ESM: import, start a node, publish, receive', () => silently(process.execPath, ['use.mjs'])],
+    ['ESM: import, start a node, publish, receive', () => runCleanly(process.execPath, ['use.mjs'])],
     [
       'CommonJS: require without a warning, start a node, publish, receive',
-      () => silently(process.execPath, ['use.cjs']),
+      () => runCleanly(process.execPath, ['use.cjs']),
     ],
     ['TypeScript: strict, nodenext, all entry points', () => typeScript('tsconfig.nodenext.json')],
     ['TypeScript: strict, bundler, a browser without Node types', () => typeScript('tsconfig.browser.json')],
@@ -59,24 +59,25 @@ async function contents() {
   for (const needed of ['LICENSE', 'README.md', 'CHANGELOG.md', ...compiled, ...monitoring]) {
     expect(files.includes(needed), `${needed} is missing`)
   }
-  const stray = files.filter(
+  const unexpected = files.filter(
     (file) =>
       !/^(dist\/.*(\.js|\.d\.ts)|dist\/bin\/.*\.js\.map|dist\/dashboard\/.*\.(html|css|svg)|monitoring\/.*\.(yml|json)|[A-Z]+(\.md)?|package\.json)$/.test(
         file,
       ),
   )
-  expect(stray.length === 0, `files that users do not need: ${stray.join(', ')}`)
+  expect(unexpected.length === 0, `files that users do not need: ${unexpected.join(', ')}`)
 }
 
 /** Runs a program of the project. It must end with exit code 0 and print nothing on standard error, where Node's warnings go. */
-async function silently(program, args) {
+async function runCleanly(program, args) {
   const { stdout, stderr } = await succeed(program, args, { cwd: project, timeoutMs: 30_000 })
   expect(stderr === '', `unexpected output on standard error:\n${stderr}`)
   expect(stdout.endsWith('done\n'), `the program did not reach its end:\n${stdout}`)
 }
 
 async function typeScript(config) {
-  // Two versions of the compiler are installed, and npm links the command `tsc` to either. Only this one knows the old settings.
+  // Two versions of the compiler are installed, and npm links the command `tsc` to either.
+  // Only this one supports the legacy settings.
   const tsc = path.join(root, 'node_modules/typescript/bin/tsc')
   await succeed(process.execPath, [
     tsc,
@@ -91,11 +92,11 @@ async function command() {
   const { stdout } = await succeed('npx', ['--no-install', 'meshmq', '--version'], { cwd: project })
   expect(stdout.trim() === version, `it prints '${stdout.trim()}', not ${version}`)
   const { code, stderr } = await run('npx', ['--no-install', 'meshmq', 'no-such-command'], { cwd: project })
-  expect(code !== 0 && stderr !== '', 'an unknown command is not refused')
+  expect(code !== 0 && stderr !== '', 'an unknown command is not rejected')
 }
 
 /**
- * Bundles a page for browsers and runs it in a realm that has only a browser's globals and cannot compile strings, as
+ * Bundles a page for browsers and runs it in a VM context that has only a browser's globals and cannot compile strings, as
  * under a content security policy.
  */
 async function browser() {

@@ -3,22 +3,22 @@
  *
  * | Field           | Meaning                                                                          |
  * |-----------------|----------------------------------------------------------------------------------|
- * | `budgetSeconds` | its usual time on two cores in `npm run check`. A slower stage is only reported  |
- * | `isRequired`    | if it fails, the run ends                                                        |
- * | `isAlone`       | it keeps both cores busy, so nothing runs beside it                              |
- * | `isBeside`      | it runs with a low priority while the other stages wait for real time to pass    |
- * | `hasTests`      | vitest reports what passed                                                       |
- * | `repeatOn`      | the exit code after which it is run once more                                    |
+ * | `budgetSeconds` | the usual duration on two cores in `npm run check`. Exceeding it is not an error |
+ * | `isRequired`    | a failure aborts the run                                                         |
+ * | `isAlone`       | the stage uses both cores, so nothing runs concurrently                          |
+ * | `isBackground`  | the stage runs at low priority, concurrently with stages that mostly wait        |
+ * | `hasTests`      | the stage writes a vitest report                                                 |
+ * | `repeatOn`      | an exit code that causes one retry                                               |
  */
 
 /** The README's line for the tests. CI runs its two commands, with lint and types between them. */
 export const README_LINE = 'npm ci && npm test'
 const [INSTALL, TEST] = README_LINE.split(' && ')
 
-/** jepsen-lite's exit code for a run that found nothing wrong, but proves nothing. An invalid run has another one. */
+/** jepsen-lite's exit code for an inconclusive run. A run that found a violation has a different one. */
 const VERDICT_UNKNOWN = 2
 
-/** Takes the place of `install` when stages are chosen by name. */
+/** Replaces `install` when stages are chosen by name. */
 export const buildStage = {
   name: 'build',
   command: 'npm run build',
@@ -44,6 +44,7 @@ export function stagesOf(isFull) {
     { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 15 },
     { name: 'examples', command: 'npm run examples', budgetSeconds: 20 },
     { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 30 },
+    { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 15 },
     { name: 'packaging', command: 'npm run packaging', budgetSeconds: 35 },
     faults('faults-lost-writes', 'queue', 'lost-writes'),
     faults('faults-partition', 'linearizable', 'partition'),
@@ -52,16 +53,16 @@ export function stagesOf(isFull) {
       faults('faults-amqp', 'amqp', 'kill'),
       { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
       { name: 'tools', command: 'npm run test:full', hasTests: true },
-      // This takes a minute if every break is still found by its last seed, and much longer if breaks need a new search.
-      { name: 'sim-selftest', command: 'npm run sim:selftest', isBeside: true },
+      // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
+      { name: 'sim-selftest', command: 'npm run sim:selftest', isBackground: true },
     ),
-    // The coverage floors hold only over all seeds.
-    { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, isBeside: true },
-    { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, isBeside: true },
+    // The minimum coverage applies only to runs with all seeds.
+    { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, isBackground: true },
+    { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, isBackground: true },
   ]
 }
 
-/** Besides its thirty seconds, a run needs about fifteen to start, heal, drain and agree. */
+/** Besides its thirty seconds, a run needs about fifteen to start, heal, drain and converge. */
 function faults(name, workload, nemesis) {
   const command = `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds 30 --seed 7`
   return { name, command, budgetSeconds: 45, repeatOn: VERDICT_UNKNOWN }

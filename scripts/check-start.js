@@ -100,7 +100,7 @@ async function runProgram() {
 async function runCommands() {
   const meshmq = (...args) => succeed(process.execPath, [cli, ...args], { timeoutMs: 20_000 })
   const consuming = meshmq('sub', 'orders.*', '--queue', 'billing', '--count', '1')
-  await untilThere(meshmq, 'billing')
+  await waitUntilBound(meshmq, 'billing')
   await meshmq('pub', 'orders.created', 'hello')
   const { stdout: consumed } = await consuming
   expect(consumed.includes('hello'), `sub prints\n${consumed}`)
@@ -118,8 +118,8 @@ async function runCommands() {
   expect(members.length === 3, `cluster status shows ${members.length} members`)
 }
 
-/** Waits until the queue is bound, since a message that is published earlier would reach nobody. */
-async function untilThere(meshmq, queue) {
+/** Waits until the queue is bound, since a message that is published earlier would be discarded. */
+async function waitUntilBound(meshmq, queue) {
   for (let attempt = 1; attempt <= 20; attempt++) {
     const { stdout } = await meshmq('queue', 'ls', '--json')
     if (JSON.parse(stdout).some((each) => each.queue === queue && each.bindings.length > 0)) return

@@ -2,7 +2,7 @@
  * Runs the stages of check-stages.js: `node scripts/check.js [--full] [--list] [STAGE…]`. Without `--full` this is CI.
  * With it, there are more stages, and random tests do all their runs.
  *
- * A stage that exceeds its budget is reported, and does not fail: only one that hangs is ended. Every stage runs even if
+ * A stage that exceeds its budget is reported, and does not fail: only one that hangs is killed. Every stage runs even if
  * an earlier one failed, unless that one is required. The last line is `N passed, N failed`: the tests that vitest
  * counted, plus one for each stage. A skipped test does not count as passed.
  *
@@ -15,14 +15,14 @@ import path from 'node:path'
 import process from 'node:process'
 import { buildStage, README_LINE, stagesOf } from './check-stages.js'
 
-/** The time that `npm run check` should keep to on two cores, in seconds. */
+/** The time that `npm run check` should take at most on two cores, in seconds. */
 const BUDGET_SECONDS = 15 * 60
 /** A stage hangs if it takes this multiple of its budget, and at least `HANG_SECONDS_MIN`. */
 const HANG_FACTOR = 10
 const HANG_SECONDS_MIN = 10 * 60
 /** The same limit for a stage without a budget. */
 const HANG_SECONDS_UNBUDGETED = 60 * 60
-/** The nice value of the stages that run beside others. */
+/** The nice value of background stages. */
 const LOW_PRIORITY = 15
 
 const root = path.resolve(import.meta.dirname, '..')
@@ -34,7 +34,7 @@ if (args.includes('--list')) {
   process.exit(0)
 }
 if (!readFileSync(path.join(root, 'README.md'), 'utf8').split('\n').includes(README_LINE)) {
-  refuse(`README.md has no line '${README_LINE}', so CI would not run what a newcomer types`)
+  fail(`README.md has no line '${README_LINE}', so CI would not run what a newcomer types`)
 }
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-check-'))
@@ -43,36 +43,36 @@ const startedAt = process.hrtime.bigint()
 const running = new Set()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   process.on(signal, () => {
-    for (const child of running) endGroup(child)
+    for (const child of running) killGroup(child)
     rmSync(scratch, { recursive: true, force: true })
     process.exit(1)
   })
 }
 
 /** The required stage that has failed. */
-let endedBy
+let abortedBy
 const results = await runAll(stages.filter(({ isAlone }) => isAlone))
 const lanes = [
-  stages.filter(({ isAlone, isBeside }) => !isAlone && !isBeside),
-  stages.filter(({ isBeside }) => isBeside),
+  stages.filter(({ isAlone, isBackground }) => !isAlone && !isBackground),
+  stages.filter(({ isBackground }) => isBackground),
 ]
 results.push(...(await Promise.all(lanes.map(runAll))).flat())
 process.exitCode = summarise(results)
 rmSync(scratch, { recursive: true, force: true })
 
-/** The stages of these names, or all. The budgets do not hold for the full check. */
+/** Selects stages by name, or all of them. Budgets do not apply to the full check. */
 function choose(names) {
   const all = stagesOf(isFull).map((stage) => (isFull ? { ...stage, budgetSeconds: undefined } : stage))
   if (names.length === 0) return all
   const known = all.map(({ name }) => name)
   const unknown = names.filter((name) => !known.includes(name))
-  if (unknown.length > 0) refuse(`there is no stage ${unknown.join(', ')}. The stages are: ${known.join(', ')}`)
+  if (unknown.length > 0) fail(`there is no stage ${unknown.join(', ')}. The stages are: ${known.join(', ')}`)
   const chosen = all.filter(({ name }) => names.includes(name))
   return names.includes('install') ? chosen : [buildStage, ...chosen]
 }
 
-function refuse(why) {
-  console.error(why)
+function fail(reason) {
+  console.error(reason)
   console.log('0 passed, 1 failed')
   process.exit(1)
 }
@@ -81,28 +81,28 @@ function refuse(why) {
 async function runAll(lane) {
   const all = []
   for (const stage of lane) {
-    const result = endedBy === undefined ? await run(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 }
-    if (!result.ok && stage.isRequired) endedBy ??= stage.name
+    const result = abortedBy === undefined ? await run(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 }
+    if (!result.ok && stage.isRequired) abortedBy ??= stage.name
     all.push(result)
   }
   return all
 }
 
-/** The output of a stage that runs beside others is printed when it ends, so that its lines stay together. */
-async function run({ name, command, budgetSeconds, isBeside, hasTests, repeatOn }) {
+/** The output of a background stage is printed when the stage ends, so that its lines stay together. */
+async function run({ name, command, budgetSeconds, isBackground, hasTests, repeatOn }) {
   const secondsMax =
     budgetSeconds === undefined ? HANG_SECONDS_UNBUDGETED : Math.max(HANG_SECONDS_MIN, HANG_FACTOR * budgetSeconds)
-  const output = isBeside ? [] : undefined
-  if (!isBeside) console.log(`\n=== ${name}: ${command}`)
+  const output = isBackground ? [] : undefined
+  if (!isBackground) console.log(`\n=== ${name}: ${command}`)
   const from = process.hrtime.bigint()
-  let ending = await shell(command, secondsMax, output)
-  if (repeatOn !== undefined && ending.code === repeatOn) {
-    console.log(`!!! ${name}: the run proves nothing, so it is repeated once`)
-    ending = await shell(command, secondsMax, output)
+  let exit = await shell(command, secondsMax, output)
+  if (repeatOn !== undefined && exit.code === repeatOn) {
+    console.log(`!!! ${name}: the run is inconclusive, so it is repeated once`)
+    exit = await shell(command, secondsMax, output)
   }
   const seconds = secondsSince(from)
-  if (isBeside) console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
-  const problems = ending.problem === undefined ? [] : [ending.problem]
+  if (isBackground) console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
+  const problems = exit.problem === undefined ? [] : [exit.problem]
   const tests = hasTests ? countTests(problems) : { passed: 0, failed: 0 }
   if (seconds > budgetSeconds) console.log(`!!! ${name}: slow, ${seconds.toFixed(0)} s of ${budgetSeconds} s`)
   for (const each of problems) console.log(`!!! ${name}: ${each}`)
@@ -114,7 +114,8 @@ async function run({ name, command, budgetSeconds, isBeside, hasTests, repeatOn 
 
 /**
  * Resolves with the exit `code`, and with a `problem` unless the command succeeded. The command gets its own process
- * group, so that all its processes can be ended. With a list for its `output`, the command runs with a low priority.
+ * group, so that all its processes can be killed. If `output` is an array, it collects the output, and the command runs at
+ * low priority.
  */
 function shell(command, secondsMax, output) {
   return new Promise((resolve) => {
@@ -129,16 +130,16 @@ function shell(command, secondsMax, output) {
       for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => output.push(chunk))
       lowerGroupPriority(child)
     }
-    let late = false
+    let timedOut = false
     const timer = setTimeout(() => {
-      late = true
-      endGroup(child)
+      timedOut = true
+      killGroup(child)
     }, secondsMax * 1000)
     child.on('error', (error) => resolve({ problem: `could not be run: ${error.message}` }))
     child.on('close', (code, signal) => {
       clearTimeout(timer)
       running.delete(child)
-      if (late) resolve({ problem: `hangs, and was ended after ${secondsMax} s` })
+      if (timedOut) resolve({ problem: `hung, and was killed after ${secondsMax} s` })
       else resolve({ code, problem: code === 0 ? undefined : `failed with ${signal ?? `exit code ${code}`}` })
     })
   })
@@ -153,7 +154,7 @@ function lowerGroupPriority(child) {
   }
 }
 
-function endGroup(child) {
+function killGroup(child) {
   try {
     process.kill(-child.pid, 'SIGKILL')
   } catch {
@@ -189,7 +190,7 @@ function summarise(all) {
   ]) {
     const budget = budgetSeconds === undefined ? '' : ` of ${budgetSeconds} s${seconds > budgetSeconds ? ', slow' : ''}`
     const time =
-      seconds === undefined ? `not run, since ${endedBy} failed` : `${seconds.toFixed(0).padStart(4)} s${budget}`
+      seconds === undefined ? `not run, since ${abortedBy} failed` : `${seconds.toFixed(0).padStart(4)} s${budget}`
     console.log(`${ok ? 'ok  ' : 'FAIL'}  ${name.padEnd(20)} ${time}`)
   }
   const sum = (field) => all.reduce((count, result) => count + result[field], 0)

@@ -1,6 +1,6 @@
 /**
  * Installs the programs that `npm run test:programs` and `npm run test:dashboard` need and npm does not have: Debian's
- * packages, by apt-get. Programs that are there already are left alone. Only CI runs this script by itself.
+ * packages, by apt-get. Installed programs are skipped. Only CI runs this script automatically.
  */
 import { spawnSync } from 'node:child_process'
 import { accessSync, constants } from 'node:fs'
@@ -20,16 +20,16 @@ const programs = {
 /** Module of Debian's Python → Debian package. */
 const modules = { celery: 'python3-celery', pika: 'python3-pika' }
 const needs = [
-  ...Object.entries(programs).map(([name, debian]) => ({ name, debian, isThere: () => hasProgram(name) })),
-  ...Object.entries(modules).map(([name, debian]) => ({ name, debian, isThere: () => hasModule(name) })),
+  ...Object.entries(programs).map(([name, debian]) => ({ name, debian, isInstalled: () => hasProgram(name) })),
+  ...Object.entries(modules).map(([name, debian]) => ({ name, debian, isInstalled: () => hasModule(name) })),
 ]
 
-const packages = needs.flatMap(({ debian, isThere }) => (isThere() ? [] : [debian]))
+const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
 if (packages.length > 0) {
   aptGet('update')
   aptGet('install', '--yes', '--no-install-recommends', ...packages)
 }
-const missing = needs.filter(({ isThere }) => !isThere())
+const missing = needs.filter(({ isInstalled }) => !isInstalled())
 if (missing.length > 0) fail(`apt-get has installed no ${missing.map(({ name }) => name).join(', ')}`)
 
 function hasProgram(name) {
@@ -56,7 +56,7 @@ function aptGet(...args) {
   if (status !== 0) fail(`apt-get ${args[0]} failed: ${error?.message ?? `exit code ${status}`}`)
 }
 
-function fail(why) {
-  console.error(`${why}. Install ${needs.map(({ debian }) => debian).join(', ')} by hand.`)
+function fail(reason) {
+  console.error(`${reason}. Install ${needs.map(({ debian }) => debian).join(', ')} by hand.`)
   process.exit(1)
 }

@@ -6,7 +6,7 @@ import process from 'node:process'
 export const root = path.resolve(import.meta.dirname, '..')
 
 /**
- * Resolves with the exit code (null if a signal ended the program) and the output. The program is ended after
+ * Resolves with the exit code (null if a signal ended the program) and the output. The program is killed after
  * `timeoutMs`. Its standard input is closed from the start.
  */
 export function run(command, args, { cwd = root, env = {}, timeoutMs = 120_000 } = {}) {
@@ -40,7 +40,7 @@ export function expect(condition, message) {
 /** Runs a program that must end with exit code 0. Returns its output. */
 export async function succeed(command, args, options) {
   const { code, stdout, stderr } = await run(command, args, options)
-  expect(code === 0, `${command} ${args.join(' ')}\nexit code ${code ?? 'none: ended'}\n${stdout}${stderr}`)
+  expect(code === 0, `${command} ${args.join(' ')}\nexit code ${code ?? 'none: killed'}\n${stdout}${stderr}`)
   return { stdout, stderr }
 }
 

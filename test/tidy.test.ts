@@ -1,18 +1,15 @@
 import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { parseNodeOptions } from '../node/config/config.ts'
 import { storedBoots, storedConsumers, storedQueues, storedSessions } from '../node/machine/checkpoint/columns.ts'
 import { CutFormat } from '../node/machine/entry/entry.ts'
 import { ParcelKind } from '../node/peers/envelope.ts'
 import { errorKinds } from '../wire/errors.ts'
 import { FrameKind } from '../wire/frame.ts'
 import { limits } from '../wire/limits.ts'
-import { queueSettings } from '../wire/model/queue-settings.ts'
 import { Extension } from '../wire/values/value-types.ts'
 import { areas, checkArrows, checkFolderSizes } from './tidy/arrows.ts'
 import { checkAnchors, checkPaths, checkQuotes, checkTable, tableRows } from './tidy/documents.ts'
-import { optionLists } from './tidy/options.ts'
 import { checkPurity } from './tidy/purity.ts'
 import {
   checkDeadExports,
@@ -31,7 +28,7 @@ const manifest = JSON.parse(readText('package.json')) as {
   exports: Record<string, string | Record<string, string | Record<string, string>>>
   scripts: Record<string, string>
 }
-const doors = packageDoors()
+const entryPoints = packageEntryPoints()
 /**
  * Files that nothing imports, but that are started by name: by the scripts of package.json, by .ci/run, by a person
  * (the examples, the writers of a release's data), by the packaging check, by the tests with processes, by the worker
@@ -52,7 +49,7 @@ const documents = [
 ]
 
 /** The sources behind `exports` and `bin`. The program of `bin` is a bundle (scripts/bundle-command.js). */
-function packageDoors(): string[] {
+function packageEntryPoints(): string[] {
   const targets = ['dist/node/cli/main.js']
   const collect = (value: string | Record<string, unknown>): void => {
     if (typeof value === 'string') targets.push(value)
@@ -80,7 +77,7 @@ describe('the imports', () => {
     expect(checkArrows(sources)).toEqual([])
   })
 
-  it('have a table that goes one way, and whose folders exist', () => {
+  it('have an acyclic table whose folders exist', () => {
     const below: string[] = []
     for (const { name, folder, may, layers = [], packages = {}, index = folder } of areas) {
       for (const other of may) expect(below, `${name} imports ${other}`).toContain(other)
@@ -99,7 +96,7 @@ describe('every folder of the product', () => {
 })
 
 describe('the pure folders', () => {
-  it('hold no clock, dice, socket, disk, process or promise', () => {
+  it('use no clock, randomness, socket, disk, process or promise', () => {
     expect(checkPurity(sources)).toEqual([])
   })
 })
@@ -109,7 +106,7 @@ describe('every source file', () => {
     expect(checkHeaders(sources)).toEqual([])
   })
 
-  it('has no notes about work for later', () => {
+  it('has no to-do notes', () => {
     expect(checkPromises(sources)).toEqual([])
   })
 
@@ -117,18 +114,20 @@ describe('every source file', () => {
     expect(checkDefaultExports(sources)).toEqual([])
   })
 
-  it('runs its properties with the fixed seed', () => {
+  it('runs its property tests with the fixed seed', () => {
     expect(checkDice(sources)).toEqual([])
   })
 
-  it('is used: product files by a door of the package, all others by a test or a main program', () => {
-    expect(doors).toContain('client/browser.ts')
-    expect(doors).toContain('node/cli/main.ts')
-    expect(checkDeadFiles(sources, [...doors, ...startedByProduct, ...mains.filter(isProduct)], mains)).toEqual([])
+  it('is used: product files by an entry point of the package, all others by a test or a main program', () => {
+    expect(entryPoints).toContain('client/browser.ts')
+    expect(entryPoints).toContain('node/cli/main.ts')
+    expect(checkDeadFiles(sources, [...entryPoints, ...startedByProduct, ...mains.filter(isProduct)], mains)).toEqual(
+      [],
+    )
   })
 
   it('exports only what another file imports', () => {
-    expect(checkDeadExports(sources, doors)).toEqual([])
+    expect(checkDeadExports(sources, entryPoints)).toEqual([])
   })
 
   it('cites only traps that docs/internals/TRAPS.md lists', () => {
@@ -169,19 +168,19 @@ describe('the documents', () => {
       segments: versionIn('node/storage/log/segment.ts', 'VERSION'),
       backups: versionIn('node/backup/format.ts', 'BACKUP_FORMAT'),
     }
-    // The newest version of a format stands last.
+    // The last row of each format is its newest version.
     const newest = Object.fromEntries(tableRows(protocol, 'Format')!.map(([format, version]) => [format, version]))
     expect(newest).toEqual(versions)
     const { checkpoints, machine } = versions
-    const told = `checkpoint version (${checkpoints}), machine version (3 to ${machine}),`
-    expect(readText('docs/internals/STORAGE.md')).toContain(told)
+    const documented = `checkpoint version (${checkpoints}), machine version (3 to ${machine}),`
+    expect(readText('docs/internals/STORAGE.md')).toContain(documented)
   })
 
   it('list the columns of what a checkpoint stores', () => {
-    const told = Object.fromEntries(
+    const documented = Object.fromEntries(
       tableRows(readText('docs/internals/STORAGE.md'), 'Section')!.map(([name, , row]) => [name, row]),
     )
-    const columnsOf = (section: string) => told[section]?.replaceAll(/ \([^)]*\)/g, '').split(', ')
+    const columnsOf = (section: string) => documented[section]?.replaceAll(/ \([^)]*\)/g, '').split(', ')
     expect(columnsOf('2 boots')).toEqual(storedBoots.names)
     expect(columnsOf('4 sessions')).toEqual(storedSessions.names)
     expect(columnsOf('8 queues')).toEqual(storedQueues.names)
@@ -193,18 +192,6 @@ describe('the documents', () => {
     expect(checkTable(protocol, 'Limit', Object.fromEntries(expected))).toEqual([])
   })
 
-  it('list every option of every call of the SDK with its type', () => {
-    const guide = readText('docs/GUIDE.md')
-    const lists = optionLists(sources, 'client/public-api.ts')
-    expect([...lists.keys()]).toContain('ConnectOptions')
-    for (const [name, options] of lists) {
-      const expected = Object.entries(options).map(([option, type]) => [option, [type]] as const)
-      expect(checkTable(guide, name, Object.fromEntries(expected)), name).toEqual([])
-    }
-    const settings = tableRows(guide, 'QueueOptions')!.map(([name, , , canChange]) => [name, canChange === 'no'])
-    expect(settings).toEqual(Object.entries(queueSettings).map(([name, { isFixed }]) => [name, isFixed]))
-  })
-
   it('list every folder of the product', () => {
     const folderOf = (file: string) => (/^node\/\w+\//.exec(file) ?? /^[\w-]+\//.exec(file))![0]
     const rows = tableRows(readText('docs/ARCHITECTURE.md'), 'Folder') ?? []
@@ -212,29 +199,14 @@ describe('the documents', () => {
     expect(listed.toSorted()).toEqual([...new Set([...sources.keys()].filter(isProduct).map(folderOf))].sort())
   })
 
-  it('list every option of a node, and the defaults that are numbers', () => {
-    const { NodeOptions } = Object.fromEntries(optionLists(sources, 'node/index.ts'))
-    const only = { id: 'a', listen: '127.0.0.1:1', dataDir: 'a', cluster: { a: 'ws://127.0.0.1:1' } }
-    const defaults = new Map<string, unknown>(Object.entries(parseNodeOptions(only)))
-    const shown = (name: string, value: number) =>
-      name.includes('Bytes') ? `${value / 1024 ** 2} MiB` : value.toLocaleString('en')
-    const expected = Object.keys(NodeOptions!).map((name) => {
-      const value = defaults.get(name)
-      // This one rises with each release.
-      const isTold = typeof value === 'number' && name !== 'machineVersionMax'
-      return [name, isTold ? [shown(name, value)] : []] as const
-    })
-    expect(checkTable(readText('docs/OPERATIONS.md'), 'NodeOptions', Object.fromEntries(expected))).toEqual([])
-  })
-
-  it('list every kind of frame and of parcel with its number', () => {
+  it('list every kind of frame and of peer envelope with its number', () => {
     const frames = Object.entries(FrameKind).map(([name, value]) => [name, [String(value)]] as const)
     expect(checkTable(protocol, 'Frame', Object.fromEntries(frames))).toEqual([])
     const parcels = Object.entries(ParcelKind).map(([name, value]) => [name, [String(value)]] as const)
     expect(checkTable(protocol, 'Parcel', Object.fromEntries(parcels))).toEqual([])
   })
 
-  it('list the traps by number, each with what is done about it', () => {
+  it('list the traps by number, each with its mitigation', () => {
     const rows = tableRows(readText('docs/internals/TRAPS.md'), 'No.') ?? []
     expect(rows.map(([number]) => number)).toEqual(Array.from({ length: TRAPS }, (_, i) => String(i + 1)))
     for (const row of rows)
@@ -244,9 +216,18 @@ describe('the documents', () => {
       ).toBe(true)
   })
 
-  it.each(['docs/OPERATIONS.md', 'docs/internals/STORAGE.md'])('%s quotes messages as nodes write them', (file) => {
+  const quoting = [...markdownIn('docs/operations'), 'docs/SECURITY.md', 'docs/internals/STORAGE.md']
+  it.each(quoting)('%s quotes messages as nodes write them', (file) => {
     const product = [...sources.values()].filter(({ path }) => isProduct(path))
     expect(checkQuotes(readText(file), product)).toEqual([])
+  })
+
+  it.each([
+    ['docs/GUIDE.md', 'docs/guide'],
+    ['docs/OPERATIONS.md', 'docs/operations'],
+  ])('%s links to every page of %s', (index, folder) => {
+    const unlisted = markdownIn(folder).filter((page) => !readText(index).includes(`](${page.replace('docs/', '')})`))
+    expect(unlisted).toEqual([])
   })
 
   it.each(documents)('%s names only files that exist', (file) => {

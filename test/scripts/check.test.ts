@@ -1,4 +1,4 @@
-/** Runs scripts/check.js in a folder of its own, where the commands of the stages do what each test says. */
+/** Runs scripts/check.js in a temporary folder, with stage commands that each test defines. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
@@ -13,7 +13,7 @@ function check(args: string[], scripts: Record<string, string>) {
   for (const file of ['scripts/check.js', 'scripts/check-stages.js', 'README.md']) {
     cpSync(path.join(root, file), path.join(folder, file))
   }
-  // The comment sign takes the arguments that a stage adds.
+  // The trailing `#` comments out the arguments that a stage appends.
   const logged = Object.entries({ build: 'true', ...scripts }).map(([name, script]) => {
     return [name, `echo ${name}$MESHMQ_RUNS >> ran; ${script} #`]
   })
@@ -50,7 +50,7 @@ it('does all runs in the full check, and goes on after a stage that is not requi
   expect(result).toMatchObject({ status: 1, ran: ['buildall', 'bench:guardall', 'jepsenall'] })
 })
 
-it('names the stages if it is asked for one that it does not have', () => {
+it('lists the stages when given an unknown one', () => {
   const stderr = expect.stringMatching(/no stage faults-kill\. The stages are: install, lint, /)
   expect(check(['faults-kill'], {})).toMatchObject({ status: 1, ran: [], stderr })
 })

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { checkArrows, checkCycles, checkFolderSizes, FOLDER_FILES_MAX } from './arrows.ts'
 import { checkAnchors, checkPaths, checkQuotes, checkTable } from './documents.ts'
-import { optionLists } from './options.ts'
 import { checkPurity } from './purity.ts'
 import {
   checkDeadExports,
@@ -189,7 +188,7 @@ describe('the checks of shape', () => {
       'bench/w1.ts': '',
     })
     expect(checkDeadFiles(sources, ['client/index.ts'], ['bench/main.ts'])).toEqual([
-      'client/orphan.ts is not reachable from a door of the package',
+      'client/orphan.ts is not reachable from an entry point of the package',
       'test/support/b.ts is not reachable from any test or main',
     ])
   })
@@ -244,17 +243,5 @@ describe('the checks of documents', () => {
     const text = 'It says `the disk is full: …`, and `only … bytes are left`. See `the disk` and `meshmq is not asked`.'
     expect(checkQuotes(text, sources)).toEqual([])
     expect(checkQuotes('It says `the disk is empty`.', sources)).toHaveLength(1)
-  })
-
-  it('know the options of the calls that a door exports, including inherited ones', () => {
-    const sources = sourcesOf({
-      'client/public-api.ts': "export type { A, CallOptions } from './call.ts'",
-      'client/call.ts':
-        "import type { Base } from './base.ts'\nexport interface A { a: 1 }\nexport interface CallOptions extends Base { readonly b?: readonly string[] }",
-      'client/base.ts': 'export interface Base { readonly c: Readonly<Record<string, 1>> }',
-    })
-    expect([...optionLists(sources, 'client/public-api.ts')]).toEqual([
-      ['CallOptions', { b: 'string[]', c: 'Record<string, 1>' }],
-    ])
   })
 })

@@ -31,18 +31,18 @@ export function checkTable(
   const rows = tableRows(markdown, firstHeader)
   if (rows === undefined) return [`there is no table headed '${firstHeader}'`]
   const problems: string[] = []
-  const told = new Set<string>()
+  const documented = new Set<string>()
   for (const [name, ...cells] of rows) {
-    told.add(name!)
-    const wanted = expected[name!]
-    if (wanted === undefined) problems.push(`'${name}' is in the table but not in the code`)
+    documented.add(name!)
+    const expectedCells = expected[name!]
+    if (expectedCells === undefined) problems.push(`'${name}' is in the table but not in the code`)
     else {
-      wanted.forEach((value, i) => {
+      expectedCells.forEach((value, i) => {
         if (cells[i] !== value) problems.push(`${name}: the table says '${cells[i]}', the code '${value}'`)
       })
     }
   }
-  for (const name of Object.keys(expected)) if (!told.has(name)) problems.push(`'${name}' is not in the table`)
+  for (const name of Object.keys(expected)) if (!documented.has(name)) problems.push(`'${name}' is not in the table`)
   return problems
 }
 
@@ -74,18 +74,21 @@ export function checkAnchors(markdown: string, read: (file: string) => string | 
   return problems
 }
 
-/** The names that GitHub gives to headings: lower case, without punctuation, with hyphens for spaces. */
+/** GitHub's anchors for headings: lower case, without punctuation, with hyphens for spaces. Duplicates are numbered. */
 function anchorsOf(markdown: string): ReadonlySet<string> {
   const text = markdown.replaceAll(/^```.*?^```$/gms, '')
   const headings = [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading]) => heading!)
-  return new Set(
-    headings.map((heading) =>
-      heading
-        .toLowerCase()
-        .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
-        .replaceAll(' ', '-'),
-    ),
-  )
+  const anchors = new Set<string>()
+  for (const heading of headings) {
+    const slug = heading
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
+      .replaceAll(' ', '-')
+    let anchor = slug
+    for (let i = 1; anchors.has(anchor); i++) anchor = `${slug}-${i}`
+    anchors.add(anchor)
+  }
+  return anchors
 }
 
 /**
@@ -96,7 +99,7 @@ export function checkQuotes(markdown: string, sources: Iterable<{ readonly text:
   const source = [...sources].map(({ text }) => text.replaceAll(/\s+/g, ' ')).join('\n')
   const prose = markdown.replaceAll(/^ *```.*?^ *```$/gms, '').replaceAll(/\s+/g, ' ')
   const quotes = [...prose.matchAll(/`([A-Za-z…][A-Za-z ,:;'…-]*)`/g)].map(([, quote]) => quote!)
-  const said = quotes.filter((quote) => !quote.startsWith('meshmq ')).flatMap((quote) => quote.split('…'))
-  const parts = said.map((part) => part.trim()).filter((part) => part.split(' ').length >= 3)
-  return parts.filter((part) => !source.includes(part)).map((part) => `'${part}' is quoted, and nothing says it`)
+  const fragments = quotes.filter((quote) => !quote.startsWith('meshmq ')).flatMap((quote) => quote.split('…'))
+  const parts = fragments.map((part) => part.trim()).filter((part) => part.split(' ').length >= 3)
+  return parts.filter((part) => !source.includes(part)).map((part) => `'${part}' is quoted, but no source contains it`)
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { checkModelImports } from './model.ts'
 import { readText, sourcesOf } from './sources.ts'
 
-describe('the model of the queue machine', () => {
+describe('the model of the state machine', () => {
   it('runs no code of the product', () => {
     const names = readdirSync(new URL('../machine/model', import.meta.url))
     expect(names).toContain('model.ts')
@@ -32,7 +32,7 @@ describe('the check of the model', () => {
     ],
     ["const { limits } = await import('../../../wire/limits.ts')", 'from wire/limits.ts'],
     ["import { encodeFrame } from '../support/frames.ts'", 'encodeFrame from test/machine/support/frames.ts'],
-  ])('refuses %s', (text, problem) => {
+  ])('rejects %s', (text, problem) => {
     expect(check(text)).toEqual([expect.stringContaining(problem)])
   })
 })

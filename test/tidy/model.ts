@@ -1,11 +1,11 @@
 /**
- * Checks that the naive model of the queue machine runs no code of the product. A fault in shared code would be on both
+ * Checks that the reference model of the state machine runs no product code. A bug in shared code would be on both
  * sides of the comparison, and no random test could find it. Types may be shared.
  */
 import ts from 'typescript'
 import { importsOf, type Source, type Sources } from './sources.ts'
 
-/** The values that the model may import from other files than its own. None of them decides anything. */
+/** The values that the model may import from outside its folder. None of them contains a rule under test. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   'node:util': ['isDeepStrictEqual'],
   'wire/frames/settle.ts': ['SettleOutcome'],
@@ -30,7 +30,7 @@ function sharedValues(source: Source): string[] {
   })
 }
 
-/** Each as its specifier and its name. */
+/** The type-only imports, each as `specifier name`. */
 function importedTypes({ tree }: Source): Set<string> {
   const types = new Set<string>()
   for (const { importClause, moduleSpecifier } of tree.statements.filter(ts.isImportDeclaration)) {

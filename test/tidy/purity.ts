@@ -7,18 +7,18 @@ import ts from 'typescript'
 import { isIn, type Source, type Sources, where } from './sources.ts'
 
 const pureFolders = ['raft', 'wire', 'node/machine']
-/** The only file of raft/ that waits. It only waits for ports. */
+/** The only asynchronous file of raft/. It awaits only its ports. */
 const impure = ['raft/driver.ts']
-/** A port may declare that its implementation answers later. Its callers are not pure. */
+/** Port interfaces may have `Promise` in their types. Their callers are not pure. */
 const promisesInTypes = ['raft/base/ports.ts']
 
 const forbidden = new Set([
   ...['Date', 'performance', 'process', 'Promise', 'fetch', 'crypto', 'console', 'Buffer', 'require', 'globalThis'],
   ...['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask', 'structuredClone', 'AbortSignal', 'WebSocket'],
-  // These depend on the settings of the machine.
+  // These depend on the host's settings.
   ...['Intl', 'navigator'],
 ])
-/** Members whose results depend on the machine's locale. */
+/** Members whose results depend on the host's locale. */
 const forbiddenMembers = new Set(['localeCompare', 'toLocaleString', 'toLocaleLowerCase', 'toLocaleUpperCase'])
 
 export function isPure(file: string): boolean {
@@ -32,7 +32,7 @@ export function checkPurity(sources: Sources): string[] {
 
 function impurities(source: Source): string[] {
   const problems: string[] = []
-  const add = (node: ts.Node, what: string) => problems.push(`${where(source, node)} is to be pure but has ${what}`)
+  const add = (node: ts.Node, what: string) => problems.push(`${where(source, node)} must be pure but has ${what}`)
   const visit = (node: ts.Node): void => {
     if (ts.isAwaitExpression(node) || (ts.isForOfStatement(node) && node.awaitModifier !== undefined))
       add(node, 'await')
@@ -40,7 +40,7 @@ function impurities(source: Source): string[] {
     if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) add(node, 'import()')
     if (ts.isMetaProperty(node)) add(node, 'import.meta')
     if (ts.isPropertyAccessExpression(node) && forbiddenMembers.has(node.name.text)) add(node, node.name.text)
-    if (ts.isIdentifier(node) && node.text === 'Math' && !isMathWithoutDice(node.parent)) add(node, 'Math.random')
+    if (ts.isIdentifier(node) && node.text === 'Math' && !isDeterministicMath(node.parent)) add(node, 'Math.random')
     if (ts.isIdentifier(node) && isFree(node) && forbidden.has(node.text) && !isAllowedType(source, node))
       add(node, node.text)
     ts.forEachChild(node, visit)
@@ -68,7 +68,7 @@ function isFree(node: ts.Identifier): boolean {
  * Whether this is `Math.floor` or the like. A variable named `random` is allowed, since pure code gets its random
  * numbers from a function.
  */
-function isMathWithoutDice(parent: ts.Node): boolean {
+function isDeterministicMath(parent: ts.Node): boolean {
   return ts.isPropertyAccessExpression(parent) && parent.name.text !== 'random'
 }
 
@@ -78,8 +78,8 @@ function isAllowedType(source: Source, node: ts.Identifier): boolean {
 }
 
 /**
- * Allows `new Date(ms)`, `instanceof Date`, `Date.prototype` and the type. A date is a value like any other; only the present time is not
- * allowed.
+ * Allows `new Date(ms)`, `instanceof Date`, `Date.prototype` and the type. A date is an ordinary value: only reading
+ * the current time is forbidden.
  */
 function isDateWithoutClock(parent: ts.Node): boolean {
   if (ts.isNewExpression(parent)) return parent.arguments !== undefined && parent.arguments.length > 0

@@ -1,19 +1,19 @@
-/** Checks the shape of files: each has a header comment, is used somewhere, and contains no notes about work for later. */
+/** Checks the shape of files: each has a header comment, is used somewhere, and has no to-do notes. */
 import ts from 'typescript'
 import { importsOf, isProduct, type Source, type Sources, where } from './sources.ts'
 
 const isTest = (file: string) => file.endsWith('.test.ts')
-/** The tests of these checks contain what the checks refuse. */
+/** The tests of these checks contain deliberate violations. */
 const isAboutChecks = (file: string) => file.startsWith('test/tidy/')
 
-/** Every file except tests must begin with a comment that describes it. The names of a test describe the test. */
+/** Every file except tests must begin with a comment that describes it. Test names serve that purpose in tests. */
 export function checkHeaders(sources: Sources): string[] {
   return [...sources.values()]
     .filter(({ path, text }) => !isTest(path) && !/^(#![^\n]*\n)?\/\*\*\s/.test(text))
     .map(({ path }) => `${path} does not open with a header comment`)
 }
 
-/** Refuses notes about work for later, which belong in an issue. */
+/** Reports to-do notes, which belong in the issue tracker. */
 export function checkPromises(sources: Sources): string[] {
   const problems: string[] = []
   for (const { path, text } of sources.values()) {
@@ -23,12 +23,12 @@ export function checkPromises(sources: Sources): string[] {
   return problems
 }
 
-/** All properties must use the fixed seed, which is set in one place. */
+/** All property tests must use the fixed seed, which is set in one place. */
 export function checkDice(sources: Sources): string[] {
   return [...sources.values()]
     .filter(({ path }) => path !== 'test/support/property.ts')
     .filter((source) => importsOf(source).some((each) => each.package === 'fast-check'))
-    .map(({ path }) => `${path} takes fast-check from elsewhere than test/support/property.ts`)
+    .map(({ path }) => `${path} imports fast-check directly instead of through test/support/property.ts`)
 }
 
 export function checkDefaultExports(sources: Sources): string[] {
@@ -59,16 +59,19 @@ export function checkTrapNumbers(sources: Sources, trapsMax: number): string[] {
 }
 
 /**
- * Finds files that nothing imports. Product files must be reachable from `doors`; all others from `doors`, the tests or
- * `mains`.
+ * Finds files that nothing imports. Product files must be reachable from `entryPoints`, and all others from
+ * `entryPoints`, the tests or `mains`.
  */
-export function checkDeadFiles(sources: Sources, doors: readonly string[], mains: readonly string[]): string[] {
+export function checkDeadFiles(sources: Sources, entryPoints: readonly string[], mains: readonly string[]): string[] {
   const tests = [...sources.keys()].filter(isTest)
-  const shipped = reachable(sources, doors)
-  const used = reachable(sources, [...doors, ...mains, ...tests])
+  const shipped = reachable(sources, entryPoints)
+  const used = reachable(sources, [...entryPoints, ...mains, ...tests])
   return [...sources.keys()]
     .filter((file) => !(isProduct(file) ? shipped : used).has(file))
-    .map((file) => `${file} is not reachable from ${isProduct(file) ? 'a door of the package' : 'any test or main'}`)
+    .map(
+      (file) =>
+        `${file} is not reachable from ${isProduct(file) ? 'an entry point of the package' : 'any test or main'}`,
+    )
 }
 
 function reachable(sources: Sources, from: readonly string[]): Set<string> {
@@ -85,18 +88,19 @@ function reachable(sources: Sources, from: readonly string[]): Set<string> {
 
 /**
  * Finds functions, classes and constants that a product file exports and no other file imports. Exports of the
- * package's doors are for its users. Types are not checked, since a type may be exported to describe a signature.
+ * package's entry points are for its users. Types are not checked, since a type may be exported to describe a signature.
  */
-export function checkDeadExports(sources: Sources, doors: readonly string[]): string[] {
-  const taken = new Set<string>()
+export function checkDeadExports(sources: Sources, entryPoints: readonly string[]): string[] {
+  const imported = new Set<string>()
   for (const source of sources.values()) {
-    for (const { file, names } of importsOf(source)) for (const name of names) taken.add(`${file} ${name}`)
+    for (const { file, names } of importsOf(source)) for (const name of names) imported.add(`${file} ${name}`)
   }
   const problems: string[] = []
   for (const source of sources.values()) {
-    if (!isProduct(source.path) || doors.includes(source.path) || taken.has(`${source.path} *`)) continue
+    if (!isProduct(source.path) || entryPoints.includes(source.path) || imported.has(`${source.path} *`)) continue
     for (const [name, node] of exportsOf(source)) {
-      if (!taken.has(`${source.path} ${name}`)) problems.push(`${where(source, node)} exports ${name} to nobody`)
+      if (!imported.has(`${source.path} ${name}`))
+        problems.push(`${where(source, node)} exports ${name} but no file imports it`)
     }
   }
   return problems

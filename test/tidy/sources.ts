@@ -64,7 +64,7 @@ function parse(file: string, text: string): Source {
   return { path: file, text, tree: ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true) }
 }
 
-/** Many rules ask for the imports of each file, and each search visits the whole syntax tree. */
+/** A cache: many rules need the imports of each file, and finding them visits the whole syntax tree. */
 const knownImports = new WeakMap<Source, readonly Import[]>()
 
 export function importsOf(source: Source): readonly Import[] {

@@ -1,0 +1,49 @@
+/**
+ * `npm run docs:api`: generates the API reference in docs/api/. With `--check` it writes nothing, and fails if the
+ * committed files are out of date.
+ */
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import process from 'node:process'
+import { parseArgs } from 'node:util'
+import ts from 'typescript'
+import { readDeclarations } from './declarations.ts'
+import { renderPages, undocumented } from './markdown.ts'
+
+const entryPoints = [
+  { title: 'meshmq', source: 'client/index.ts', summary: 'The client SDK, for Node.js and browsers.' },
+  { title: 'meshmq/node', source: 'node/index.ts', summary: 'Embedded nodes, all node options, backup and repair.' },
+  { title: 'meshmq/testing', source: 'node/testing/index.ts', summary: 'An in-memory broker for unit tests.' },
+  { title: 'meshmq/opentelemetry', source: 'client/opentelemetry.ts', summary: 'Spans and metrics for clients.' },
+]
+
+const { values } = parseArgs({ options: { check: { type: 'boolean' } } })
+const root = path.join(import.meta.dirname, '../..')
+const folder = path.join(root, 'docs/api')
+const { config } = ts.readConfigFile(path.join(root, 'tsconfig.json'), ts.sys.readFile)
+const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, root)
+const declarations = readDeclarations(
+  entryPoints.map(({ source }) => path.join(root, source)),
+  options,
+)
+const files = renderPages(
+  entryPoints.map((entry, i) => ({
+    ...entry,
+    file: `${path.basename(entry.title)}.md`,
+    declarations: declarations[i]!,
+  })),
+)
+
+for (const name of undocumented(declarations.flat())) console.error(`${name} has no doc comment`)
+if (values.check) {
+  const committed = existsSync(folder) ? readdirSync(folder) : []
+  for (const file of new Set([...files.keys(), ...committed])) {
+    if (committed.includes(file) && readFileSync(path.join(folder, file), 'utf8') === files.get(file)) continue
+    console.error(`docs/api/${file} is out of date: run \`npm run docs:api\``)
+    process.exitCode = 1
+  }
+} else {
+  rmSync(folder, { recursive: true, force: true })
+  mkdirSync(folder)
+  for (const [file, text] of files) writeFileSync(path.join(folder, file), text)
+}
