@@ -1,11 +1,11 @@
 /**
- * Runs the pure core on real ports: gathers the work of one turn, writes, sends, applies, and reports back to the core.
+ * Runs the pure core on real ports. Once per event-loop turn it writes, sends, applies, and reports back to the core.
  *
- * raft/base/ready.ts says what must be written before what is sent. Several writes may be under way. Storage finishes them in
- * order, and the messages that wait for them leave in the same order.
+ * raft/base/ready.ts defines which messages must wait for which writes. Several writes may be in flight. Storage
+ * completes them in order, and the messages that wait for them are sent in the same order.
  *
- * The driver decides nothing about consensus, and creates no promise per message. After a failed write or a broken
- * invariant it stops and says so once (trap 21).
+ * The driver makes no consensus decisions, and creates no promise per message. After a failed write or a broken
+ * invariant it stops and calls `onFatal` once (trap 21).
  */
 import { invariant } from './base/invariant.ts'
 import type { Message } from './base/message.ts'
@@ -22,17 +22,17 @@ import { Ticker } from './ticker.ts'
 const TICK_MS = 10
 
 /**
- * The longest sleep, as a share of the shortest election timeout. A stall of the process counts as one sleep at most. So
- * after any stall a live leader has the rest of the timeout to be heard (trap 46).
+ * The longest timer, as a fraction of the shortest election timeout. A stall of the process counts as one timer at
+ * most, so after any stall the rest of the timeout is left for a live leader's heartbeat to arrive (trap 46).
  */
 const SLEEP_SHARE = 1 / 3
 
-/** The most data applied in one turn. Then other work of the event loop gets its chance. */
+/** The most data applied in one event-loop turn, so that other work is not starved. */
 const APPLY_BYTES_MAX = 1024 * 1024
 
 /**
  * The most messages that wait for one write. If there are more, the oldest are dropped, as a network might drop them. A
- * leader sends a question with each heartbeat, and a disk may stand still for days.
+ * leader sends an append with each heartbeat, and a disk may stall for days.
  */
 const HELD_MESSAGES_MAX = 1_000
 
@@ -67,9 +67,9 @@ export class RaftDriver {
   readonly #readers: Readers
   readonly #ticker: Ticker
   readonly #sleepTicksMax: number
-  /** The writes under way, in the order in which storage will confirm them. */
+  /** The writes in flight, in the order in which storage will confirm them. */
   readonly #writes: Write[] = []
-  /** The last committed index that the core has handed out. A checkpoint that was installed since may be ahead of it. */
+  /** The last committed index that a Ready has reported. A checkpoint that was installed since may be ahead of it. */
   #committedIndex: LogIndex = 0
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
@@ -79,7 +79,7 @@ export class RaftDriver {
    */
   #installs = 0
   #isFlushDue = false
-  /** Another member awaits a commit that was just applied here. */
+  /** The clients of another member wait for an entry that was just applied here. */
   #isAwaited = false
   #isStopped = false
 
@@ -98,13 +98,13 @@ export class RaftDriver {
     this.#ticker = new Ticker(options.clock, tickMs, (ticks) => this.#tick(ticks))
   }
 
-  /** Starts to count time and to apply. The state machine is not called before this. */
+  /** Starts the ticks and begins to apply entries. The state machine is not called before this. */
   start(): void {
     this.#ticker.start()
     this.#markDirty()
   }
 
-  /** Ends all activity at once and rejects open reads. Writes that are under way may still reach the disk. */
+  /** Ends all activity at once and rejects pending reads. Writes in flight may still reach the disk. */
   stop(): void {
     this.#isStopped = true
     this.#ticker.stop()
@@ -122,7 +122,7 @@ export class RaftDriver {
     return this.#run(() => this.#core.propose(data))
   }
 
-  /** See Raft.takes. */
+  /** See Raft.canPropose. */
   takes(bytes: number): boolean {
     return !this.#isStopped && this.#core.takes(bytes)
   }
@@ -137,17 +137,17 @@ export class RaftDriver {
     return this.#run(() => this.#core.transferLeadership(to)) ?? false
   }
 
-  /** See Raft.forget. */
+  /** See Raft.reportDataLoss. */
   forget(why: string): void {
     this.#run(() => this.#core.forget(why))
   }
 
-  /** The mark that `onForgotten` asked for is durable. */
+  /** Call this when the doubt that `onDataLoss` requested is recorded durably. */
   beginDoubt(doubt: number): void {
     this.#run(() => this.#core.beginDoubt(doubt))
   }
 
-  /** See Raft.awaited. To be called from within apply(). */
+  /** See Raft.expediteCommit. To be called from within apply(). */
   awaited(id: NodeId): void {
     this.#isAwaited = true
     this.#core.awaited(id)
@@ -175,8 +175,8 @@ export class RaftDriver {
   // ---- checkpoints
 
   /**
-   * Identifies the state after the applied entry `index`, for a checkpoint of it. The log must not have forgotten that
-   * entry.
+   * Identifies the state after the applied entry `index`, for a checkpoint of it. That entry must not be compacted
+   * yet.
    */
   mark(index: LogIndex): SnapshotMark {
     return this.#core.mark(index)
@@ -191,18 +191,18 @@ export class RaftDriver {
   }
 
   /**
-   * Forgets log entries up to `throughIndex`, which must not be above the index of the newest checkpoint. Storage may
-   * then drop them.
+   * Compacts the log up to `throughIndex`, which must not be above the index of the newest checkpoint. Storage may then
+   * drop these entries.
    */
   compact(throughIndex: LogIndex): void {
     this.#run(() => this.#core.compact(throughIndex))
   }
 
   /**
-   * The offered checkpoint is here and synced, with everything that it refers to. Returns true after calling `restore`,
-   * which replaces the state machine; the log continues after the mark. Returns false, without calling `restore`, if
-   * the log already holds the mark's entry or is past it: the entries arrive by themselves. Must not be called from
-   * within apply().
+   * Installs an offered checkpoint that is synced locally, with everything that it refers to. Returns true after
+   * calling `restore`, which replaces the state machine; the log continues after the mark. Returns false, without
+   * calling `restore`, if the log already holds the mark's entry or is past it: normal replication then continues. Must
+   * not be called from within apply().
    */
   installed(mark: SnapshotMark, restore: () => void): boolean {
     const isInstalled = this.#run(() => {
@@ -215,7 +215,7 @@ export class RaftDriver {
     return isInstalled === true
   }
 
-  // ---- questions
+  // ---- queries
 
   /** Returns an entry from memory. Undefined if the entry is only in storage, or nowhere. */
   entry(index: LogIndex): Entry | undefined {
@@ -224,8 +224,8 @@ export class RaftDriver {
 
   /**
    * Reads consecutive entries from `from` on, from memory or storage: at least one, and as many more as fit into
-   * `bytesMax` of data. Returns none if the log has forgotten `from`. Ask only for applied entries, since entries above
-   * the commit index may be replaced later. A rejection is fatal, and is reported to `onFatal` too.
+   * `bytesMax` of data. Returns none if `from` is compacted. Read only applied entries, since entries above the commit
+   * index may be replaced later. A rejection is fatal, and is reported to `onFatal` too.
    */
   async readEntries(from: LogIndex, bytesMax: number): Promise<Entry[]> {
     const cached = this.#core.entriesFrom(from, bytesMax)
@@ -242,7 +242,7 @@ export class RaftDriver {
     return this.#core.status()
   }
 
-  // ---- turns
+  // ---- event loop
 
   /** Runs an action that may break an invariant. Returns undefined if the action fails or the driver has stopped. */
   #run<T>(action: () => T): T | undefined {
@@ -280,7 +280,7 @@ export class RaftDriver {
       this.#carryOut(this.#core.ready())
       this.#apply()
       if (this.#isAwaited) {
-        // The clients of other members should not wait for the next turn.
+        // The clients of other members should not wait for the next event-loop turn.
         this.#isAwaited = false
         this.#carryOut(this.#core.ready())
       }
@@ -345,7 +345,7 @@ export class RaftDriver {
 
   // ---- state machine
 
-  /** Applies committed entries, a limited amount of data per turn. */
+  /** Applies committed entries, a limited amount of data per event-loop turn. */
   #apply(): void {
     if (this.#isReading) return
     const last = this.#committedIndex

@@ -1,9 +1,9 @@
 /**
- * The linearizable reads that wait in the driver (dissertation §6.4). The reads of one turn share one request id. When
- * a leader has confirmed the request, they resolve as soon as the state machine has applied that far.
+ * The linearizable reads that wait in the driver (dissertation §6.4). The reads of one event-loop turn share one
+ * request id. When a leader has confirmed the request, they resolve as soon as the state machine has applied that far.
  *
- * A retry always gets a new request id, since it is a new question (trap 10). The driver creates the promises and
- * passes in the time.
+ * A retry always gets a new request id, so that a stale response cannot match it (trap 10). The driver creates the
+ * promises and passes in the time.
  */
 import type { ReadResult } from './base/ready.ts'
 import type { LogIndex } from './base/types.ts'
@@ -25,17 +25,17 @@ interface Confirmed {
   readonly readers: readonly Reader[]
 }
 
-/** The most readers that may wait. Beyond it new readers are refused. */
+/** The most readers that may wait. Beyond it new readers are rejected. */
 const READERS_MAX = 10_000
 
-/** A request without an answer for this many ticks counts as lost. */
+/** A request without a response for this many ticks counts as lost, and is retried. */
 const ASK_AGAIN_TICKS = 20
 
-/** Invariant: each open reader is in exactly one of the four places below, and #count is their number. */
+/** Invariant: each pending reader is in exactly one of the four collections below, and #count is their number. */
 export class Readers {
-  /** Readers for whom a request is sent in this turn. */
+  /** Readers for which a request is sent in this event-loop turn. */
   #gathered: Reader[] = []
-  /** Readers whose request was refused. The next tick asks for them again. */
+  /** Readers whose request was rejected. The next tick retries it. */
   #resting: Reader[] = []
   readonly #asked = new Map<number, { readonly readers: Reader[]; readonly tick: number }>()
   #confirmed: Confirmed[] = []
@@ -44,14 +44,14 @@ export class Readers {
   #lastRequestId: number
 
   /**
-   * `firstRequestId` should be random, so that an answer to an earlier process of this node never matches a request of
-   * this one.
+   * `firstRequestId` should be random, so that a response to an earlier process of this node never matches a request
+   * of this one.
    */
   constructor(firstRequestId: number) {
     this.#lastRequestId = firstRequestId
   }
 
-  /** Whether anybody waits, and needs ticks. */
+  /** Whether any read is pending, so that ticks are needed. */
   get isWaiting(): boolean {
     return this.#count > 0
   }
@@ -65,7 +65,7 @@ export class Readers {
     this.#gathered.push(reader)
   }
 
-  /** Returns a new request id for all gathered readers; undefined if there are none. */
+  /** Returns a new request id for all batched readers; undefined if there are none. */
   takeRequest(): number | undefined {
     if (this.#gathered.length === 0) return undefined
     this.#lastRequestId++
@@ -96,7 +96,7 @@ export class Readers {
     this.#confirmed = still
   }
 
-  /** Rejects the readers whose time is over, and asks again for those whose request was refused or not answered. */
+  /** Rejects the readers whose deadline has passed, and retries the requests that were rejected or lost. */
   tick(nowMs: number): void {
     this.#tick++
     if (this.#count === 0) return

@@ -2,8 +2,8 @@
  * The pure core of one Raft member: messages and ticks go in, a Ready comes out (Ongaro & Ousterhout 2014; Ongaro's
  * dissertation for PreVote, CheckQuorum and ReadIndex).
  *
- * This is the only file that decides by role which module handles a message. The core uses no clock, dice, disk,
- * sockets or promises, so the same state and the same input give the same output.
+ * This is the only file that dispatches messages by role. The core uses no clock, disk, sockets or promises, and its
+ * randomness is passed in, so the same state and the same input give the same output.
  */
 
 import { isImpostor } from './base/membership.ts'
@@ -22,8 +22,8 @@ import { RaftState } from './state/state.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 
 /**
- * The place of a proposal in the log. The proposal is committed if an entry of this index *and* this term is applied
- * (trap 47).
+ * The position of a proposal in the log. The proposal is committed if an entry of this index *and* this term is
+ * applied (trap 47).
  */
 export interface Proposed {
   readonly term: Term
@@ -32,9 +32,9 @@ export interface Proposed {
 
 export class Raft {
   readonly #state: RaftState
-  /** The hard state that storage was given last. */
+  /** The last hard state that was passed to storage. */
   #savedHardState: HardState
-  /** The last index that was handed out in `committed`. */
+  /** The last index that a Ready has reported in `committed`. */
   #handedCommit: LogIndex
   #toldRole: RoleChange
 
@@ -59,7 +59,7 @@ export class Raft {
     if (state.isForgetful || !this.#isForUs(message) || this.#isFromImpostor(message)) return
     if (message.type === 'voteRequest' && state.role === 'leader') remind(state, message)
     if (message.term > state.term && !this.#takeTerm(message)) return
-    // A read request is answered whatever its term, since it asks about the present.
+    // A read request is handled even if its term is stale, since the result depends only on the current state.
     if (message.term < state.term && message.type !== 'readRequest') follower.answerStale(state, message)
     else this.#handle(message)
   }
@@ -82,23 +82,23 @@ export class Raft {
   #isFromImpostor(message: Message): boolean {
     if (message.type === 'appendRequest' || message.type === 'heartbeat' || message.type === 'installRequest')
       return false
-    // A vote request is judged by log and term, whoever sends it: this node may not know the newest members
+    // A vote request is decided by log and term, regardless of its sender: this node may not know the newest members
     // (dissertation §4.2.2).
     if (message.type === 'voteRequest' && message.bootstrap === undefined) return false
     const { membership } = this.#state
     return membership !== undefined && isImpostor(membership, follower.senderOf(message))
   }
 
-  /** A message of a later term has arrived (§5.1). Returns false if the message is to be ignored. */
+  /** Handles the higher term of a message (§5.1). Returns false if the message is to be ignored. */
   #takeTerm(message: Message): boolean {
     const state = this.#state
     if (message.type === 'voteRequest') {
-      // A node that hears a leader does not vote against it, and does not take over a candidate's term (trap 8). An
-      // election that the leader asked for is the exception.
+      // Within the leader's lease a node grants no vote and does not adopt a candidate's term (trap 8). A leadership
+      // transfer is the exception.
       if (state.inLease && message.transfer === undefined) return false
       if (message.pre) return true
     }
-    // A granted pre-vote carries the term of an election that has not begun, so this node does not take that term over.
+    // A granted pre-vote carries the term of an election that has not begun, so this node does not adopt that term.
     const isPromise = message.type === 'voteResponse' && message.pre && message.granted
     if (!isPromise) state.becomeFollower(message.term)
     return true
@@ -138,7 +138,7 @@ export class Raft {
     }
   }
 
-  /** Counts ticks of time. To count up to `dueTicks` ticks at once has the same effect as to count them one by one. */
+  /** Advances the logical clock. Up to `dueTicks` ticks in one call have the same effect as one call for each. */
   tick(ticks = 1): void {
     const state = this.#state
     state.ticks += ticks
@@ -147,15 +147,12 @@ export class Raft {
     else if (state.timer.tick(ticks)) campaign(state)
   }
 
-  /**
-   * The number of ticks until this member has something to do without being asked: at least 1, and Infinity if there is
-   * nothing to wait for.
-   */
+  /** The number of ticks until this member's next timeout: at least 1, and Infinity if there is none. */
   get dueTicks(): number {
     const state = this.#state
     if (state.isForgetful) return Number.POSITIVE_INFINITY
     if (state.role === 'leader') return Math.max(1, leader.leaderDueTicks(state))
-    // In an election each tick is waited for. On a slow machine ticks come late, which leaves more time for the votes.
+    // During an election each tick has its own timer. On a slow machine ticks are late, which leaves more time to vote.
     return state.leader === undefined ? 1 : Math.max(1, state.timer.dueTicks)
   }
 
@@ -170,14 +167,14 @@ export class Raft {
     return index === undefined ? undefined : { term: state.term, index }
   }
 
-  /** Whether `propose` would append so many bytes now. A caller asks before it copies a large command. */
+  /** Whether `propose` would accept this many bytes now. Lets a caller check before it copies a large command. */
   takes(bytes: number): boolean {
     return this.#state.role === 'leader' && leader.takesCommand(this.#state, bytes)
   }
 
   /**
-   * Begins a change of the members, see raft/roles/membership-change.ts. The change is done when the newest membership is
-   * committed and not joint.
+   * Begins a membership change, see raft/roles/membership-change.ts. The change is complete when the newest membership
+   * is committed and not joint.
    */
   changeMembership(change: MembershipChange): Proposed | ChangeRefusal {
     const index = changeMembership(this.#state, change)
@@ -185,40 +182,37 @@ export class Raft {
   }
 
   /**
-   * Begins to hand leadership over, see raft/roles/transfer.ts. Returns false if nothing was begun. The next change of leadership
-   * shows whether the hand-over worked.
+   * Begins a leadership transfer, see raft/roles/transfer.ts. Returns false if none was begun. The next change of
+   * leadership shows whether the transfer succeeded.
    */
   transferLeadership(to?: NodeId): boolean {
     return beginTransfer(this.#state, to)
   }
 
   /**
-   * Asks which index must be applied before a linearizable read. The answer is in `reads` of a later Ready, or never
-   * comes if messages are lost. Ids must not repeat, not even across restarts: a late answer would be taken for the
-   * answer to a newer question (trap 10).
+   * Requests the index that must be applied before a linearizable read. The result is in `reads` of a later Ready, or
+   * never comes if messages are lost. Ids must not repeat, not even across restarts: a late response would be mistaken
+   * for the response to a newer request (trap 10).
    */
   readIndex(requestId: number): void {
     if (this.#state.role === 'leader') leader.askRead(this.#state, requestId, undefined)
     else follower.askLeader(this.#state, requestId)
   }
 
-  /**
-   * There is proof from outside that this node had promised more than it remembers. Has no effect if the node is in
-   * doubt already.
-   */
+  /** Reports external proof that this node has lost synced state. Has no effect if the node is in doubt already. */
   forget(why: string): void {
     this.#state.forget(why)
   }
 
-  /** The mark of the doubt that a Ready's `forgotten` asked for is durable. */
+  /** Call this when the doubt that a Ready's `dataLoss` requested is recorded durably. */
   beginDoubt(doubt: number): void {
     this.#state.beginDoubt(doubt)
   }
 
   /**
    * A peer's process is gone: no link to it is open, and its port refuses connections. This may be called repeatedly.
-   * If the peer is this node's leader, the node no longer waits for the leader's lease to end, and no longer refuses
-   * its vote to others.
+   * If the peer is this node's leader, the node treats the leader's lease as expired: it campaigns soon, and may vote
+   * for other candidates.
    */
   peerDown(id: NodeId): void {
     const state = this.#state
@@ -237,8 +231,8 @@ export class Raft {
   }
 
   /**
-   * The clients of this peer wait for what was committed last. The leader tells the peer at once, and does not wait for the
-   * next append (RaftTuning.commitNoticeTicks). Has no effect on other members.
+   * The clients of this peer wait for the latest commit. The leader sends the peer its commit index at once, instead of
+   * waiting for the next append (RaftTuning.commitNoticeTicks). Has no effect on other members.
    */
   awaited(id: NodeId): void {
     const state = this.#state
@@ -248,7 +242,7 @@ export class Raft {
   /** The write of the Ready with this token is synced, and so are all writes before it. */
   persisted(token: PersistToken): void {
     const state = this.#state
-    // The term has changed since. The write of the newer term is on its way to the disk, and will confirm more than
+    // The term has changed since the write began. The write of the newer term is in flight, and will cover more than
     // this one (trap 5).
     if (token.term !== state.term) return
     state.log.persistedTo(token.lastIndex, token.lastTerm)
@@ -261,14 +255,14 @@ export class Raft {
     this.#state.log.appliedTo(index)
   }
 
-  /** Storage has read the entries that a Ready's `loads` asked for. */
+  /** Passes in the entries that storage has read for a Ready's `loads`. */
   loaded(request: LoadRequest, entries: readonly Entry[]): void {
     leader.handleLoaded(this.#state, request, entries)
   }
 
   // ---- checkpoints
 
-  /** Identifies the state machine's state after the applied entry `index`. The log must not have forgotten that entry. */
+  /** Identifies the state machine's state after the applied entry `index`. That entry must not be compacted yet. */
   mark(index: LogIndex): SnapshotMark {
     return install.markOf(this.#state, index)
   }
@@ -281,7 +275,7 @@ export class Raft {
     install.takeCheckpoint(this.#state, mark)
   }
 
-  /** Forgets the log up to `index`, which must not be above the index of the newest checkpoint. */
+  /** Compacts the log up to `index`, which must not be above the index of the newest checkpoint. */
   compact(index: LogIndex): void {
     install.compact(this.#state, index)
   }
@@ -314,8 +308,8 @@ export class Raft {
   }
 
   /**
-   * Returns the work to do, which counts as begun from now on. Readies must be carried out in the order in which they
-   * were taken.
+   * Returns the pending work, which counts as in progress from now on. Readies must be processed in the order in which
+   * they were returned.
    */
   ready(): Ready {
     const state = this.#state
@@ -387,7 +381,7 @@ export class Raft {
     return this.#toldRole
   }
 
-  // ---- questions
+  // ---- queries
 
   get commitIndex(): LogIndex {
     return this.#state.log.commitIndex

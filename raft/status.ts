@@ -1,7 +1,4 @@
-/**
- * What a member reports of itself to operators, metrics and tests. The status is a snapshot: nothing in it changes
- * later.
- */
+/** The status of a member, for operators, metrics and tests. It is a copy: nothing in it changes later. */
 import { allMembers, isAmong, isVoter, type Membership } from './base/membership.ts'
 import type { RoleChange } from './base/ports.ts'
 import type { Incarnation, LogIndex, NodeId } from './base/types.ts'
@@ -12,15 +9,12 @@ export interface PeerStatus {
   readonly id: NodeId
   readonly incarnation: Incarnation
   readonly role: 'voter' | 'learner'
-  /** Up to here the peer's synced log is known to equal the leader's. */
+  /** The peer's synced log is known to match the leader's up to this index. */
   readonly matchIndex: LogIndex
   /** The number of entries of the leader's log that the peer is not known to hold. */
   readonly lagEntries: number
   readonly mode: PeerMode
-  /**
-   * Not 0 if the peer may have forgotten synced promises, so that its answers do not count. The number identifies the
-   * loss.
-   */
+  /** Not 0 if the peer may have lost synced state, so its responses do not count. The number identifies the loss. */
   readonly doubt: number
 }
 
@@ -33,23 +27,23 @@ export interface RaftStatus extends RoleChange {
   readonly firstIndex: LogIndex
   /** Index of the newest durable checkpoint; 0 if there is none. */
   readonly checkpointIndex: LogIndex
-  /** Not 0 if this node may have forgotten synced promises. The number identifies the loss. */
+  /** Not 0 if this node may have lost synced state. The number identifies the loss. */
   readonly doubt: number
-  /** The node to which this leader is handing its leadership over. */
+  /** The target of the leadership transfer in progress. */
   readonly transferee: NodeId | undefined
-  /** Undefined until the cluster is founded and this node holds its first entry. */
+  /** Undefined until the cluster is bootstrapped and this node holds its first entry. */
   readonly membership: Membership | undefined
-  /** False for learners, and for an emptied directory under a known id. */
+  /** False for learners, and for a wiped directory under a known id. */
   readonly isVoter: boolean
   /**
    * Whether the newest membership in this node's log lists this node. It is false while the log holds no membership,
    * while the log has not reached the entry that added this node, and after the node was removed. Such a node serves
-   * nobody.
+   * no clients.
    */
   readonly isMember: boolean
   /** Elections in which this node was a candidate since it started. */
   readonly elections: number
-  /** What a leader knows of its peers; empty on other nodes. */
+  /** On a leader: the replication status of its peers. Empty on other nodes. */
   readonly peers: readonly PeerStatus[]
 }
 

@@ -36,7 +36,7 @@ export class Ticker {
 
   /**
    * Returns the number of ticks since the last count. The tick for which the timer is set is not counted here, even if
-   * it is overdue. So the driver handles the messages that arrived during a stall before anything that is due then.
+   * it is overdue. So the driver handles the messages that arrived during a stall before any timeout expires.
    */
   count(): number {
     if (!this.#isRunning) return 0

@@ -10,7 +10,7 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError'
 }
 
-/** Whether the error is a broken invariant, of raft/ or of node/machine/. Each has a class of its own, so the name decides. */
+/** Whether `error` is an InvariantError. raft/ and node/machine/ each have their own class, so names are compared. */
 export function isInvariantError(error: unknown): boolean {
   return error instanceof Error && error.name === 'InvariantError'
 }

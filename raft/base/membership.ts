@@ -2,9 +2,9 @@
  * The members of the cluster: the value, its bytes in a log entry, and the history of memberships in the log (§6).
  * raft/roles/membership-change.ts makes the changes.
  *
- * A member is a pair (id, incarnation). An emptied directory under a known id is a different member, so nobody relies
- * on the promises that it has forgotten (trap 19). The newest membership of the log is in force as soon as it is held,
- * committed or not. If the log is cut before it, the former membership is in force again (trap 18).
+ * A member is a pair (id, incarnation). A wiped directory under a known id is a different member, so no quorum relies
+ * on the votes and entries that it has lost (trap 19). The newest membership takes effect as soon as it is in the log,
+ * committed or not. If truncation removes it, the previous membership takes effect again (trap 18).
  */
 import { invariant } from './invariant.ts'
 import type { Electorate } from './quorum.ts'
@@ -50,8 +50,8 @@ export function isImpostor(membership: Membership, { id, incarnation }: Member):
 }
 
 /**
- * The format without a machine version. Programs that know only this format stop at any other, before they apply
- * anything.
+ * The format without a machine version. Releases that know only this format stop at any other, before they apply an
+ * entry.
  */
 const FIRST_FORMAT_VERSION = 1
 /** The newest format. It is on disk and on the wire: keep a reader for the former formats when you change it. */
@@ -59,7 +59,7 @@ const FORMAT_VERSION = 2
 
 /**
  * Format version u8; machine version u16, from format 2 on; cluster id; then three lists, each a u16 count followed by
- * id and incarnation of each member. A text is a u16 length followed by UTF-8.
+ * id and incarnation of each member. A string is a u16 length followed by UTF-8.
  */
 export function encodeMembership(membership: Membership): Uint8Array {
   const lists = [membership.voters, membership.votersOutgoing, membership.learners]
@@ -147,10 +147,10 @@ class Reader {
 }
 
 /**
- * The memberships that the log holds, newest last, and the one that was in force at its base.
+ * The memberships that the log holds, newest last, and the one that was in effect at its base.
  *
  * Invariants:
- * 1. Indexes rise.
+ * 1. Indexes increase.
  * 2. Each of these entries is of type membership.
  */
 export class MembershipHistory {
@@ -178,30 +178,24 @@ export class MembershipHistory {
     this.#held.push({ entry, membership: decodeMembership(entry.data) })
   }
 
-  /** The entry of the membership that was in force when the log ended at `index`. */
+  /** The entry of the membership that was in effect when the log ended at `index`. */
   entryAt(index: LogIndex): Entry | undefined {
     return this.#held.findLast(({ entry }) => entry.index <= index)?.entry
   }
 
-  /**
-   * The log has forgotten everything up to `index`. Of its memberships up to there, only the one that was in force
-   * stays.
-   */
+  /** Drops the memberships up to the compaction point `index`, except the one that was in effect there. */
   compact(index: LogIndex): void {
     const inForce = this.#held.findLastIndex(({ entry }) => entry.index <= index)
     if (inForce > 0) this.#held.splice(0, inForce)
   }
 
-  /** The log continues after a checkpoint. `entry` is the membership that was in force there. */
+  /** Restarts the history after a checkpoint. `entry` is the membership that was in effect there. */
   reset(entry: Entry): void {
     this.#held.length = 0
     this.adopt(entry)
   }
 
-  /**
-   * The log was cut at `index`, so its memberships from there on are no longer valid (trap 18). Returns true if there
-   * were any.
-   */
+  /** Drops the memberships from `index` on, after the log was truncated (trap 18). Returns true if there were any. */
   truncateFrom(index: LogIndex): boolean {
     const before = this.#held.length
     while (this.currentIndex >= index) this.#held.pop()

@@ -19,10 +19,7 @@ interface Envelope {
   readonly term: Term
 }
 
-/**
- * Asks for a vote (§5.2). With `pre` it only asks whether the receiver would vote, which binds nobody
- * (dissertation §9.6).
- */
+/** RequestVote (§5.2). With `pre` it is a PreVote, which is not binding and changes no term (dissertation §9.6). */
 export interface VoteRequest extends Envelope {
   readonly type: 'voteRequest'
   readonly pre: boolean
@@ -33,17 +30,17 @@ export interface VoteRequest extends Envelope {
    * vote only if it lists the same members, its log is empty too, and its directory has never belonged to a cluster.
    */
   readonly bootstrap?: readonly NodeId[]
-  /** Set if the leader asked for this election. Its lease is then no reason to refuse the vote (dissertation §4.2.3). */
+  /** Set in a leadership transfer. The leader's lease is then no reason to reject the vote (dissertation §4.2.3). */
   readonly transfer?: true
-  /** The candidate's doubt, as in an Answer; 0 if there is none. The answer repeats this number. */
+  /** The candidate's doubt number (see Response); 0 if there is none. The response echoes it. */
   readonly doubt: number
 }
 
-/** An answer that also says whether its sender's memory can be trusted. */
+/** A response, which also reports whether its sender is in doubt. */
 interface Answer extends Envelope {
   /**
-   * Not 0 if the sender may have forgotten synced promises. The number identifies the loss. See raft/roles/doubt.ts for the
-   * consequences.
+   * Not 0 if the sender may have lost synced entries, votes or terms. The number identifies the loss. See
+   * raft/roles/doubt.ts for the consequences.
    */
   readonly doubt: number
 }
@@ -53,16 +50,13 @@ export interface VoteResponse extends Answer {
   readonly pre: boolean
   readonly granted: boolean
   /**
-   * The `doubt` of the request. If the candidate has lost data since it asked, its number is another one now, and the
-   * answer does not count.
+   * The `doubt` of the request. If the candidate has lost data since it sent the request, its number has changed and
+   * the response does not count.
    */
   readonly asked: number
 }
 
-/**
- * Replicates entries (§5.3) and tells the commit index. Without entries it is a probe, or tells a new commit index
- * alone.
- */
+/** AppendEntries (§5.3). Without entries it is a probe, or only carries a new commit index. */
 export interface AppendRequest extends Envelope {
   readonly type: 'appendRequest'
   readonly prevIndex: LogIndex
@@ -74,7 +68,7 @@ export interface AppendRequest extends Envelope {
 export interface AppendResponse extends Answer {
   readonly type: 'appendResponse'
   readonly success: boolean
-  /** On success: up to here this log equals the leader's and is synced. On failure: the refused prevIndex. */
+  /** On success: the log matches the leader's and is synced up to this index. On failure: the rejected prevIndex. */
   readonly index: LogIndex
   /** On failure: the index that the leader should probe next, and the term of the entry there (trap 12). On success: 0. */
   readonly hintIndex: LogIndex
@@ -85,11 +79,11 @@ export interface AppendResponse extends Answer {
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat'
   /**
-   * The leader's commit index, but at most the last index that this follower has confirmed: a follower must not commit
+   * The leader's commit index, capped at the last index that this follower has acknowledged: a follower must not commit
    * entries that it may not hold (trap 6).
    */
   readonly commit: LogIndex
-  /** The number of the leader's newest ReadIndex round. Numbers rise, and the response repeats this one. */
+  /** The number of the leader's newest ReadIndex round. Numbers increase, and the response echoes this one. */
   readonly round: number
   /** The number of the receiver's doubt, if that doubt is over; else 0. */
   readonly trusted: number
@@ -100,7 +94,7 @@ export interface HeartbeatResponse extends Answer {
   readonly round: number
 }
 
-/** A follower asks the leader for a ReadIndex. */
+/** A follower's ReadIndex request to the leader. */
 export interface ReadRequest extends Envelope {
   readonly type: 'readRequest'
   readonly requestId: number
@@ -109,14 +103,14 @@ export interface ReadRequest extends Envelope {
 export interface ReadResponse extends Envelope {
   readonly type: 'readResponse'
   readonly requestId: number
-  /** The index that must be applied on the asking node before it reads. -1: no answer is possible now, ask again. */
+  /** The index that the requester must apply before it reads. -1: not available now, retry. */
   readonly index: LogIndex
 }
 
 /**
- * Offers a checkpoint to a peer that needs entries which the leader's log no longer holds (§7). The hosts transfer the
- * content of the checkpoint, outside Raft. The leader repeats the offer until a successful append response says that
- * the peer holds everything up to `index`.
+ * Offers a checkpoint (the paper's snapshot) to a peer that needs entries which the leader has compacted (§7). The
+ * hosts transfer its content outside Raft. The leader repeats the offer until a successful append response
+ * acknowledges `index`.
  */
 export interface InstallRequest extends Envelope {
   readonly type: 'installRequest'
@@ -127,10 +121,7 @@ export interface InstallRequest extends Envelope {
   readonly membership: Entry
 }
 
-/**
- * The leader hands over its leadership: the receiver must campaign at once, whatever its timer says
- * (dissertation §3.10).
- */
+/** Leadership transfer: the receiver campaigns at once, regardless of its election timer (dissertation §3.10). */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow'
 }

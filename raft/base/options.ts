@@ -1,6 +1,4 @@
-/**
- * The options of one member, and the numbers that tune it. Times are in ticks; the driver decides how long a tick is.
- */
+/** The options and tuning of one member. Times are in ticks; the driver defines the length of a tick. */
 import type { RecoveredLog, SnapshotMark } from './ports.ts'
 import type { Incarnation, NodeId } from './types.ts'
 
@@ -10,16 +8,16 @@ export interface RaftTuning {
   readonly heartbeatTicks: number
   /** The most data in one append. A single entry that is larger is sent alone (trap 45). */
   readonly appendBytesMax: number
-  /** The most unanswered data per peer. Beyond it the leader waits for answers (trap 13). */
+  /** The most unacknowledged data per peer. Beyond it the leader waits for responses (trap 13). */
   readonly inflightBytesMax: number
   /** Entries kept in memory for slow peers and readers. Entries that are not applied yet may take up to twice as much. */
   readonly cacheBytesMax: number
   /**
-   * How long a leader may wait for the next append to carry a new commit index. Then it tells the index alone. A peer
-   * that awaits the index is told at once (Raft.awaited).
+   * How long a leader may wait for the next append to carry a new commit index. Then it sends an empty append. A peer
+   * whose clients wait for the commit gets the index at once (Raft.expediteCommit).
    */
   readonly commitNoticeTicks: number
-  /** The most data in a leader's uncommitted entries. Beyond it the leader refuses proposals (trap 44). */
+  /** The most data in a leader's uncommitted entries. Beyond it the leader rejects proposals (trap 44). */
   readonly uncommittedBytesMax: number
 }
 
@@ -43,20 +41,20 @@ export interface RaftOptions {
   readonly recovered: RecoveredLog
   /** The checkpoint from which the state machine was restored. The log must reach it, and commits continue after it. */
   readonly checkpoint?: SnapshotMark
-  /** Not 0 if this node may have forgotten promises that it had synced. The number identifies the loss (raft/roles/doubt.ts). */
+  /** Not 0 if this node may have lost synced state. The number identifies the loss (raft/roles/doubt.ts). */
   readonly doubt?: number
   /**
-   * True if the data directory has belonged to a cluster. If the log is empty all the same, it was lost, and this node
-   * must not found a new cluster.
+   * True if the data directory has belonged to a cluster. An empty log then means that the log was lost, and this node
+   * must not bootstrap a new cluster.
    */
   readonly founded?: boolean
   /** Returns a random number, uniform in [0, 1). */
   readonly random: () => number
-  /** Called once in a cluster's life, by the leader that wins the first election. */
+  /** Called once per cluster, by the leader that wins the first election. */
   readonly mintClusterId: () => string
   /**
-   * Returns the machine version of a new cluster. Called together with `mintClusterId`. Without this function, or if it
-   * returns undefined, the cluster begins with the first version.
+   * Returns the machine version of a new cluster. Called together with `generateClusterId`. Without this function, or
+   * if it returns undefined, the cluster begins with the first version.
    */
   readonly foundingMachineVersion?: () => number | undefined
   readonly tuning?: Partial<RaftTuning>

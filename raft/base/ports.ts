@@ -18,17 +18,17 @@ export interface SnapshotMark {
 /** The content of a group's log when it was opened. */
 export interface RecoveredLog {
   readonly hardState: HardState
-  /** Index of the first entry that the log holds. A checkpoint reflects the earlier entries, which are forgotten. */
+  /** Index of the first entry that the log holds. Earlier entries are compacted, and a checkpoint reflects them. */
   readonly firstIndex: LogIndex
   /** Term of the entry before `firstIndex`; 0 if `firstIndex` is 1. */
   readonly baseTerm: Term
   /** Index of the last entry; firstIndex - 1 if there are no entries. */
   readonly lastIndex: LogIndex
-  /** The first index of each run of entries with the same term. Indexes and terms rise; the runs cover the whole log. */
+  /** The first index of each run of entries with the same term, in ascending order. The runs cover the whole log. */
   readonly termRuns: readonly { readonly firstIndex: LogIndex; readonly term: Term }[]
   /**
-   * All membership entries of the log, in order. The core uses the last one: a membership is in force as soon as it is
-   * held (§6).
+   * All membership entries of the log, in order. The core uses the last one: a membership takes effect as soon as it
+   * is in the log (§6).
    */
   readonly memberships: readonly Entry[]
 }
@@ -38,8 +38,8 @@ export interface LogStorage {
   recovered(): RecoveredLog
   /**
    * Writes the hard state and then the entries, in one batch (trap 2). If `entries[0].index` is at or below the last
-   * index, the log is cut there first. Resolves when this batch and all earlier ones are synced. Calls may overlap:
-   * they take effect, and their promises resolve, in the order of the calls.
+   * index, the log is truncated there first. Resolves when this batch and all earlier ones are synced. Calls may
+   * overlap: they take effect, and their promises resolve, in the order of the calls.
    */
   append(batch: { readonly hardState?: HardState; readonly entries: readonly Entry[] }): Promise<void>
   /**
@@ -55,7 +55,7 @@ export interface LogStorage {
   reset(base: { readonly index: LogIndex; readonly term: Term }): Promise<void>
 }
 
-/** Sends messages to peers. It may drop, delay, reorder and repeat them. It never throws and never blocks. */
+/** Sends messages to peers. It may drop, delay, reorder and duplicate them. It never throws and never blocks. */
 export interface Transport {
   send(message: Message): void
 }
@@ -65,7 +65,7 @@ export interface Clock {
   now(): number
   /** Calls `callback` once after `ms`. The returned function cancels the timer. */
   setTimer(ms: number, callback: () => void): () => void
-  /** Calls `callback` once, soon, after the I/O that is pending now. The driver gathers the work of one turn this way. */
+  /** Calls `callback` once, after the pending I/O. The driver uses it to batch the work of one event-loop turn. */
   defer(callback: () => void): void
 }
 
@@ -84,7 +84,7 @@ export interface RoleChange {
   readonly established: boolean
 }
 
-/** A leader offers its checkpoint, because this log lacks entries that the leader's log has forgotten (§7). */
+/** A leader's offer of its checkpoint, made because this log lacks entries that the leader has compacted (§7). */
 export interface InstallOffer {
   /** The leader. The checkpoint can be fetched from it. */
   readonly from: Member
@@ -98,16 +98,16 @@ export interface StateMachine {
   apply(entry: Entry): void
   onRoleChange(change: RoleChange): void
   /**
-   * Asks the host to fetch this checkpoint. When the checkpoint and all message bodies that it refers to are here and
-   * synced, the host calls RaftDriver.installed(). Until then the offer is repeated about as often as heartbeats, and
+   * The host should fetch this checkpoint. When the checkpoint and all message bodies that it refers to are synced
+   * locally, the host calls RaftDriver.installed(). Until then the offer is repeated about as often as heartbeats, and
    * each time the mark may be a newer one.
    */
   onInstall(offer: InstallOffer): void
-  /** This node's doubt with this number is over, so its durable mark may be removed. */
+  /** The doubt with this number is over, so the host may remove its record from disk. */
   onTrusted(doubt: number): void
   /**
-   * There is proof that this node has forgotten something that it had promised. The host must make the mark of a new
-   * doubt durable, and then call RaftDriver.beginDoubt().
+   * There is proof that this node has lost synced state. The host must record a new doubt durably, and then call
+   * RaftDriver.beginDoubt().
    */
   onForgotten(why: string): void
 }

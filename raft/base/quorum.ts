@@ -2,14 +2,14 @@
  * The arithmetic of majorities, plain and joint (§6 of the paper). All decisions of "a majority of the cluster" are
  * made here: the commit index, elections, the leader's lease and ReadIndex rounds.
  *
- * The functions do not know what they count. The caller passes a function that returns the value of each member, so
- * members can have any type.
+ * The functions are generic: the caller passes a function that returns the value of each member, so members can have
+ * any type.
  */
 
 /** The members that count. During a joint change both lists are non-empty, and a quorum is a majority of each list. */
 export interface Electorate<M> {
   readonly voters: readonly M[]
-  /** The voters before a joint change; empty if no such change is under way. */
+  /** The voters before a joint change; empty if no such change is in progress. */
   readonly votersOutgoing: readonly M[]
 }
 
@@ -27,8 +27,8 @@ export function reachedByQuorum<M>(electorate: Electorate<M>, reachedBy: (member
 }
 
 /**
- * Compares each member with every other one. A leader calls this for every answer of a peer. For the few members of a
- * cluster, comparing is cheaper than sorting, and it leaves no garbage to collect.
+ * Compares each member with every other one. A leader calls this for every response of a peer. For the few members of
+ * a cluster, comparing is cheaper than sorting, and it allocates nothing.
  */
 function reachedByMajority<M>(members: readonly M[], reachedBy: (member: M) => number): number {
   if (members.length === 0) return Number.POSITIVE_INFINITY

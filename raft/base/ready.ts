@@ -1,6 +1,4 @@
-/**
- * The contract between the pure core and its driver: what the core wants done, and in which order.
- */
+/** The contract between the pure core and its driver: the work that the driver must do, and its order. */
 import type { Member } from './membership.ts'
 import type { Message } from './message.ts'
 import type { InstallOffer, RoleChange } from './ports.ts'
@@ -8,7 +6,7 @@ import type { Entry, HardState, LogIndex, Term } from './types.ts'
 
 /**
  * Identifies one write by the node's term and the log's end at that time. If the write completes after its entries were
- * replaced, the completion is not taken for that of the new entries (trap 5).
+ * replaced, the token keeps the new entries from being counted as persisted (trap 5).
  */
 export interface PersistToken {
   readonly term: Term
@@ -16,10 +14,10 @@ export interface PersistToken {
   readonly lastTerm: Term
 }
 
-/** The answer to readIndex(requestId). */
+/** The result of readIndex(requestId). */
 export interface ReadResult {
   readonly requestId: number
-  /** The index that must be applied before reading. -1: no leader could answer, ask again under a new id. */
+  /** The index that must be applied before reading. -1: no leader was available, retry with a new id. */
   readonly index: LogIndex
 }
 
@@ -46,7 +44,7 @@ export interface Ready {
    * its own.
    */
   readonly hardState: HardState | undefined
-  /** Append these. If entries[0].index is at or below the end of the stored log, cut that log there first. */
+  /** Append these. If entries[0].index is at or below the end of the stored log, truncate that log there first. */
   readonly entries: readonly Entry[]
   /** Set if there is anything to write. Pass it to persisted() once this Ready is synced. */
   readonly token: PersistToken | undefined
@@ -55,13 +53,13 @@ export interface Ready {
   /** Must not be sent before this Ready is synced. If it has nothing to write, all earlier ones must be synced (trap 1). */
   readonly messagesAfterSync: readonly Message[]
   /**
-   * Newly committed indexes. Apply them in order, and call applied(). They need not be synced here, since a majority
+   * Newly committed indexes. Apply them in order, and call applied(). They need not be synced locally, since a majority
    * holds them. Entries that are not in memory are in storage.
    */
   readonly committed: { readonly first: LogIndex; readonly last: LogIndex } | undefined
-  /** These need no sync. Each reader waits until `index` is applied. */
+  /** ReadIndex results. They need no sync. Each read waits until `index` is applied. */
   readonly reads: readonly ReadResult[]
-  /** These may be read at any time. Storage also returns entries that are appended but not synced yet. */
+  /** Entries to read from storage, at any time. Storage also returns entries that are appended but not synced yet. */
   readonly loads: readonly LoadRequest[]
   /** Set when the leadership has changed. */
   readonly leadership: RoleChange | undefined
@@ -70,8 +68,8 @@ export interface Ready {
   /** The number of this node's doubt if that doubt has ended; else 0. */
   readonly trusted: number
   /**
-   * Set if there is proof that this node has forgotten something that it had promised: the reason. The core is silent
-   * until the mark of a new doubt is durable and beginDoubt() is called.
+   * The reason, if there is proof that this node has lost synced state. The core sends nothing until a new doubt is
+   * recorded durably and beginDoubt() is called.
    */
   readonly forgotten: string | undefined
 }

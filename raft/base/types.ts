@@ -8,9 +8,9 @@
 export type NodeId = string
 
 /**
- * Names the contents of one data directory. An incarnation is drawn at random when the directory is initialised, and
- * never used again. A directory that was emptied comes back under another incarnation, so nobody relies on the promises
- * that it has forgotten (trap 19).
+ * Identifies the contents of one data directory. An incarnation is generated at random when the directory is
+ * initialized, and never reused. A wiped directory gets a new incarnation, so no quorum relies on the votes and entries
+ * that it has lost (trap 19).
  */
 export type Incarnation = string
 
@@ -40,7 +40,7 @@ export interface Entry {
 
 /** The state that must survive a crash, in addition to the log. */
 export interface HardState {
-  /** Latest term this node has seen. Invariant: never falls. */
+  /** Latest term this node has seen. Invariant: never decreases. */
   readonly term: Term
   /** The node that got this node's vote in `term`; '' if none did. Invariant: once set, constant within a term. */
   readonly vote: NodeId | ''
@@ -51,6 +51,6 @@ export interface HardState {
 /** Identifies one Raft group, which replicates one state machine. Every record and every peer frame carries it. */
 export interface GroupId {
   readonly id: number
-  /** Rises when a group is created again under the same id, so that records of the two groups never mix (trap 27). */
+  /** Increases when a group is recreated under the same id, so that records of the two groups never mix (trap 27). */
   readonly incarnation: number
 }

@@ -1,13 +1,13 @@
 /**
- * How a member becomes leader: the pre-vote, the vote, and the one election that founds a cluster (§5.2;
+ * How a member becomes leader: the pre-vote, the vote, and the election that bootstraps a cluster (§5.2;
  * dissertation §9.6).
  *
- * The vote of a member in doubt counts only if all voters grant their votes (doubt.ts). When a leader hands over its
- * leadership, the new candidate skips the pre-vote, since the leader's request is better evidence (dissertation §3.10).
+ * The vote of a member in doubt counts only if all voters grant their votes (doubt.ts). In a leadership transfer the
+ * candidate skips the pre-vote, since the leader itself requested the election (dissertation §3.10).
  *
- * The first election of a cluster must be unanimous: every configured member must answer, with an empty log and the
- * same list of members. So two halves of the members cannot found two clusters, and the winner knows the incarnation of
- * every member for entry 1.
+ * The first election of a cluster must be unanimous: every configured member must respond, with an empty log and the
+ * same list of members. So two halves of the members cannot bootstrap two clusters, and the winner knows the
+ * incarnation of every member for entry 1.
  *
  * The functions return true if the election is won. raft.ts then makes this node the leader.
  */
@@ -19,7 +19,7 @@ import type { RaftState, Vote } from '../state/state.ts'
 import { countedVote } from './doubt.ts'
 import { senderOf } from './follower.ts'
 
-/** Starts a campaign, because the election timer has run out. */
+/** Starts a campaign when the election timer expires. */
 export function campaign(state: RaftState): void {
   if (!state.mayCampaign) {
     // This node cannot replace the leader, but it must stop following it, since the others need this node's vote.
@@ -28,15 +28,15 @@ export function campaign(state: RaftState): void {
     return
   }
   state.becomePreCandidate()
-  // A pre-vote promises nothing, so this node counts its own at once, without a sync.
+  // A pre-vote is not binding, so this node counts its own at once, without a sync.
   voteForSelf(state)
   requestVotes(state, { isPre: true })
   concludePreVote(state)
 }
 
 /**
- * The leader hands over its leadership to this member, which asks for votes at once. Nothing happens if this member
- * could not win, or no longer follows that leader.
+ * Handles TimeoutNow: starts an election at once, without a pre-vote. Does nothing if this member could not win, or no
+ * longer follows that leader.
  */
 export function takeOver(state: RaftState, leader: Member): void {
   const { doubt, mayCampaign, role } = state
@@ -47,8 +47,8 @@ export function takeOver(state: RaftState, leader: Member): void {
 }
 
 /**
- * Handles a vote or a refusal of the current term, or an answer to the pre-vote that is under way. An answer to a
- * request from before this node's doubt does not count (doubt.ts). Returns true if the answer wins the election.
+ * Handles a vote response of the current term, or a response to the pre-vote in progress. A response to a request from
+ * before this node's doubt does not count (doubt.ts). Returns true if the response wins the election.
  */
 export function handleVoteResponse(state: RaftState, message: VoteResponse): boolean {
   if (state.role !== (message.pre ? 'preCandidate' : 'candidate')) return false
@@ -77,7 +77,7 @@ function voteForSelf(state: RaftState): void {
 }
 
 /**
- * A later answer of a voter replaces its earlier one. Answers of members that are not voters are ignored. In a
+ * A later response of a voter replaces its earlier one. Responses of members that are not voters are ignored. In a
  * cluster's first election the id alone identifies a voter.
  */
 function recordVote(state: RaftState, vote: Vote): void {

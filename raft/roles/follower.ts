@@ -1,6 +1,6 @@
 /**
- * How a member handles the messages of a leader or a candidate: it takes entries, answers heartbeats and gives votes
- * (§5.2–5.4). Members of every role answer vote requests by the same rules, so these rules stand here too.
+ * How a member handles the messages of a leader or a candidate: it appends entries, responds to heartbeats and grants
+ * votes (§5.2–5.4). Members of every role handle vote requests by the same rules, so those rules are here too.
  */
 import { invariant } from '../base/invariant.ts'
 import { isSameMember, type Member } from '../base/membership.ts'
@@ -9,12 +9,12 @@ import type { LogIndex, NodeId } from '../base/types.ts'
 import type { RaftLog } from '../state/log.ts'
 import type { RaftState } from '../state/state.ts'
 
-/** The member that sent this message. An answer goes to exactly this incarnation. */
+/** The member that sent this message. A response goes to exactly this incarnation. */
 export function senderOf(message: Message): Member {
   return { id: message.from, incarnation: message.fromIncarnation }
 }
 
-/** Handles an append of the current term's leader (§5.3). The answer waits until the entries that it confirms are synced. */
+/** Handles an append of the current term's leader (§5.3). The response waits until the entries are synced. */
 export function handleAppend(state: RaftState, message: AppendRequest): void {
   const { log } = state
   const { prevIndex, entries } = message
@@ -30,9 +30,9 @@ export function handleAppend(state: RaftState, message: AppendRequest): void {
 }
 
 /**
- * Whether the new entries follow the entries that this log holds. Everything before the base was committed, so the
- * leader's log has the same entries there, and no terms need to be compared (trap 29). If the leader has another entry
- * at the base itself, it was elected before the base was committed, and its append is refused.
+ * The consistency check (§5.3): whether the new entries follow the entries of this log. Everything before the base was
+ * committed, so the leader's log has the same entries there, and no terms need to be compared (trap 29). If the leader
+ * has another entry at the base itself, it was elected before the base was committed, and its append is rejected.
  */
 function isJoining(log: RaftLog, { prevIndex, prevTerm, entries }: AppendRequest): boolean {
   if (prevIndex >= log.baseIndex) return log.termAt(prevIndex) === prevTerm
@@ -40,18 +40,15 @@ function isJoining(log: RaftLog, { prevIndex, prevTerm, entries }: AppendRequest
   return base === undefined || base.term === log.termAt(log.baseIndex)
 }
 
-/**
- * Tells a leader that this log equals the leader's up to `index`. The answer waits until everything in this log is
- * synced.
- */
+/** Acknowledges that this log matches the leader's up to `index`. The response waits until the whole log is synced. */
 export function tellHeld(state: RaftState, leader: Member, index: LogIndex): void {
   state.send(leader, { type: 'appendResponse', success: true, index, hintIndex: 0, hintTerm: 0, doubt: state.doubt })
 }
 
 /**
- * Appends the entries that this log does not hold yet. The log is cut only at a real conflict, so that a late, shorter
- * append cannot shorten it. Returns false if the conflict is with an entry that this node had confirmed: then the log
- * is an older copy of itself.
+ * Appends the entries that this log does not hold yet. The log is truncated only at a real conflict, so that a late,
+ * shorter append cannot shorten it. Returns false if the conflict is with an entry that this node had acknowledged:
+ * then the log is an older copy of itself.
  */
 function takeEntries(state: RaftState, message: AppendRequest): boolean {
   const { log } = state
@@ -60,7 +57,7 @@ function takeEntries(state: RaftState, message: AppendRequest): boolean {
   if (first === undefined) return true
   if (first.index <= log.lastIndex) {
     if (first.index <= state.confirmedCommit) {
-      state.forget(`this node had confirmed entry ${first.index} to ${message.from}, but holds another entry there`)
+      state.forget(`this node had acknowledged entry ${first.index} to ${message.from}, but holds another entry there`)
       return false
     }
     state.truncateFrom(first.index)
@@ -70,7 +67,7 @@ function takeEntries(state: RaftState, message: AppendRequest): boolean {
 }
 
 /**
- * Refuses an append. The hint names the greatest index at which the logs could agree, so that the leader skips whole
+ * Rejects an append. The hint names the greatest index at which the logs could match, so that the leader skips whole
  * terms (trap 12).
  */
 function refuseAppend(state: RaftState, message: AppendRequest): void {
@@ -86,16 +83,16 @@ function refuseAppend(state: RaftState, message: AppendRequest): void {
   })
 }
 
-/** Handles a heartbeat of the current term's leader. The answer leaves at once, since it promises nothing about the disk. */
+/** Handles a heartbeat of the current term's leader. The response needs no sync: it claims nothing about the disk. */
 export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   if (message.trusted !== 0 && message.trusted === state.doubt) state.endDoubt()
-  // The leader's commit index relies on entries that this node has confirmed. A node in doubt may have lost some of them.
+  // The leader's commit index relies on entries that this node acknowledged. A node in doubt may have lost some.
   if (state.doubt === 0 && !takeCommit(state, message)) return
   state.send(senderOf(message), { type: 'heartbeatResponse', round: message.round, doubt: state.doubt })
 }
 
 /**
- * Takes over the commit index of a heartbeat. It covers only entries that this node itself had confirmed to the leader,
+ * Adopts the commit index of a heartbeat. It covers only entries that this node itself had acknowledged to the leader,
  * perhaps before a restart. Returns false if the log ends before that index: then the log is an older copy of itself.
  *
  * If the entry at that index is of an earlier term, an older log may hold another entry there. Such entries are
@@ -104,7 +101,7 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
 function takeCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
   const { log, term } = state
   if (commit > log.lastIndex) {
-    state.forget(`this node had confirmed entry ${commit} to ${from}, but its log ends at ${log.lastIndex}`)
+    state.forget(`this node had acknowledged entry ${commit} to ${from}, but its log ends at ${log.lastIndex}`)
     return false
   }
   state.confirmedCommit = Math.max(state.confirmedCommit, commit)
@@ -112,7 +109,7 @@ function takeCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
   return true
 }
 
-/** Refuses a read request, since only a leader can answer it. */
+/** Rejects a read request, since only a leader can serve it. */
 export function refuseRead(state: RaftState, message: ReadRequest): void {
   state.send(senderOf(message), { type: 'readResponse', requestId: message.requestId, index: -1 })
 }
@@ -121,28 +118,28 @@ export function handleReadResponse(state: RaftState, message: ReadResponse): voi
   state.outbox.reads.push({ requestId: message.requestId, index: message.index })
 }
 
-/** Asks the leader for a ReadIndex, or gives up at once if no leader is known. */
+/** Sends a ReadIndex request to the leader, or fails it at once if no leader is known. */
 export function askLeader(state: RaftState, requestId: number): void {
   if (state.leaderMember === undefined) state.outbox.reads.push({ requestId, index: -1 })
   else state.send(state.leaderMember, { type: 'readRequest', requestId })
 }
 
 /**
- * Answers a request for a vote or a pre-vote (§5.2, §5.4.1). The request is not stale, and if it binds, its term is
- * this node's term already.
+ * Handles a request for a vote or a pre-vote (§5.2, §5.4.1). The request is not stale, and if it is for a real vote,
+ * this node has already adopted its term.
  */
 export function handleVoteRequest(state: RaftState, message: VoteRequest): void {
   const granted = mayGrant(state, message)
   if (granted && !message.pre) state.grantVote(senderOf(message))
   const letter = { type: 'voteResponse', pre: message.pre, granted, doubt: state.doubt, asked: message.doubt } as const
-  // A granted pre-vote carries the candidate's next term. All other answers carry this node's own term.
+  // A granted pre-vote carries the candidate's next term. All other responses carry this node's own term.
   state.send(senderOf(message), letter, granted ? message.term : state.term)
 }
 
 function mayGrant(state: RaftState, message: VoteRequest): boolean {
   if (message.bootstrap !== undefined && !isSameBeginning(state, message.bootstrap)) return false
-  // A candidate that asks again for a vote it already has in this term has lost state. It may have led this term, and
-  // its old messages may still arrive, so it must not win the term again.
+  // A candidate that requests a pre-vote for a term in which it already got this vote has lost state. It may have led
+  // this term, and its old messages may still arrive, so it must not win the term again.
   if (message.pre && message.term === state.term && state.vote === message.from) return false
   const binds = !message.pre || message.term === state.term
   if (binds && !isVoteFree(state, message)) return false
@@ -160,7 +157,7 @@ function isVoteFree(state: RaftState, message: VoteRequest): boolean {
 }
 
 /**
- * Whether this node takes part in founding a cluster with these members. Its log must be empty, its directory must
+ * Whether this node takes part in bootstrapping a cluster with these members. Its log must be empty, its directory must
  * never have belonged to a cluster, and it must list the same members.
  */
 function isSameBeginning(state: RaftState, memberIds: readonly NodeId[]): boolean {
@@ -168,7 +165,7 @@ function isSameBeginning(state: RaftState, memberIds: readonly NodeId[]): boolea
   return memberIds.every((id, at) => id === state.memberIds[at])
 }
 
-/** Answers a message of an earlier term, so that its sender learns the newer term and can rejoin (trap 8). */
+/** Responds to a message of an earlier term, so that its sender learns the newer term and can rejoin (trap 8). */
 export function answerStale(state: RaftState, message: Message): void {
   invariant(message.term < state.term, 'only messages of an earlier term are stale')
   const { doubt } = state

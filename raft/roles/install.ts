@@ -1,7 +1,7 @@
 /**
- * Checkpoints, and the part of the log that they replace (§7; dissertation §5). The host reports each durable
- * checkpoint here. The log can then forget the entries that the checkpoint reflects, and no others. A peer that needs
- * forgotten entries gets the leader's checkpoint instead.
+ * Checkpoints (the paper's snapshots) and log compaction (§7; dissertation §5). The host reports each durable
+ * checkpoint here. The log can then compact the entries that the checkpoint reflects, and no others. A peer that needs
+ * compacted entries gets the leader's checkpoint instead.
  *
  * Raft itself sends only the offer of a checkpoint. The hosts transfer the content, which may take long. Until all of
  * it has arrived, the receiver is an ordinary member with its old log; then its log changes in one step. A checkpoint
@@ -16,7 +16,7 @@ import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
 import { senderOf, tellHeld } from './follower.ts'
 
-/** Identifies the state after the applied entry `index`. The log must still know that entry. */
+/** Identifies the state after the applied entry `index`. That entry must not be compacted yet. */
 export function markOf(state: RaftState, index: LogIndex): SnapshotMark {
   const { log } = state
   const term = log.termAt(index)
@@ -24,7 +24,7 @@ export function markOf(state: RaftState, index: LogIndex): SnapshotMark {
   invariant(index <= log.appliedIndex, () => `a mark at ${index}, applied is ${log.appliedIndex}`)
   invariant(
     term !== undefined && membership !== undefined,
-    () => `a mark at ${index}, the log is behind ${log.baseIndex}`,
+    () => `a mark at ${index}, the log begins after ${log.baseIndex}`,
   )
   return { index, term, membership }
 }
@@ -44,11 +44,11 @@ export function takeCheckpoint(state: RaftState, mark: SnapshotMark): void {
   state.checkpoint = mark
 }
 
-/** Forgets the log up to `index`. A checkpoint must reflect these entries. */
+/** Compacts the log up to `index`. A checkpoint must reflect these entries. */
 export function compact(state: RaftState, index: LogIndex): void {
   invariant(
     index <= state.checkpointIndex,
-    () => `the log would forget up to ${index}, checkpointed is ${state.checkpointIndex}`,
+    () => `the log would be compacted up to ${index}, checkpointed is ${state.checkpointIndex}`,
   )
   state.log.compact(index)
   state.memberships.compact(index)
@@ -57,14 +57,14 @@ export function compact(state: RaftState, index: LogIndex): void {
 // ---- leader
 
 /**
- * Offers the newest checkpoint to a peer that needs forgotten entries. This may be called often: the offer is made at
+ * Offers the newest checkpoint to a peer that needs compacted entries. This may be called often: the offer is made at
  * once, and then repeated only as often as heartbeats.
  */
 export function offerCheckpoint(state: RaftState, progress: Progress): void {
   const mark = state.checkpoint
   invariant(
     mark !== undefined && mark.index >= state.log.baseIndex,
-    () => `the log begins behind ${state.log.baseIndex}, the checkpoint is at ${state.checkpointIndex}`,
+    () => `the log begins after ${state.log.baseIndex}, the checkpoint is at ${state.checkpointIndex}`,
   )
   progress.install()
   if (!progress.takeOffer(state.ticks, state.tuning.heartbeatTicks)) return
@@ -75,9 +75,9 @@ export function offerCheckpoint(state: RaftState, progress: Progress): void {
 // ---- follower
 
 /**
- * Handles an offer of the current term's leader. If this log holds the checkpoint's entry, the node says so, and gets
- * the rest as entries. Every other offer goes to the host, repeated ones too: a host that has given up on an earlier
- * offer begins again, and a host that is still fetching ignores the repetition.
+ * Handles an offer of the current term's leader. If this log holds the checkpoint's entry, the node acknowledges it and
+ * gets the rest as entries. Every other offer goes to the host, repeated ones too: a host that has given up on an
+ * earlier offer begins again, and a host that is still fetching ignores the repetition.
  */
 export function handleInstall(state: RaftState, message: InstallRequest): void {
   const { index, lastTerm: term, membership } = message
@@ -90,9 +90,9 @@ export function handleInstall(state: RaftState, message: InstallRequest): void {
 }
 
 /**
- * The checkpoint is here, durable and whole, so the log continues after it. Returns false, and leaves the log as it
- * was, if the log already holds the checkpoint's entry or is past it. Then a leader has sent the entries themselves in
- * the meantime.
+ * Continues the log after a checkpoint that is complete and durable on this node. Returns false, and leaves the log as
+ * it was, if the log already holds the checkpoint's entry or is past it. Then a leader has sent the entries themselves
+ * in the meantime.
  *
  * Uncommitted entries of the old log are lost. The leader's entries would have replaced them too: they are older than
  * the checkpoint's entry, since all later leaders hold that entry.

@@ -1,9 +1,9 @@
 /**
- * What a leader does: it replicates entries, counts copies, commits, keeps its lease and answers ReadIndex (§5.3, §5.4;
+ * The leader: it replicates entries, counts replicas, commits, maintains its lease and serves ReadIndex (§5.3, §5.4;
  * dissertation §6.2, §6.4, §10.2.1).
  *
- * A leader sends entries without waiting for its own disk (trap 4). It commits by counting copies only of entries of
- * its own term (trap 3). It never tells a peer to commit entries that this peer may not hold (trap 6).
+ * A leader sends entries without waiting for its own disk (trap 4). It commits by counting replicas only for entries of
+ * its own term (trap 3). It never sends a peer a commit index that covers entries which the peer may not hold (trap 6).
  */
 
 import { invariant } from '../base/invariant.ts'
@@ -48,10 +48,7 @@ export function lead(state: RaftState): void {
   rememberDoubts(state)
 }
 
-/**
- * The membership that entry 1 records: the voters of the unanimous first election, with the incarnations that they
- * answered with.
- */
+/** The membership that entry 1 records: the voters of the unanimous first election, with their incarnations. */
 function foundingMembership(state: RaftState): Membership {
   const voters = state.memberIds.map((id) => state.votes.find(({ voter }) => voter.id === id)!.voter)
   const machineVersion = state.foundingMachineVersion?.()
@@ -60,12 +57,12 @@ function foundingMembership(state: RaftState): Membership {
 }
 
 /**
- * Counts ticks: checks the lease and sends heartbeats. A leader that was removed hands leadership over, or steps down if
- * that is not possible (trap 20).
+ * Advances the leader's timers: checks the lease and sends heartbeats. A leader that was removed transfers leadership,
+ * or steps down if that is not possible (trap 20).
  */
 export function tickLeader(state: RaftState, ticks: number): void {
-  // CheckQuorum (trap 8): a leader that no quorum answers steps down. A follower takes no proposals, so those end too
-  // (trap 9).
+  // CheckQuorum (trap 8): a leader without responses from a quorum steps down. As a follower it then rejects proposals,
+  // so they cannot pile up (trap 9).
   const heard = heardTick(state)
   if (state.ticks - heard > state.tuning.electionTicks) {
     state.becomeFollower(state.term)
@@ -96,14 +93,14 @@ export function leaderDueTicks(state: RaftState): number {
   )
 }
 
-/** The next tick at which a peer is told a commit index. */
+/** The next tick at which a commit index must be sent to a peer. */
 function noticeTick(state: RaftState): number {
   let first = Number.POSITIVE_INFINITY
   for (const progress of state.progress) if (progress.noticeTick < first) first = progress.noticeTick
   return first
 }
 
-/** The last tick at which a quorum had been heard. */
+/** The last tick at which a quorum was active. */
 function heardTick(state: RaftState): number {
   return quorumOf(state, state.ticks, (progress) => progress.heardTick)
 }
@@ -133,7 +130,7 @@ function quorumOf(state: RaftState, own: number, reachedBy: (progress: Progress)
 // ---- proposals and commits
 
 /**
- * Appends a command and returns its index. Returns undefined while leadership is handed over, when too much data is
+ * Appends a command and returns its index. Returns undefined during a leadership transfer, when too much data is
  * uncommitted, or when this node's disk is so far behind the others that unsynced entries fill the memory (trap 44). If
  * nothing else is uncommitted, an entry of any size is accepted.
  */
@@ -141,7 +138,7 @@ export function proposeCommand(state: RaftState, data: Uint8Array): LogIndex | u
   return takesCommand(state, data.length) ? state.appendOwn(EntryType.command, data) : undefined
 }
 
-/** Whether `proposeCommand` would append so many bytes now. */
+/** Whether `proposeCommand` would accept this many bytes now. */
 export function takesCommand(state: RaftState, bytes: number): boolean {
   const { uncommittedBytes, log } = state
   const { uncommittedBytesMax, cacheBytesMax } = state.tuning
@@ -177,13 +174,13 @@ export function noticeSynced(state: RaftState): void {
 
 // ---- replication
 
-/** Sends each peer what it may get now. Called once per turn, so that the entries of one turn share an append. */
+/** Sends each peer the entries that its window allows. Called once per event-loop turn, so entries share an append. */
 export function replicate(state: RaftState): void {
   state.replicationDue = false
   for (const progress of state.progress) replicateTo(state, progress)
 }
 
-/** The clients of this peer wait for what was committed last. */
+/** Sends this peer the commit index without delay, since its clients wait for the latest commit. */
 export function noticeAwaited(state: RaftState, peer: Member['id']): void {
   for (const progress of state.progress) {
     if (progress.member.id !== peer || progress.commitTold >= state.log.commitIndex) continue
@@ -209,8 +206,8 @@ function replicateTo(state: RaftState, progress: Progress): void {
   if (progress.mode === 'probe') {
     if (progress.maySend) sendAppend(state, progress, [])
   } else if (Math.min(log.commitIndex, progress.nextIndex - 1) > progress.commitTold) {
-    // No append has carried the new commit index. To tell it alone costs both nodes a turn of their event loops, and
-    // the next append may be on its way.
+    // No append has carried the new commit index. An empty append costs both nodes an event-loop turn, and the next
+    // regular append may follow soon.
     if (isNoticeDue) sendAppend(state, progress, [])
     else progress.noticeTick = Math.min(progress.noticeTick, state.ticks + tuning.commitNoticeTicks)
   }
@@ -226,14 +223,14 @@ function requestLoad(state: RaftState, progress: Progress): void {
   })
 }
 
-/** The driver has read the entries that requestLoad() asked for. */
+/** Sends the entries that the driver has read for requestLoad(). */
 export function handleLoaded(state: RaftState, request: LoadRequest, entries: readonly Entry[]): void {
   const progress = state.progressOf(request.peer)
   if (progress === undefined || state.term !== request.term) return
   progress.loading = false
   state.replicationDue = true
-  // The peer may have been restarted or heard meanwhile. Then the next turn begins where the peer stands now. Or the
-  // log has forgotten these entries, and with them the term that an append would have to name.
+  // The peer's progress may have changed during the read: the next replicate() then starts at the new next index. Or
+  // the entries were compacted, and with them the previous term that an append must carry.
   if (progress.nextIndex !== request.from || !progress.maySend || request.from <= state.log.baseIndex) return
   // If a checkpoint reflects the unreadable entry, the peer gets a checkpoint, and the damage is no reason to stop.
   // Storage itself reports damage to entries that no checkpoint reflects (trap 22).
@@ -263,8 +260,8 @@ function sendAppend(state: RaftState, progress: Progress, entries: readonly Entr
 }
 
 /**
- * Takes note of a peer's answer. Any answer of the current term proves the peer alive. Returns undefined if the sender
- * is no member, has another incarnation (trap 19), or sent the answer before its disk lost data (doubt.ts).
+ * Marks the sender of a response of the current term as active, and returns its progress. Returns undefined if the
+ * sender is no member, has another incarnation (trap 19), or sent the response before its disk lost data (doubt.ts).
  */
 function hear(state: RaftState, message: AppendResponse | HeartbeatResponse): Progress | undefined {
   const progress = state.progressOf(senderOf(message))
@@ -297,8 +294,8 @@ export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResp
   if (progress === undefined) return
   state.replicationDue = true
   progress.probeSent = false
-  // If all appends of the window were lost, no answer would ever come. An empty append at the window's end finds that
-  // out (trap 14).
+  // If all appends of the window were lost, no response would ever come. An empty append at the window's end detects
+  // that (trap 14).
   const isEndKnown = progress.nextIndex > state.log.baseIndex
   const isWaiting = progress.mode === 'replicate' && progress.matchIndex < progress.nextIndex - 1
   if (isWaiting && isEndKnown) sendAppend(state, progress, [])
@@ -307,7 +304,7 @@ export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResp
   pursueTransfer(state)
 }
 
-/** The link to a peer was lost or is new, so messages under way may not have arrived. */
+/** The link to a peer was lost or is new, so messages in flight may not have arrived. */
 export function restartPeer(state: RaftState, peer: Member['id']): void {
   for (const progress of state.progress) if (progress.member.id === peer) progress.restart()
   if (state.transfer?.to.id === peer) state.transfer = undefined
@@ -320,7 +317,7 @@ export function handleReadRequest(state: RaftState, message: ReadRequest): void 
   askRead(state, message.requestId, senderOf(message))
 }
 
-/** Asks for a ReadIndex. `from` is undefined if this node itself asks. */
+/** Queues a ReadIndex request. `from` is undefined for a local request. */
 export function askRead(state: RaftState, requestId: number, from: Member | undefined): void {
   const ask = { requestId, from }
   if (!state.reads.ask(ask)) state.answerRead(ask, -1)
@@ -331,7 +328,7 @@ export function isReadRoundDue(state: RaftState): boolean {
   return state.reads.hasWaiting && state.log.commitIndex >= state.leadIndex
 }
 
-/** Begins one round for all read requests of this turn. Its heartbeats are sent now, not with the next regular ones. */
+/** Begins one round for all waiting read requests. Its heartbeats are sent now, not with the next regular ones. */
 export function beginReadRound(state: RaftState): void {
   state.reads.beginRound(state.log.commitIndex)
   sendHeartbeats(state)

@@ -1,12 +1,12 @@
 /**
- * How the members change (§6; dissertation §4.1–4.3). Learners do not count, so one entry adds or removes them. Voters
- * change through a joint membership, in which a quorum is a majority of the old voters and also a majority of the new
+ * Membership changes (§6; dissertation §4.1–4.3). Learners do not count, so one entry adds or removes them. Voters
+ * change through joint consensus, in which a quorum is a majority of the old voters and also a majority of the new
  * ones.
  *
- * This is the paper's variant: a membership is in force on a node as soon as the node's log holds it, committed or not.
- * So no node can campaign with a membership that is committed but not yet applied (trap 16). The variant is safe
- * because two memberships that can be in force at the same time are neighbours in the log, and their quorums overlap.
- * To ensure this, a change begins only when the former membership is committed, and when the leader has committed an
+ * This is the paper's variant: a membership takes effect on a node as soon as it is in the node's log, committed or
+ * not. So no node can campaign with a membership that is committed but not yet applied (trap 16). The variant is safe
+ * because two memberships that can be in effect at the same time are adjacent in the log, and their quorums overlap.
+ * To ensure this, a change begins only when the previous membership is committed, and when the leader has committed an
  * entry of its own term, which shows it all memberships that were committed before (trap 15, Ongaro's raft-dev
  * erratum).
  *
@@ -27,22 +27,22 @@ import { senderOf } from './follower.ts'
 export type MembershipChange =
   /** Starts to send the log to this member. It replaces another learner of the same id. */
   | { readonly type: 'addLearner'; readonly member: Member }
-  /** Makes a learner a voter. If an older incarnation of its id is a voter, the learner takes its place. */
+  /** Makes a learner a voter. If an older incarnation of its id is a voter, the learner replaces it. */
   | { readonly type: 'promote'; readonly id: NodeId }
   /** Removes the voter and the learner that are listed under this id. */
   | { readonly type: 'remove'; readonly id: NodeId }
-  /** The state machine follows newer rules from this entry on. All members must know these rules. */
+  /** Upgrades the state machine's version from this entry on. All members must support that version. */
   | { readonly type: 'raise'; readonly machineVersion: number }
 
 /**
- * Why a change was refused:
- * - notLeader: this node does not lead. Ask another one.
- * - changePending: another change or this leader's first entry is not committed yet, or leadership is being handed
- *   over.
- * - notCaughtUp: the learner lacks too much of the log, is silent, or is in doubt.
- * - lastVoter: no voter would be left to decide.
- * - notNewer: these rules, or newer ones, are in force already.
- * - quorumAtRisk: too few of the remaining voters are up and follow the log, so nothing could be committed any more.
+ * Why a change was rejected:
+ * - notLeader: this node is not the leader. Retry on another one.
+ * - changePending: another change or this leader's first entry is not committed yet, or a leadership transfer is in
+ *   progress.
+ * - notCaughtUp: the learner lags too far behind, is inactive, or is in doubt.
+ * - lastVoter: no voter would be left.
+ * - notNewer: this machine version, or a newer one, is in effect already.
+ * - quorumAtRisk: too few of the remaining voters are up and replicating, so nothing could be committed any more.
  */
 export type ChangeRefusal =
   | 'notLeader'
@@ -54,10 +54,7 @@ export type ChangeRefusal =
   | 'notNewer'
   | 'quorumAtRisk'
 
-/**
- * A learner may lack this many committed entries and still become a voter: it will hold them before they could be
- * missed.
- */
+/** A learner may lag by this many committed entries and still be promoted: it catches up before it delays a commit. */
 const PROMOTION_LAG_ENTRIES_MAX = 100
 
 /** How long a removed member still gets the log, in election timeouts. It learns of its removal this way. */
@@ -69,8 +66,8 @@ const FAREWELLS_MAX = 16
 // ---- changes
 
 /**
- * Begins a change and returns the index of its first entry. The change holds once that entry is committed. If the
- * change is joint, the leader then ends the joint membership.
+ * Begins a change and returns the index of its first entry. The change is permanent once that entry is committed. If
+ * the change is joint, the leader then leaves the joint membership.
  */
 export function changeMembership(state: RaftState, change: MembershipChange): LogIndex | ChangeRefusal {
   if (state.role !== 'leader') return 'notLeader'
@@ -122,10 +119,7 @@ function isCaughtUp(state: RaftState, member: Member): boolean {
   return progress.matchIndex >= state.log.commitIndex - PROMOTION_LAG_ENTRIES_MAX
 }
 
-/**
- * Whether a majority of these voters could commit the next entries. If not, a change to them could not be taken back
- * either.
- */
+/** Whether a majority of these voters could commit the next entries. If not, the change could not even be reverted. */
 function isViable(state: RaftState, voters: readonly Member[]): boolean {
   const following = voters.filter((voter) => {
     const progress = state.progressOf(voter)
@@ -134,7 +128,7 @@ function isViable(state: RaftState, voters: readonly Member[]): boolean {
   return 2 * following.length > voters.length
 }
 
-/** Whether the peer was heard lately, its log is known to follow the leader's, and it is not in doubt. */
+/** Whether the peer was recently active, its log is known to match the leader's, and it is not in doubt. */
 export function isFollowing(state: RaftState, { counts, mode, heardTick }: Progress): boolean {
   return counts && mode === 'replicate' && state.ticks - heardTick <= state.tuning.electionTicks
 }
@@ -148,13 +142,13 @@ function without(current: Membership, id: NodeId): Membership | ChangeRefusal {
   return { ...current, voters, votersOutgoing: isVoterGone ? current.voters : [], learners }
 }
 
-/** Called after a commit: ends a joint change that is committed, whichever leader began it. */
+/** Called after a commit: leaves a joint membership that is committed, whichever leader began the change. */
 export function concludeChange(state: RaftState): void {
   const current = membershipOf(state)
   if (current.votersOutgoing.length > 0 && isSettled(state)) appendMembership(state, { ...current, votersOutgoing: [] })
 }
 
-/** Whether the membership in force and an entry of this leader's term are committed (trap 15). */
+/** Whether the current membership and an entry of this leader's term are committed (trap 15). */
 function isSettled({ memberships, leadIndex, log }: RaftState): boolean {
   return log.commitIndex >= Math.max(leadIndex, memberships.currentIndex)
 }
@@ -173,8 +167,8 @@ function membershipOf({ membership }: RaftState): Membership {
 // ---- members that get the log, and voters
 
 /**
- * Makes `progress` and `electorate` match the membership in force. Called right after the membership has changed. On a
- * leader, the membership never goes back to an earlier one.
+ * Makes `progress` and `electorate` match the current membership. Called right after the membership has changed. On a
+ * leader, the membership never reverts to an earlier one.
  */
 export function enlist(state: RaftState): void {
   const membership = membershipOf(state)
@@ -200,12 +194,12 @@ function follow(state: RaftState, member: Member): Progress {
   return progress
 }
 
-// ---- members that leave
+// ---- removed members
 
 /**
- * A node has asked this leader for a vote. If it is no member, but knows the members from a log, it was removed and has
- * not learned of it yet; otherwise it would be silent. So it gets the log for a while. A node that asks for a first
- * election was never a member, and gets nothing (trap 18).
+ * Handles a vote request on a leader. A sender that is no member, but has a membership in its log, was removed and has
+ * not learned of it yet; otherwise it would not campaign. So it gets the log for a while. The sender of a bootstrap
+ * request was never a member, and gets nothing (trap 18).
  */
 export function remind(state: RaftState, request: VoteRequest): void {
   if (request.bootstrap !== undefined) return
@@ -223,8 +217,8 @@ function farewells(state: RaftState): readonly Progress[] {
 }
 
 /**
- * Called at each tick: stops sending the log to removed members whose time is over. Nobody is dropped before the
- * removal is committed.
+ * Called at each tick: stops sending the log to removed members whose grace period is over. No member is dropped before
+ * its removal is committed.
  */
 export function endFarewells(state: RaftState): void {
   const isOver = (progress: Progress) => progress.farewellTick <= state.ticks
@@ -232,7 +226,7 @@ export function endFarewells(state: RaftState): void {
   state.progress = state.progress.filter((progress) => !isOver(progress))
 }
 
-/** The tick at which `endFarewells` has something to do. */
+/** The tick at which `dropRemovedPeers` has work to do. */
 export function farewellsEndTick(state: RaftState): number {
   let first = Number.POSITIVE_INFINITY
   for (const { farewellTick } of state.progress) first = Math.min(first, farewellTick)

@@ -1,10 +1,10 @@
 /**
- * Hands leadership over without waiting for an election timeout (dissertation §3.10). The leader takes no more
- * proposals, brings one voter up to the end of its own log, and tells that voter to campaign at once. The others give
- * their votes in this election in spite of the leader's lease, since the leader itself asked for it.
+ * Leadership transfer (dissertation §3.10). The leader stops accepting proposals, brings one voter up to the end of its
+ * own log, and sends it TimeoutNow, so that it campaigns without waiting for an election timeout. The others vote in
+ * this election in spite of the leader's lease, since the leader itself requested it.
  *
- * The target must still win an ordinary election. If it does not win within an election timeout, the leader goes on as
- * before.
+ * The target must still win an ordinary election. If it does not win within an election timeout, the leader aborts the
+ * transfer and continues.
  */
 import { isAmong } from '../base/membership.ts'
 import type { NodeId } from '../base/types.ts'
@@ -14,8 +14,8 @@ import { isFollowing } from './membership-change.ts'
 
 /**
  * Begins a transfer to `to`, or to the voter whose log is the most complete. Returns false if there is no suitable
- * target, or if a transfer to another node is under way. Learners, and peers that are in doubt, silent or far behind,
- * are not suitable.
+ * target, or if a transfer to another node is in progress. Learners, and peers that are in doubt, inactive or far
+ * behind, are not suitable.
  */
 export function beginTransfer(state: RaftState, to?: NodeId): boolean {
   if (state.role !== 'leader') return false
@@ -36,7 +36,7 @@ function isSuitable(state: RaftState, progress: Progress): boolean {
   return isVoter && isFollowing(state, progress)
 }
 
-/** Tells the target to campaign once it holds the whole log. Called each time that the target was heard. */
+/** Sends TimeoutNow once the target holds the whole log. Called for each response of the target. */
 export function pursueTransfer(state: RaftState): void {
   const { transfer, log, ticks } = state
   if (transfer === undefined || ticks - transfer.toldTick < state.tuning.heartbeatTicks) return
@@ -45,7 +45,7 @@ export function pursueTransfer(state: RaftState): void {
   state.send(transfer.to, { type: 'timeoutNow' })
 }
 
-/** Called at each tick: gives up a transfer that has taken an election timeout. Returns true if it does. */
+/** Called at each tick: aborts a transfer that has taken an election timeout. Returns true if it does. */
 export function expireTransfer(state: RaftState): boolean {
   if (state.transfer === undefined || state.ticks < state.transfer.deadlineTick) return false
   state.transfer = undefined

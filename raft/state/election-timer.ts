@@ -1,11 +1,11 @@
 /**
- * Decides when a member campaigns. The timeout is random, so that members rarely tie (§5.2), and short if the leader's
- * process was seen to die, or if a peer comes back while there is no leader.
+ * Decides when a member campaigns. The timeout is random, so that split votes are rare (§5.2). It is short if the
+ * leader's process is known to be dead, or if a peer reconnects while there is no leader.
  *
- * The timer counts the ticks that it is given, and draws from the randomness that it is given.
+ * Ticks and randomness are passed in.
  */
 
-/** After a short timeout a member tries again soon this many times. Then it waits as for any other election. */
+/** After a short timeout a member retries quickly this many times. Then it uses the ordinary timeout. */
 const FAST_RETRIES_MAX = 3
 
 interface TickRange {
@@ -16,17 +16,17 @@ interface TickRange {
 /** The first fast campaign begins after 1 to 5 ticks. */
 const FAST_PAUSE: TickRange = { least: 1, count: 5 }
 
-/** The next ones begin after 5 to 14 ticks: there was a tie, or the others did not know yet that the leader is dead. */
+/** Retries begin after 5 to 14 ticks: the vote was split, or the others did not know yet that the leader is dead. */
 const FAST_RETRY: TickRange = { least: 5, count: 10 }
 
 /**
  * After a short timeout, a candidate waits 15 to 29 ticks for its votes. A vote needs a sync on two disks, which are
- * slow right after a power cut. A candidate that gives up earlier throws away votes that are on their way.
+ * slow right after a power failure. A candidate that gives up earlier discards votes that are in flight.
  */
 const FAST_VOTE: TickRange = { least: 15, count: 15 }
 
 export class ElectionTimer {
-  /** Ticks since a leader was heard, a vote given or a campaign begun. */
+  /** Ticks since the last message of a leader, the last vote granted or the start of a campaign. */
   elapsedTicks = 0
   #timeoutTicks: number
   #fastRetries = 0
@@ -59,8 +59,8 @@ export class ElectionTimer {
   }
 
   /**
-   * Starts a short timeout, since the leader's process is gone, or a peer that was away can vote again. The timeout is
-   * random because the others see this too, and should not campaign at the same moment.
+   * Starts a short timeout, since the leader's process is gone, or a peer has reconnected and can vote again. The
+   * timeout is random because the other members get the same signal, and should not campaign at the same moment.
    */
   hasten(): void {
     this.#fastRetries = FAST_RETRIES_MAX
@@ -88,7 +88,7 @@ export class ElectionTimer {
     if (this.#isFast) this.#start(FAST_RETRY)
   }
 
-  /** Makes the next tick start a campaign, since there is nobody whom an election could disturb. */
+  /** Makes the next tick start a campaign. For a single voter, whose election cannot disrupt another member. */
   expire(): void {
     this.#timeoutTicks = 0
   }

@@ -1,7 +1,7 @@
 /**
- * The log as the core sees it: the terms of all entries, the newest entries themselves, and how far the log is handed
+ * The core's view of the log: the terms of all entries, the newest entries themselves, and how far the log is submitted
  * to storage, persisted, committed and applied (§5.3). The log begins after its base. The entries up to the base are
- * forgotten, and a checkpoint reflects them (§7).
+ * compacted, and a checkpoint reflects them (§7).
  *
  * The log never reads the disk: the driver loads entries that are no longer in memory. It never copies the data of an
  * entry.
@@ -20,7 +20,7 @@ export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES
 }
 
-/** The place of an entry, after which a log continues. */
+/** The position of an entry, after which a log continues. */
 export interface LogPosition {
   readonly index: LogIndex
   readonly term: Term
@@ -29,11 +29,11 @@ export interface LogPosition {
 /**
  * Invariants:
  * 1. Entries in memory are consecutive and end at lastIndex. Some may be below the base, since the cache keeps
- *    forgotten entries.
- * 2. Terms never fall along the log.
- * 3. baseIndex <= appliedIndex <= commitIndex <= lastIndex, and commitIndex never falls.
- * 4. Entries at or below commitIndex are never cut, unless a checkpoint reflects them.
- * 5. persistedIndex <= handedIndex <= lastIndex.
+ *    compacted entries.
+ * 2. Terms never decrease along the log.
+ * 3. baseIndex <= appliedIndex <= commitIndex <= lastIndex, and commitIndex never decreases.
+ * 4. Entries at or below commitIndex are never removed, unless a checkpoint reflects them.
+ * 5. persistedIndex <= submittedIndex <= lastIndex.
  * 6. Entries that the log holds and that are not in memory are persisted.
  */
 export class RaftLog {
@@ -48,7 +48,7 @@ export class RaftLog {
    */
   #runs: { readonly firstIndex: LogIndex; readonly term: Term }[]
   #baseIndex: LogIndex
-  /** True while storage has not been told that the log was emptied and continues after the base. */
+  /** True from a reset of the log until a Ready has submitted that reset to storage. */
   #isResetUnhanded = false
   #lastIndex: LogIndex
   #handedIndex: LogIndex
@@ -82,10 +82,7 @@ export class RaftLog {
     )
   }
 
-  /**
-   * Index of the entry before the first one. All entries up to it are committed, reflected by a checkpoint, and
-   * forgotten here.
-   */
+  /** Index of the entry before the first one. All entries up to it are committed, checkpointed and compacted. */
   get baseIndex(): LogIndex {
     return this.#baseIndex
   }
@@ -98,12 +95,12 @@ export class RaftLog {
     return this.#runs.at(-1)!.term
   }
 
-  /** Up to here the log was given to storage, but perhaps not synced. */
+  /** The log is submitted to storage up to this index, but perhaps not synced. */
   get handedIndex(): LogIndex {
     return this.#handedIndex
   }
 
-  /** Up to here the log survives a crash of this node. */
+  /** The log survives a crash of this node up to this index. */
   get persistedIndex(): LogIndex {
     return this.#persistedIndex
   }
@@ -161,10 +158,7 @@ export class RaftLog {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.#lastIndex)
   }
 
-  /**
-   * How many of these entries, counted from the first, this log holds with the same terms, or has held and forgotten
-   * (trap 29).
-   */
+  /** How many of these entries, from the first on, this log holds with the same terms or has compacted (trap 29). */
   heldOf(entries: readonly Entry[]): number {
     const differing = entries.findIndex(
       (entry) => this.termAt(entry.index) !== entry.term && entry.index > this.#baseIndex,
@@ -191,7 +185,7 @@ export class RaftLog {
 
   /** Removes the entry `index` and all after it. */
   truncateFrom(index: LogIndex): void {
-    invariant(index > this.#commitIndex, () => `invariant 4: cut at ${index}, committed is ${this.#commitIndex}`)
+    invariant(index > this.#commitIndex, () => `invariant 4: truncation at ${index}, committed is ${this.#commitIndex}`)
     const keep = Math.max(0, index - this.#memoryFirst)
     for (const entry of this.#entries.splice(keep)) this.#memoryBytes -= entryBytes(entry)
     this.#memoryFirst = Math.min(this.#memoryFirst, index)
@@ -201,15 +195,12 @@ export class RaftLog {
     this.#persistedIndex = Math.min(this.#persistedIndex, this.#lastIndex)
   }
 
-  /**
-   * Forgets all entries up to `index`, which a checkpoint must reflect. They stay in the cache, where they can still be
-   * read.
-   */
+  /** Compacts the entries up to `index`, which a checkpoint must reflect. They stay readable in the cache. */
   compact(index: LogIndex): void {
     if (index <= this.#baseIndex) return
     invariant(
       index <= this.#appliedIndex && index <= this.#persistedIndex,
-      () => `forgets up to ${index}, applied is ${this.#appliedIndex}, persisted ${this.#persistedIndex}`,
+      () => `compaction up to ${index}, applied is ${this.#appliedIndex}, persisted ${this.#persistedIndex}`,
     )
     const run = this.#runOf(index)
     this.#runs.splice(0, run + 1, { firstIndex: index, term: this.#runs[run]!.term })
@@ -242,7 +233,7 @@ export class RaftLog {
     return this.#isResetUnhanded
   }
 
-  /** Returns the new base if storage has not been told of it yet. It counts as told from now on. */
+  /** Returns the new base if the reset is not submitted to storage yet, and marks it as submitted. */
   takeReset(): LogPosition | undefined {
     if (!this.#isResetUnhanded) return undefined
     this.#isResetUnhanded = false
@@ -271,7 +262,7 @@ export class RaftLog {
     return this.#entries.slice(start, end)
   }
 
-  /** Returns the entries that storage was not given yet. They count as given from now on. */
+  /** Returns the entries that are not submitted to storage yet, and marks them as submitted. */
   takeUnhanded(): readonly Entry[] {
     if (this.#handedIndex === this.#lastIndex) return []
     const unhanded = this.#entries.slice(this.#handedIndex + 1 - this.#memoryFirst)
@@ -280,12 +271,12 @@ export class RaftLog {
   }
 
   /**
-   * Storage has synced the log up to (index, term). The call is ignored if another entry has taken that place
-   * meanwhile, since the write of that entry is still to be confirmed (trap 5).
+   * Storage has synced the log up to (index, term). The call is ignored if the entry at that index was replaced
+   * meanwhile, since the write of the new entry is still to be confirmed (trap 5).
    */
   persistedTo(index: LogIndex, term: Term): void {
     if (index <= this.#persistedIndex || this.termAt(index) !== term) return
-    invariant(index <= this.#handedIndex, () => `invariant 5: ${index} persisted, ${this.#handedIndex} handed over`)
+    invariant(index <= this.#handedIndex, () => `invariant 5: ${index} persisted, ${this.#handedIndex} submitted`)
     this.#persistedIndex = index
     this.#evict()
   }

@@ -1,6 +1,6 @@
 /**
- * Collects what the core wants sent, answered and read, until the next Ready takes it. The outbox decides which
- * messages wait for the disk. It sends nothing itself.
+ * Collects the core's outgoing messages, read results and load requests for the next Ready. The outbox decides which
+ * messages wait for a sync. It sends nothing itself.
  */
 import type { Message } from '../base/message.ts'
 import type { InstallOffer } from '../base/ports.ts'
@@ -13,10 +13,10 @@ type Unaddressed<M> = M extends Message ? Omit<M, 'from' | 'to' | 'fromIncarnati
 /**
  * Whether a message must wait until this node's disk is synced (trap 1).
  *
- * Votes, vote requests and answers to appends say what is on the disk. Refusals wait too, since they tell a term. A
- * vote request tells where the candidate's log ends: if the candidate lost that end in a crash, it could otherwise use
- * votes that were given to the longer log. All other messages promise nothing, pre-vote requests included. The answer
- * to a heartbeat, for example, says only that its sender knew of no later term.
+ * Votes, vote requests and append responses describe the state on disk. Rejections wait too, since they carry a term. A
+ * vote request carries the end of the candidate's log: if the candidate lost that end in a crash, it could otherwise
+ * use votes that were granted to the longer log. No other message depends on the disk, not even a pre-vote request. A
+ * heartbeat response, for example, means only that its sender knew of no later term.
  */
 function promises(message: Message): boolean {
   if (message.type === 'voteRequest') return !message.pre

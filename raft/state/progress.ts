@@ -1,21 +1,20 @@
 /**
- * What the leader knows of one peer's log, and how much it has sent ahead of the answers (§5.3; dissertation §10.2.1).
- * raft/roles/leader.ts sends the messages, and asks here whether it may.
+ * The leader's view of one peer's log, and of the appends in flight to it (§5.3; dissertation §10.2.1).
+ * raft/roles/leader.ts sends the messages; this class is its flow control.
  *
  * A peer is in one of three modes:
  * - probe: the end of the peer's log is unknown. The leader sends one append at a time to find it.
- * - replicate: the logs are known to agree up to matchIndex. The leader sends one append after another without waiting
- *   for answers, up to a window in bytes (trap 13).
- * - install: the peer needs entries that the log has forgotten. The leader offers it a checkpoint and sends nothing
- *   else (§7).
+ * - replicate: the logs are known to match up to matchIndex. The leader pipelines appends, up to a window in bytes
+ *   (trap 13).
+ * - install: the peer needs compacted entries. The leader offers it a checkpoint and sends nothing else (§7).
  */
 import { invariant } from '../base/invariant.ts'
 import type { Member } from '../base/membership.ts'
 import type { LogIndex } from '../base/types.ts'
 
 /**
- * The most unanswered appends. When there are so many, new entries wait and are gathered into larger appends, however
- * small they are (trap 13).
+ * The most appends in flight, regardless of their size. At this limit new entries wait and are batched into larger
+ * appends (trap 13).
  */
 const INFLIGHT_APPENDS_MAX = 256
 
@@ -23,46 +22,43 @@ export type PeerMode = 'probe' | 'replicate' | 'install'
 
 /**
  * Invariants:
- * 1. matchIndex < nextIndex. matchIndex never falls within a term, unless the peer falls into doubt or refuses an entry
- *    that it had confirmed.
- * 2. inflightBytes is the sum over the unanswered appends, whose last indexes rise.
+ * 1. matchIndex < nextIndex. matchIndex never decreases within a term, unless the peer reports a doubt or rejects an
+ *    entry that it had acknowledged.
+ * 2. inflightBytes is the sum over the appends in flight, whose last indexes increase.
  */
 export class Progress {
   readonly member: Member
   mode: PeerMode = 'probe'
-  /** Up to here the peer's synced log equals the leader's. */
+  /** The peer's synced log matches the leader's up to this index. */
   matchIndex: LogIndex = 0
   /**
-   * The highest index that the peer has confirmed in this term. It is above matchIndex only if the peer has since
-   * refused an entry that it had confirmed. The heartbeats then show the peer that it has lost entries (takeCommit in
-   * raft/roles/follower.ts).
+   * The highest index that the peer has acknowledged in this term. It is above matchIndex only if the peer has since
+   * rejected an entry that it had acknowledged. The heartbeats then show the peer that it has lost entries (adoptCommit
+   * in raft/roles/follower.ts).
    */
   confirmedIndex: LogIndex = 0
-  /** True if the link to the peer is new and the peer has confirmed nothing since. Its directory may be an older copy. */
+  /** True from a reconnect until the peer acknowledges entries again. Its directory may be an older copy. */
   #isBack = false
   /** The next entry to send. */
   nextIndex: LogIndex
-  /**
-   * In probe mode: true while the one append is under way. The append's response ends this, or else the next
-   * heartbeat's response.
-   */
+  /** In probe mode: true while the probe is in flight, until its response or the next heartbeat response arrives. */
   probeSent = false
   /** True while the driver reads entries for this peer. Nothing is sent meanwhile, so that the appends stay in order. */
   loading = false
-  /** The highest commit index that an append or a heartbeat has told the peer. */
+  /** The highest commit index that was sent to the peer in an append or a heartbeat. */
   commitTold: LogIndex = 0
-  /** The leader's tick count at which it tells the peer a newer commit index, if no append has carried it by then. */
+  /** The tick at which the leader sends the peer a newer commit index, if no append has carried it by then. */
   noticeTick = Number.POSITIVE_INFINITY
-  /** The leader's tick count when this peer was last heard in this term (CheckQuorum). */
+  /** The tick of this peer's last response in this term (CheckQuorum). */
   heardTick: number
   /** The highest ReadIndex round that this peer has confirmed. */
   confirmedRound = 0
   /**
-   * The doubt that the peer has reported in this term; 0 if there is none. It rises with each new doubt. See raft/roles/doubt.ts
-   * for this field and the next two.
+   * The doubt that the peer has reported in this term; 0 if there is none. It increases with each new doubt. See
+   * raft/roles/doubt.ts for this field and the next two.
    */
   doubt = 0
-  /** Whether its answers count for commits, the lease and reads. */
+  /** Whether the peer's responses count for commits, the lease and reads. */
   counts = true
   /** While the peer is in doubt: it is trusted again when it holds this entry and the entry is committed. */
   provingIndex: LogIndex = 0
@@ -108,7 +104,7 @@ export class Progress {
     this.#inflightBytes += bytes
   }
 
-  /** The peer needs entries that the leader's log has forgotten. */
+  /** Enters install mode: the peer needs entries that the leader has compacted. */
   install(): void {
     if (this.mode !== 'install') this.#enter('install')
   }
@@ -130,8 +126,8 @@ export class Progress {
   }
 
   /**
-   * The peer holds `index` and everything before it. The leader's log begins after `baseIndex`. Returns true if this is
-   * news to the leader.
+   * The peer holds `index` and everything before it. The leader's log begins after `baseIndex`. Returns true if
+   * matchIndex has advanced.
    */
   accepted(index: LogIndex, baseIndex: LogIndex): boolean {
     const news = index > this.matchIndex
@@ -139,16 +135,15 @@ export class Progress {
     this.confirmedIndex = Math.max(this.confirmedIndex, index)
     if (index >= this.matchIndex) this.#isBack = false
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1)
-    // An old answer may confirm less than is known, or less than is needed. It ends neither a probe nor an install.
+    // A stale response may acknowledge less than is known or needed. It ends neither a probe nor an install.
     if (this.mode === 'replicate') this.#free(index)
     else if (index >= (this.mode === 'probe' ? this.matchIndex : this.#neededIndex(baseIndex))) this.#enter('replicate')
     return news
   }
 
   /**
-   * The peer has refused an append that followed `refusedIndex`, and its hint says to continue at `proposedNext`.
-   * Returns false if later events have overtaken the answer, or if the leader's log has forgotten the entry at
-   * `proposedNext`.
+   * The peer has rejected an append that followed `rejectedIndex`, and its hint proposes `proposedNext` as the next
+   * index. Returns false if the response is stale, or if the entry at `proposedNext` is compacted.
    */
   refused(refusedIndex: LogIndex, proposedNext: LogIndex, baseIndex: LogIndex): boolean {
     if (refusedIndex <= this.matchIndex) return this.#disown(refusedIndex, proposedNext)
@@ -169,8 +164,8 @@ export class Progress {
   }
 
   /**
-   * The peer refuses an entry that it had confirmed. If the link is older than that confirmation, this is an old answer
-   * and is ignored. Otherwise the peer has lost entries, and what it had confirmed no longer counts.
+   * The peer rejects an entry that it had acknowledged. If it has not reconnected since that acknowledgement, the
+   * response is stale and is ignored. Otherwise the peer has lost entries, and its acknowledgements no longer count.
    */
   #disown(refusedIndex: LogIndex, proposedNext: LogIndex): boolean {
     const isProbed = this.mode === 'probe' && refusedIndex === this.nextIndex - 1
@@ -184,8 +179,8 @@ export class Progress {
   }
 
   /**
-   * Appends under way may be lost, so the peer is probed again: after the last known match, or where an unfinished
-   * probe stands.
+   * Appends in flight may be lost, so the peer is probed again: after the last known match, or at the index of an
+   * unfinished probe.
    */
   restart(): void {
     this.#isBack = true
@@ -199,8 +194,8 @@ export class Progress {
   }
 
   /**
-   * The peer may have lost entries that it was known to hold. The end of its log is unknown again, and the leader looks
-   * for it below `provingIndex`.
+   * The peer may have lost entries that it was known to hold. The end of its log is unknown again, and the leader
+   * probes for it below `provingIndex`.
    */
   enterDoubt(doubt: number, provingIndex: LogIndex, counts: boolean): void {
     invariant(doubt > this.doubt, () => `doubt ${doubt} after ${this.doubt}`)

@@ -1,20 +1,20 @@
 /**
- * The leader's open ReadIndex requests (dissertation §6.4): those that wait for a round, and the rounds that wait for a
- * majority.
+ * The leader's pending ReadIndex requests (dissertation §6.4): those that wait for a round, and the rounds that wait
+ * for a majority.
  *
- * A round records the commit index. It is confirmed once a quorum has answered a heartbeat that was sent after that.
- * All requests of one turn share a round. A request that is repeated is a new request with a new round, so an old index
- * never answers it (trap 10).
+ * A round records the commit index. It is confirmed once a quorum has responded to a heartbeat that was sent after
+ * that. All requests of one event-loop turn share a round. A retry is a new request with a new round, so it never gets
+ * a stale index (trap 10).
  *
- * state.ts sends the answers.
+ * state.ts sends the responses.
  */
 import type { Member } from '../base/membership.ts'
 import type { LogIndex } from '../base/types.ts'
 
-/** The most open requests. Beyond it the leader answers "ask again". */
+/** The most pending requests. Beyond it the leader rejects requests, and the requester retries. */
 const OPEN_READS_MAX = 10_000
 
-/** A read request. `from` is undefined if the leader's own node asks. */
+/** A read request. `from` is undefined for a request of the leader's own node. */
 export interface ReadAsk {
   readonly requestId: number
   readonly from: Member | undefined
@@ -27,7 +27,7 @@ interface Round {
   readonly asks: readonly ReadAsk[]
 }
 
-/** Invariant: round numbers rise, so that the answer to an earlier round is never taken for the answer to a later one. */
+/** Invariant: round numbers increase, so that a response to an earlier round never confirms a later one. */
 export class ReadBook {
   #waiting: ReadAsk[] = []
   readonly #rounds: Round[] = []
@@ -39,7 +39,7 @@ export class ReadBook {
     return this.#waiting.length > 0
   }
 
-  /** Returns false if too many requests are open. */
+  /** Queues a request. Returns false if too many are pending. */
   ask(ask: ReadAsk): boolean {
     if (this.#open >= OPEN_READS_MAX) return false
     this.#open++
@@ -63,7 +63,7 @@ export class ReadBook {
     }
   }
 
-  /** Leadership is lost: returns all open requests and forgets them. */
+  /** Removes and returns all pending requests. Called when leadership is lost. */
   abandon(): readonly ReadAsk[] {
     const abandoned = [...this.#rounds.flatMap((round) => round.asks), ...this.#waiting]
     this.#rounds.length = 0

@@ -1,6 +1,6 @@
 /**
- * All mutable state of one member (figure 2 of the paper), and the transitions that the roles share. raft.ts decides by
- * role what to do. Randomness is passed in as a function.
+ * All mutable state of one member (figure 2 of the paper), and the transitions that the roles share. raft.ts dispatches
+ * by role. Randomness is passed in as a function.
  */
 
 import { invariant } from '../base/invariant.ts'
@@ -15,7 +15,7 @@ import { type Letter, Outbox } from './outbox.ts'
 import type { Progress } from './progress.ts'
 import { type ReadAsk, ReadBook } from './read-index.ts'
 
-/** A member's answer in the current campaign. */
+/** A member's response in the current campaign. */
 export interface Vote {
   readonly voter: Member
   readonly granted: boolean
@@ -23,21 +23,21 @@ export interface Vote {
   readonly doubt: number
 }
 
-/** A hand-over of leadership that is under way. */
+/** A leadership transfer in progress. */
 interface Transfer {
   readonly to: Member
-  /** The tick at which the leader gives the transfer up. */
+  /** The tick at which the leader aborts the transfer. */
   readonly deadlineTick: number
-  /** The tick at which the target was last told to campaign. It is told again now and then, since messages get lost. */
+  /** The tick of the last TimeoutNow. It is resent periodically, since messages can be lost. */
   readonly toldTick: number
 }
 
 /**
  * Invariants:
- * 1. The term never falls.
+ * 1. The term never decreases.
  * 2. A vote, once given, is constant within its term.
  * 3. This node accepts at most one leader in a term (election safety, §5.2).
- * 4. Only a leader creates entries, and a leader never cuts its own log (§5.3).
+ * 4. Only a leader creates entries, and a leader never truncates its own log (§5.3).
  */
 export class RaftState {
   readonly self: Member
@@ -66,38 +66,35 @@ export class RaftState {
   #leaderOfTerm: NodeId | undefined
   /** The newest durable checkpoint of the state machine. Invariant: the log holds every entry after it. */
   checkpoint: SnapshotMark | undefined
-  /** Not 0 if this node may have forgotten promises that it had synced (raft/roles/doubt.ts). */
+  /** Not 0 if this node may have lost synced state (raft/roles/doubt.ts). */
   #doubt: number
   /**
-   * True while there is proof that this node has forgotten promises, and the mark of the new doubt is not durable yet.
-   * The node sends nothing during that time.
+   * True from the proof of a data loss until the new doubt is recorded durably. The node sends nothing during that
+   * time.
    */
   isForgetful = false
   /**
-   * The highest commit index in this leader's heartbeats. It covers only entries that this node itself had confirmed in
-   * this term, perhaps before a restart.
+   * The highest commit index in the current leader's heartbeats. It covers only entries that this node itself had
+   * acknowledged in this term, perhaps before a restart.
    */
   confirmedCommit: LogIndex = 0
   /** Ticks since this process began. */
   ticks = 0
   /** Elections in which this node was a candidate; pre-votes do not count. For tests and metrics. */
   elections = 0
-  /** The answers to the current campaign, or to the last one that was won. */
+  /** The responses to the current campaign, or to the last one that was won. */
   votes: readonly Vote[] = []
 
-  /** On a leader: what it knows of each peer that gets the log. Empty on other nodes. */
+  /** On a leader: the progress of each peer that gets the log. Empty on other nodes. */
   progress: readonly Progress[] = []
-  /**
-   * On a leader: the voters, each with what the leader knows of it; undefined stands for the leader itself. Invariant:
-   * matches the membership.
-   */
+  /** On a leader: the progress of each voter; undefined is the leader itself. Invariant: matches the membership. */
   electorate: Electorate<Progress | undefined> = { voters: [], votersOutgoing: [] }
-  /** On a leader: the hand-over of leadership that is under way. */
+  /** On a leader: the leadership transfer in progress. */
   transfer: Transfer | undefined
   readonly reads = new ReadBook()
   /**
    * On a leader: the index of the first entry of its term. Until that entry is committed, the leader commits no older
-   * entry and answers no read.
+   * entry and serves no read.
    */
   leadIndex: LogIndex = 0
   /** On a leader: the bytes of its own uncommitted entries (trap 44). */
@@ -171,8 +168,8 @@ export class RaftState {
   }
 
   /**
-   * There is proof that this node had promised more than it remembers. For example, its directory is an older copy of
-   * itself. The node is silent until `beginDoubt`.
+   * There is proof that this node has lost synced state, for example because its directory is an older copy of itself.
+   * The node sends nothing until `beginDoubt`.
    */
   forget(why: string): void {
     if (this.isForgetful || this.#doubt !== 0) return
@@ -181,7 +178,7 @@ export class RaftState {
     this.outbox.forgotten = why
   }
 
-  /** The mark of this doubt is durable. The node sends messages again, and reports the doubt in each answer. */
+  /** This doubt is recorded durably. The node sends messages again, and reports the doubt in each response. */
   beginDoubt(doubt: number): void {
     invariant(doubt > this.#doubt, () => `doubt ${doubt} after ${this.#doubt}`)
     this.#doubt = doubt
@@ -190,7 +187,7 @@ export class RaftState {
     this.timer.calm()
   }
 
-  /** Ends the doubt: the promises that this node may have forgotten no longer matter. */
+  /** Ends the doubt: the state that this node may have lost no longer matters. */
   endDoubt(): void {
     this.outbox.trusted = this.#doubt
     this.#doubt = 0
@@ -210,12 +207,12 @@ export class RaftState {
   }
 
   /**
-   * Whether this node may stand for election. A voter may. If no membership is known, every configured member may,
-   * unless its directory has belonged to a cluster: then the log was lost.
+   * Whether this node may campaign. A voter may. If no membership is known, every configured member may, unless its
+   * directory has belonged to a cluster: then the log was lost.
    *
-   * A removed voter may stand too, as long as it does not know that its removal is committed. Its own vote does not
-   * count, but its log may be the only one that can win, while nodes that still use the former membership need its vote
-   * (dissertation §4.2.2).
+   * A removed voter may campaign too, as long as it does not know that its removal is committed. Its own vote does not
+   * count, but its log may be the only one that can win, while nodes that still use the previous membership need its
+   * vote (dissertation §4.2.2).
    */
   get mayCampaign(): boolean {
     const { membership, memberships } = this
@@ -235,7 +232,7 @@ export class RaftState {
   }
 
   /**
-   * Whether a leader is alive and followed, as far as this node knows. Nobody gets this node's vote then
+   * Whether this node leads, or has had a message from the leader within the election timeout. It grants no votes then
    * (dissertation §4.2.3).
    */
   get inLease(): boolean {
@@ -243,13 +240,13 @@ export class RaftState {
     return this.#leader !== undefined && this.timer.elapsedTicks < this.tuning.electionTicks
   }
 
-  /** Whether this node knows of no leader, and of no election that is under way. */
+  /** Whether this node knows of no leader, and of no election in progress. */
   get isLeaderless(): boolean {
     if (this.#role === 'preCandidate') return true
     return this.#role === 'follower' && this.#leader === undefined && this.#votedFor === undefined
   }
 
-  /** Whether there is only one voter. An election can disturb nobody else then, so there is nothing to wait for. */
+  /** Whether there is only one voter. An election then disrupts no other member, so it needs no timeout. */
   get #isAlone(): boolean {
     const { membership } = this
     if (membership === undefined) return this.memberIds.length === 1
@@ -260,7 +257,7 @@ export class RaftState {
     return isSameMember(member, this.self)
   }
 
-  /** What the leader knows of exactly this incarnation. Answers of another incarnation do not count (trap 19). */
+  /** The progress of exactly this incarnation. Responses of another incarnation do not count (trap 19). */
   progressOf(member: Member): Progress | undefined {
     return this.progress.find((progress) => isSameMember(progress.member, member))
   }
@@ -292,7 +289,7 @@ export class RaftState {
     this.timer.calm()
   }
 
-  /** Follows the leader of the current term, of which a message has arrived. */
+  /** Follows the leader of the current term, from which a message has arrived. */
   followLeader(leader: Member): void {
     const known = this.#leaderOfTerm ?? leader.id
     invariant(known === leader.id, () => `invariant 3: ${known} and ${leader.id} lead in term ${this.#term}`)
@@ -302,20 +299,14 @@ export class RaftState {
     this.timer.calm()
   }
 
-  /**
-   * The leader's process is gone. This node no longer waits for the leader's lease to end, and no longer refuses its
-   * vote to others because of it.
-   */
+  /** The leader's process is gone. This node treats the lease as expired: it campaigns soon, and may grant votes. */
   forgetLeader(): void {
-    invariant(this.#role !== 'leader', 'a leader does not forget itself')
+    invariant(this.#role !== 'leader', 'a leader does not see its own process die')
     this.#leader = undefined
     this.timer.hasten()
   }
 
-  /**
-   * Starts a pre-vote: this node asks whether it could win an election, without disturbing anybody's term
-   * (dissertation §9.6).
-   */
+  /** Starts a pre-vote, which tests whether this node could win without changing any term (dissertation §9.6). */
   becomePreCandidate(): void {
     invariant(this.#role !== 'leader', 'a leader does not campaign')
     this.#role = 'preCandidate'
@@ -347,10 +338,7 @@ export class RaftState {
     this.#leaderOfTerm = this.self.id
   }
 
-  /**
-   * Gives this term's vote to the candidate. The vote counts once it is synced, so the answer waits for the sync
-   * (trap 1).
-   */
+  /** Grants this term's vote. The vote counts once it is synced, so the response waits for the sync (trap 1). */
   grantVote(candidate: Member): void {
     const given = this.#vote === '' ? candidate.id : this.#vote
     invariant(given === candidate.id, () => `invariant 2: voted for ${given} and ${candidate.id} in term ${this.#term}`)
@@ -367,7 +355,7 @@ export class RaftState {
   }
 
   truncateFrom(index: LogIndex): void {
-    invariant(this.#role !== 'leader', 'invariant 4: a leader never cuts its log')
+    invariant(this.#role !== 'leader', 'invariant 4: a leader never truncates its log')
     this.log.truncateFrom(index)
     this.memberships.truncateFrom(index)
   }
@@ -397,7 +385,7 @@ export class RaftState {
     })
   }
 
-  /** Answers a read request. An index of -1 means that this node has no answer. */
+  /** Responds to a read request. An index of -1 rejects it. */
   answerRead(ask: ReadAsk, index: LogIndex): void {
     const { requestId, from } = ask
     if (from === undefined) this.outbox.reads.push({ requestId, index })

@@ -1,11 +1,11 @@
 /**
- * Random faults on a commanded cluster, from a seed. Members crash and lose what was not synced. Disks are slow, links
- * are cut in one direction, messages are lost, repeated and late, and living leaders are reported dead. Members make
- * checkpoints, forget their logs, fetch and install the checkpoints of others, or crash halfway through. Members come
- * and go, and lose their directories or the ends of their logs.
+ * Random faults, from a seed, on a manually stepped cluster. Members crash and lose their unsynced data. Disks are
+ * slow, links are cut in one direction, messages are lost, duplicated and delayed, and live leaders are reported dead.
+ * Members create checkpoints, compact their logs, fetch and install the checkpoints of others, or crash halfway through.
+ * Members are added and removed, and lose their directories or the ends of their logs.
  *
  * The cluster checks safety at every step. At the end all faults are healed. Then all members must agree, hold every
- * entry that was seen applied, and be able to go on.
+ * entry that was seen applied, and make progress.
  *
  * The simulator does this with the real disk code and the whole node. Here the core alone is under test, in
  * milliseconds.
@@ -88,12 +88,12 @@ class Chaos {
     for (const each of cluster.nodes.values()) for (const text of each.appliedTexts) this.seenApplied.add(text)
   }
 
-  /** Makes checkpoints, compacts and installs, each step at another time. */
+  /** Creates checkpoints, compacts and installs, each step at a random time. */
   #keepHouse(node: TestNode): void {
     const { cluster } = this
     const { checkpointIndex, firstIndex, appliedIndex, persistedIndex } = node.status
     if (this.#chance(0.1)) cluster.checkpoint(node.id)
-    // Mostly the log forgets all that it may, so that slow peers need an install, and sometimes only a little.
+    // Usually the log is compacted as far as possible, so that slow peers need an install, and sometimes only a little.
     const forgets = this.#chance(0.7) ? checkpointIndex : Math.min(checkpointIndex, firstIndex)
     if (this.#chance(0.1) && forgets <= Math.min(appliedIndex, persistedIndex)) cluster.compact(node.id, forgets)
     if (this.#chance(0.1)) cluster.compactDisk(node.id, this.#chance(0.5) ? firstIndex - 1 : firstIndex - 3)
@@ -127,10 +127,10 @@ class Chaos {
       cluster.load(node.id)
     }
     cluster.settle()
-    // Elections under way come to their end before the last entry is proposed.
+    // Elections in progress finish before the last entry is proposed.
     this.#passInstalling(50)
     cluster.elect()
-    // Emptied directories are taken in again, one after another.
+    // Wiped members are added again, one after another.
     this.#passInstalling(100)
     cluster.elect()
     cluster.propose('the end')
@@ -150,7 +150,7 @@ class Chaos {
   }
 }
 
-test(`${SEEDS} random histories: nothing applied is lost, and the healed cluster agrees and goes on`, () => {
+test(`${SEEDS} random histories: nothing applied is lost, and the healed cluster agrees and makes progress`, () => {
   let applied = 0
   let elections = 0
   let installs = 0

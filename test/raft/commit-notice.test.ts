@@ -30,13 +30,13 @@ describe('a commit that no append carries', () => {
     expect(followers.map((node) => node.appliedTexts)).toEqual([['a'], ['a']])
   })
 
-  it('is told after some ticks if no append follows', () => {
+  it('is sent after some ticks if no append follows', () => {
     const { cluster, followers } = committed()
     cluster.tick(NOTICE_TICKS)
     expect(followers.map((node) => node.appliedTexts)).toEqual([['a'], ['a']])
   })
 
-  it('wakes the leader no more once a heartbeat has told it', () => {
+  it('wakes the leader no more once a heartbeat has carried it', () => {
     const { cluster, leader } = committed()
     cluster.tick(NOTICE_TICKS + 1)
     cluster.propose('b')
@@ -47,7 +47,7 @@ describe('a commit that no append carries', () => {
     expect(leader.core.dueTicks).toBeGreaterThan(1)
   })
 
-  it('is told at once to a member whose clients wait for it, and to no other', () => {
+  it('is sent at once to a member whose clients wait for it, and to no other', () => {
     const { cluster, leader, followers } = committed()
     leader.core.awaited(followers[1]!.id)
     cluster.settle()

@@ -1,6 +1,6 @@
 /**
- * Tests of a log that begins after a base, since its earlier entries were forgotten: what it still knows, how the
- * entries of others join it, and what it refuses to forget (§7).
+ * Tests of a compacted log, which begins after a base: which terms it still knows, how a leader's entries match it, and
+ * which entries it refuses to compact (§7).
  */
 
 import { describe, expect, test } from 'vitest'
@@ -33,7 +33,7 @@ describe('a log with a base', () => {
     expect(log).toMatchObject({ baseIndex: 4, lastIndex: 8, lastTerm: 5 })
   })
 
-  test('may be empty: it ends at its base, and goes on from there', () => {
+  test('may be empty: it ends at its base, and continues from there', () => {
     const log = logWithBase([1, 1, 2], 3)
     expect(log).toMatchObject({ baseIndex: 3, lastIndex: 3, lastTerm: 2, persistedIndex: 3 })
     log.append([textEntry(4, 2), textEntry(5, 3)])
@@ -54,7 +54,7 @@ describe('a log with a base', () => {
     },
   )
 
-  test('is refused if the checkpoint does not meet it', () => {
+  test('is rejected if the checkpoint does not meet it', () => {
     expect(() => logWithBase(TERMS, 4, 3)).toThrow('do not meet')
     expect(() => logWithBase(TERMS, 4, 0)).toThrow('do not meet')
     const recovered = recoveredLog({ term: 9, vote: '', commit: 0 }, foundedLog(['n1'], TERMS))
@@ -101,7 +101,7 @@ describe('forgetting', () => {
     expect([5, 6, 7].map((index) => log.termAt(index))).toEqual([undefined, 4, 4])
   })
 
-  test('never takes an entry that is not applied here, or not synced', () => {
+  test('never removes an entry that is not applied here, or not synced', () => {
     const log = logWithBase(TERMS, 0, 0, 8)
     log.appliedTo(3)
     expect(() => log.compact(4)).toThrow('applied is 3')
@@ -115,7 +115,7 @@ describe('forgetting', () => {
     expect(log).toMatchObject({ baseIndex: 9, lastIndex: 9, lastTerm: 5 })
   })
 
-  test('leaves the cache, so that deliveries can still read forgotten entries from memory', () => {
+  test('leaves the cache, so that deliveries can still read compacted entries from memory', () => {
     const log = logWithBase([1], 0, 0, 1)
     log.append([2, 3, 4].map((index) => textEntry(index, 1)))
     log.takeUnhanded()
@@ -127,7 +127,7 @@ describe('forgetting', () => {
     expect(log.entriesFrom(3, 1e9)).toHaveLength(2)
   })
 
-  test('does not keep later entries from being cut and replaced', () => {
+  test('does not keep later entries from being truncated and replaced', () => {
     const log = logWithBase(TERMS, 0, 0, 5)
     log.appliedTo(5)
     log.compact(5)
@@ -137,7 +137,7 @@ describe('forgetting', () => {
     expect([5, 6, 7].map((index) => log.termAt(index))).toEqual([2, 2, 3])
   })
 
-  test('does not change what the log says of the entries that it still holds', () => {
+  test('does not change what the log reports for the entries that it still holds', () => {
     const step = fc.oneof(
       fc.record({ op: fc.constant('append' as const), rises: fc.array(fc.nat(1), { minLength: 1, maxLength: 4 }) }),
       fc.record({ op: fc.constant('cut' as const), back: fc.nat(5) }),
@@ -186,8 +186,8 @@ describe('forgetting', () => {
   })
 })
 
-describe('emptying a log for a checkpoint', () => {
-  test('leaves it after the mark, committed and applied up to there, with only the reset to hand over', () => {
+describe('resetting a log to a checkpoint', () => {
+  test('leaves it after the mark, committed and applied up to there, with only the reset to submit', () => {
     const log = logWithBase(TERMS, 0, 0, 3)
     log.append([textEntry(9, 5)])
     log.reset({ index: 20, term: 6 })
@@ -216,12 +216,12 @@ describe('emptying a log for a checkpoint', () => {
     expect(log.persistedIndex).toBe(10)
   })
 
-  test('never goes back behind a committed entry', () => {
+  test('never goes back before a committed entry', () => {
     expect(() => logWithBase(TERMS, 0, 0, 5).reset({ index: 5, term: 2 })).toThrow('committed is 5')
   })
 })
 
-describe('the memberships of a log that forgets', () => {
+describe('the memberships of a compacted log', () => {
   const member = (id: string) => ({ id, incarnation: `${id}.1` })
   const membershipAt = (index: number, ...ids: string[]): Entry => {
     const membership = { clusterId: 'c', voters: ids.map(member), votersOutgoing: [], learners: [] }
@@ -232,7 +232,7 @@ describe('the memberships of a log that forgets', () => {
     return entry && decodeMembership(entry.data).voters.map(({ id }) => id)
   }
 
-  test('are known at each index, and the one in force at the base stays', () => {
+  test('are known at each index, and the one in effect at the base stays', () => {
     const history = new MembershipHistory()
     for (const entry of [membershipAt(1, 'a'), membershipAt(4, 'a', 'b'), membershipAt(7, 'b')]) history.adopt(entry)
     expect([0, 1, 3, 4, 6, 7, 99].map((index) => votersAt(history, index))).toEqual([
@@ -246,7 +246,7 @@ describe('the memberships of a log that forgets', () => {
     ])
     history.compact(5)
     expect([3, 5, 7].map((index) => votersAt(history, index))).toEqual([undefined, ['a', 'b'], ['b']])
-    // A cut after the base brings that membership back (trap 18).
+    // A truncation after the base brings that membership back (trap 18).
     expect(history.truncateFrom(6)).toBe(true)
     expect(history.current?.voters.map(({ id }) => id)).toEqual(['a', 'b'])
     history.compact(99)

@@ -8,7 +8,7 @@ import type { Message } from '../../raft/index.ts'
 import { heartbeat, leaderOf, ofType, Solo, vote, voteRequest } from './support/solo.ts'
 
 describe('diss. §10.2.1 the leader writes to its disk in parallel', () => {
-  test('appends leave before the leader has synced them, and the leader counts itself only after its sync (trap 4)', () => {
+  test('appends are sent before the leader has synced them, and the leader counts itself only after its sync (trap 4)', () => {
     const leader = leaderOf()
     leader.accepts('n2', 2)
     leader.propose('a')
@@ -56,7 +56,7 @@ describe('diss. §10.2.1 the leader writes to its disk in parallel', () => {
 })
 
 describe('diss. §9.6 PreVote', () => {
-  test('a member asks before it raises its term', () => {
+  test('a member wins a pre-vote before it increments its term', () => {
     const solo = new Solo({ terms: [1, 1] })
     expect(solo.ticks(60)).toMatchObject([
       { type: 'voteRequest', pre: true, term: 2, to: 'n2', lastIndex: 2, lastTerm: 1 },
@@ -71,7 +71,7 @@ describe('diss. §9.6 PreVote', () => {
     expect(solo.status).toMatchObject({ term: 1, elections: 0 })
   })
 
-  test('a granted pre-vote binds nobody: term, vote and timer stay as they are', () => {
+  test('a granted pre-vote is not binding: term, vote and timer stay as they are', () => {
     const solo = new Solo()
     solo.ticks(59)
     for (const from of ['n2', 'n3']) {
@@ -82,7 +82,7 @@ describe('diss. §9.6 PreVote', () => {
     expect(solo.readies.some((ready) => ready.hardState !== undefined)).toBe(false)
   })
 
-  test('a pre-vote that a majority refuses ends the campaign', () => {
+  test('a pre-vote that a majority rejects ends the campaign', () => {
     const solo = new Solo()
     solo.ticks(60)
     solo.hears('n2', vote(1, false, true))
@@ -113,7 +113,7 @@ describe('diss. §9.6 PreVote', () => {
 
 describe('diss. §4.2.3 disruptive members', () => {
   test.each([true, false])(
-    'a member that has heard a leader within an election timeout ignores vote requests (pre: %s, trap 8)',
+    'a member that had a message from a leader within an election timeout ignores vote requests (pre: %s, trap 8)',
     (pre) => {
       const solo = new Solo()
       solo.hears('n2', heartbeat(1))
@@ -138,7 +138,7 @@ describe('diss. §4.2.3 disruptive members', () => {
 })
 
 describe('diss. §6.2 a leader without a majority', () => {
-  test('steps down after an election timeout, and takes no proposals from then on (traps 8, 9)', () => {
+  test('steps down after an election timeout, and accepts no proposals from then on (traps 8, 9)', () => {
     const leader = leaderOf()
     leader.ticks(60)
     expect(leader.propose('a')).toBeDefined()
@@ -147,7 +147,7 @@ describe('diss. §6.2 a leader without a majority', () => {
     expect(leader.propose('b')).toBeUndefined()
   })
 
-  test('leads on as long as a majority answers', () => {
+  test('stays leader as long as a majority responds', () => {
     const leader = leaderOf()
     for (let i = 0; i < 20; i++) {
       leader.ticks(30)
@@ -156,7 +156,7 @@ describe('diss. §6.2 a leader without a majority', () => {
     expect(leader.status.role).toBe('leader')
   })
 
-  test('steps down if only a minority of five answers', () => {
+  test('steps down if only a minority of five responds', () => {
     const leader = leaderOf([1], { ids: ['n1', 'n2', 'n3', 'n4', 'n5'] })
     for (let i = 0; i < 3; i++) {
       leader.ticks(30)
@@ -193,7 +193,7 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: 2 }])
   })
 
-  test('2. the answer is the commit index at the time of the question', () => {
+  test('2. the result is the commit index at the time of the request', () => {
     const leader = established()
     ask(leader, 1)
     leader.propose('later')
@@ -204,7 +204,7 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: 2 }])
   })
 
-  test('3. a majority must answer a heartbeat that was sent after the question', () => {
+  test('3. a majority must answer a heartbeat that was sent after the request', () => {
     const leader = established()
     const first = roundOf(ask(leader, 1))
     leader.hears('n2', answer(first))
@@ -216,7 +216,7 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(readsOf(leader).map((read) => read.requestId)).toEqual([1, 2])
   })
 
-  test('questions of one turn share a round, and a later round confirms the earlier', () => {
+  test('requests of one event-loop turn share a round, and a later round confirms the earlier', () => {
     const leader = established()
     leader.core.readIndex(1)
     leader.core.readIndex(2)
@@ -227,7 +227,7 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(readsOf(leader).map((read) => read.requestId)).toEqual([1, 2, 3])
   })
 
-  test('a leader that is replaced cannot answer its open questions', () => {
+  test('a leader that is replaced rejects its pending requests', () => {
     const leader = established()
     ask(leader, 1)
     leader.hears('n3', heartbeat(3))
@@ -235,7 +235,7 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: -1 }])
   })
 
-  test('a follower asks its leader and passes the answer on', () => {
+  test('a follower forwards the request to its leader and returns the result', () => {
     const solo = new Solo()
     solo.hears('n2', heartbeat(1))
     expect(ask(solo, 77)).toMatchObject([{ type: 'readRequest', to: 'n2', toIncarnation: 'n2.1', requestId: 77 }])
@@ -243,13 +243,13 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(readsOf(solo)).toEqual([{ requestId: 77, index: 12 }])
   })
 
-  test('a follower that knows no leader says so at once', () => {
+  test('a follower that knows no leader fails the request at once', () => {
     const solo = new Solo()
     ask(solo, 5)
     expect(readsOf(solo)).toEqual([{ requestId: 5, index: -1 }])
   })
 
-  test('a leader answers followers as it answers itself, and a member that does not lead says that it cannot answer', () => {
+  test('a leader serves requests of followers like its own, and a member that does not lead rejects them', () => {
     const leader = established()
     leader.hears('n3', { type: 'readRequest', term: 2, requestId: 9 })
     const answers = ofType(leader.hears('n2', answer(1)), 'readResponse')
@@ -259,7 +259,7 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(refused).toMatchObject([{ type: 'readResponse', requestId: 9, index: -1 }])
   })
 
-  test('a question from a follower that is a term behind is answered too, since it asks about the present', () => {
+  test('a request from a follower that is a term behind is served too, since the result depends on the current state', () => {
     const leader = established()
     leader.hears('n3', { type: 'readRequest', term: 1, requestId: 9 })
     expect(ofType(leader.hears('n2', answer(1)), 'readResponse')).toMatchObject([{ requestId: 9, index: 2 }])
@@ -271,7 +271,7 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: 2 }])
   })
 
-  test('a leader refuses questions when too many are open, and does not gather them without end', () => {
+  test('a leader rejects requests when too many are pending', () => {
     const leader = established()
     for (let requestId = 0; requestId < 10_001; requestId++) leader.core.readIndex(requestId)
     leader.carryOut()

@@ -1,6 +1,6 @@
 /**
- * Members whose disk may have forgotten promises (trap 22): what they may still do, how their answers count, and how
- * the doubt ends. raft/roles/doubt.ts explains the rules. Stories of clusters come first, then the rules one by one.
+ * Members whose disk may have lost synced state (trap 22): what they may still do, how their responses count, and how
+ * the doubt ends. raft/roles/doubt.ts explains the rules. Cluster scenarios come first, then the rules one by one.
  */
 import { describe, expect, test } from 'vitest'
 import type { Message } from '../../raft/index.ts'
@@ -51,7 +51,7 @@ describe('a cluster with a member in doubt', () => {
     expect(cluster.leader).toBeUndefined()
   })
 
-  test('does not lose an entry that two members had, if one of them has forgotten it and the other one is down', () => {
+  test('does not lose an entry that two members had, if one of them has lost it and the other one is down', () => {
     const cluster = founded()
     const leader = cluster.leader!
     const [victim, behind] = cluster.followers()
@@ -92,7 +92,7 @@ describe('a cluster with a member in doubt', () => {
       cluster.propose('a')
       cluster.tick(3)
       for (const node of cluster.nodes.values()) {
-        // No disk is sure of its last entry, though in fact the entry is still there.
+        // Every member is in doubt, although no entry is actually lost.
         node.forget(node.log.length)
         cluster.restart(node.id)
       }
@@ -105,7 +105,7 @@ describe('a cluster with a member in doubt', () => {
     },
   )
 
-  test('goes on without two of five members that are in doubt, and elects without them', () => {
+  test('makes progress without two of five members that are in doubt, and elects without them', () => {
     const cluster = founded(FIVE)
     const leader = cluster.leader!
     const [a, b] = cluster.followers()
@@ -148,7 +148,7 @@ describe('a cluster with a member in doubt', () => {
     expect(only!.appliedTexts).toEqual(['a'])
   })
 
-  test('founds no new cluster if every log was lost', () => {
+  test('bootstraps no new cluster if every log was lost', () => {
     const cluster = founded()
     for (const node of cluster.nodes.values()) forgets(cluster, node, 0)
     cluster.tick(300)
@@ -156,7 +156,7 @@ describe('a cluster with a member in doubt', () => {
     for (const node of cluster.nodes.values()) expect(node.status).toMatchObject({ lastIndex: 0, elections: 0 })
   })
 
-  test('that was never founded can be founded by all members, and entry 1 ends the doubt', () => {
+  test('that is new can be bootstrapped by all members, and entry 1 ends the doubt', () => {
     const cluster = new Cluster(TRIO)
     const victim = cluster.node('n2')
     forgets(cluster, victim, 0)
@@ -166,7 +166,7 @@ describe('a cluster with a member in doubt', () => {
     expect(cluster.leader!.status.membership!.voters.map(({ id }) => id)).toEqual([...TRIO])
   })
 
-  test('that was never founded can be founded by a member in doubt', () => {
+  test('that is new can be bootstrapped by a member in doubt', () => {
     const cluster = new Cluster(TRIO)
     for (const node of cluster.nodes.values()) forgets(cluster, node, 0)
     cluster.elect()
@@ -181,7 +181,7 @@ describe('a cluster with a member in doubt', () => {
     cluster.tick(5)
     const leader = cluster.leader!
     const [victim, other] = cluster.followers()
-    // The joint membership reaches all members, but it is not committed, since no answers come back.
+    // The joint membership reaches all members, but it is not committed, since no responses come back.
     cluster.drop = ({ type }) => type === 'appendResponse'
     expect(leader.core.changeMembership({ type: 'promote', id: 'n4' })).toMatchObject({})
     cluster.settle()
@@ -231,7 +231,7 @@ describe('what a leader counts', () => {
     return leader
   }
 
-  test('a leader forgets what it knew of a peer that reports a doubt, and drops late answers from before the loss', () => {
+  test('a leader resets the progress of a peer that reports a doubt, and drops late responses from before the loss', () => {
     const leader = established()
     leader.propose('a')
     leader.sync()
@@ -247,7 +247,7 @@ describe('what a leader counts', () => {
   test('a peer counts again once it holds an entry that was appended after its return and committed by others', () => {
     const leader = established()
     leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
-    // The leader appended entry 3 for this purpose when it heard of the doubt.
+    // The leader appended entry 3 for this purpose when it learned of the doubt.
     leader.hears('n2', accepted(2, 5))
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 0 })
     leader.accepts('n3', 3)
@@ -271,7 +271,7 @@ describe('what a leader counts', () => {
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 0 })
   })
 
-  test('a peer that forgets again is in doubt again, and answers from between the two losses are dropped', () => {
+  test('a peer that loses data again is in doubt again, and responses from between the two losses are dropped', () => {
     const leader = established()
     leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
     leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 6 })
@@ -281,7 +281,7 @@ describe('what a leader counts', () => {
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 0 })
   })
 
-  test('heartbeat answers of a peer in doubt do not keep the lease', () => {
+  test('heartbeat responses of a peer in doubt do not keep the lease', () => {
     const leader = established()
     for (let i = 0; i < 3; i++) {
       leader.ticks(30)
@@ -290,7 +290,7 @@ describe('what a leader counts', () => {
     expect(leader.status.role).toBe('follower')
   })
 
-  test('heartbeat answers of a peer in doubt confirm no read', () => {
+  test('heartbeat responses of a peer in doubt confirm no read', () => {
     const leader = established()
     leader.core.readIndex(1)
     leader.carryOut()
@@ -327,7 +327,7 @@ describe('votes in doubt', () => {
     expect(solo.hears('n2', voteRequest(3, 1, 1, true))).toMatchObject([{ granted: true }])
   })
 
-  test('two members in doubt and one refusal elect nobody, since the member that refuses may hold what the two forgot', () => {
+  test('two members in doubt and one rejection elect no leader, since the member that rejects may hold what the two lost', () => {
     const solo = new Solo({ ids: FIVE })
     solo.ticks(60)
     for (const from of ['n2', 'n3']) solo.hears(from, { ...vote(2, true, true), doubt: 5 })
@@ -337,8 +337,8 @@ describe('votes in doubt', () => {
     expect(solo.status.role).toBe('follower')
   })
 
-  test('a vote that was forgotten and given again makes no second leader of a term', () => {
-    // n2 is a candidate of term 2, and n3's vote for it is under way. Then n3 forgets that vote. n1 had asked for
+  test('a vote that was lost and given again makes no second leader of a term', () => {
+    // n2 is a candidate of term 2, and n3's vote for it is in flight. Then n3 loses that vote. n1 had requested
     // pre-votes before all this.
     const cluster = new Cluster(TRIO, { tuning: TUNING })
     cluster.elect()
@@ -391,8 +391,8 @@ describe('votes in doubt', () => {
   })
 
   test('a vote that was granted before the candidate lost data does not count, since it was given to a log that is gone', () => {
-    // A voter votes for a candidate that holds a committed entry which the third member lacks. The answers arrive after
-    // the candidate has forgotten the entry and its own vote.
+    // A voter votes for a candidate that holds a committed entry which the third member lacks. The responses arrive after
+    // the candidate has lost the entry and its own vote.
     const cluster = founded()
     const { id: one } = cluster.leader!
     const [voter, other] = cluster.followers().map(({ id }) => id) as [string, string]
@@ -435,7 +435,7 @@ describe('votes in doubt', () => {
     for (const node of cluster.nodes.values()) expect(node.appliedTexts).toEqual(['committed'])
   })
 
-  test('a leader that all members elected counts those in doubt at once, and tells them when its first entry is committed', () => {
+  test('a leader that all members elected counts those in doubt at once, and ends their doubts when its first entry is committed', () => {
     const solo = new Solo()
     solo.ticks(60)
     for (const pre of [true, false]) {
@@ -474,7 +474,7 @@ describe('votes in doubt', () => {
 describe('a member in doubt', () => {
   const inDoubt = (terms: readonly number[], hardState = {}) => new Solo({ terms, hardState, doubt: 5 })
 
-  test('votes, promises and answers as usual, and reports its doubt', () => {
+  test('votes, appends and responds as usual, and reports its doubt', () => {
     const solo = inDoubt([1])
     expect(solo.hears('n2', voteRequest(2, 1, 1))).toMatchObject([{ granted: true, doubt: 5 }])
     expect(solo.readies.at(-1)!.hardState).toMatchObject({ term: 2, vote: 'n2' })
@@ -541,7 +541,7 @@ describe('a member in doubt', () => {
 })
 
 describe('a member whose directory is an older copy of itself', () => {
-  /** Copies a follower's directory, lets the cluster go on, and puts the copy back. */
+  /** Copies a follower's directory, lets the cluster continue, and puts the copy back. */
   function putBack(cluster: Cluster, count = 5): TestNode {
     const [victim] = cluster.followers()
     const restore = victim!.backUp()
@@ -552,7 +552,7 @@ describe('a member whose directory is an older copy of itself', () => {
     return victim!
   }
 
-  /** Restarts the node, and tells the others of the new links, as the mesh does. */
+  /** Restarts the node, and reports the new links to the others, as the mesh does. */
   function comesBack(cluster: Cluster, { id }: TestNode): void {
     cluster.restart(id)
     for (const node of cluster.nodes.values()) if (node.id !== id && node.isUp) node.core.peerUp(id)
@@ -568,7 +568,7 @@ describe('a member whose directory is an older copy of itself', () => {
     expect(victim.appliedTexts).toHaveLength(5)
   })
 
-  test('elects nobody who lacks an entry that the member had confirmed', () => {
+  test('elects no node that lacks an entry which the member had acknowledged', () => {
     const cluster = founded()
     const leader = cluster.leader!
     const behind = cluster.followers()[1]!
@@ -592,7 +592,7 @@ describe('a member whose directory is an older copy of itself', () => {
     const cluster = founded()
     const old = cluster.leader!
     const [one, two] = cluster.followers()
-    // The leader has entries that nobody else gets. Its directory is copied in this state.
+    // The leader has entries that no other member gets. Its directory is copied in this state.
     cluster.isolate(old.id)
     for (const text of ['lost 1', 'lost 2', 'lost 3', 'lost 4']) cluster.propose(text, old)
     cluster.settle()

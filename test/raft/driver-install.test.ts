@@ -40,7 +40,7 @@ class Follower {
     return this.node.driver.installed(mark, () => this.restored.push(this.node.driver.status().appliedIndex))
   }
 
-  /** The messages that it has sent to its leader since the last call. */
+  /** The messages that the follower has sent to its leader since the last call. */
   said(): Message[] {
     return this.mesh.sent.splice(0)
   }
@@ -208,7 +208,7 @@ describe('a driver that starts from a checkpoint', () => {
 })
 
 describe('a leader’s driver', () => {
-  test('makes a checkpoint, forgets entries, and offers the checkpoint if they were just being read for a peer', async () => {
+  test('creates a checkpoint, compacts entries, and offers the checkpoint if they were just being read for a peer', async () => {
     const world = new World()
     const leader = await world.elect()
     const [victim] = world.followers
@@ -239,7 +239,7 @@ describe('a leader’s driver', () => {
     expect(driver.status()).toMatchObject({ firstIndex: mark.index + 1, checkpointIndex: mark.index })
   })
 
-  test('stops rather than forget entries that no checkpoint reflects', async () => {
+  test('stops rather than compact entries that no checkpoint reflects', async () => {
     const world = new World(['n1'])
     const node = await world.elect()
     node.driver.compact(1)

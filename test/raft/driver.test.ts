@@ -26,7 +26,7 @@ describe('a running group', () => {
     expect(node.driver.status().role).toBe('leader')
   })
 
-  test('proposals of one turn are one write here and one append per peer', async () => {
+  test('proposals of one event-loop turn are one write here and one append per peer', async () => {
     const world = new World()
     const leader = await world.elect()
     const writes = leader.storage.batches.length
@@ -71,7 +71,7 @@ describe('a running group', () => {
     expect(next).toBeDefined()
   })
 
-  test('members change and leadership moves when the leader is asked, and other nodes refuse', async () => {
+  test('members change and leadership moves on request to the leader, and other nodes refuse', async () => {
     const world = new World()
     const leader = await world.elect()
     const [follower, other] = world.followers
@@ -107,7 +107,7 @@ describe('a running group', () => {
 })
 
 describe('the disk', () => {
-  test('several writes may be under way, and the messages that wait for a write leave when it is synced, in order (trap 1)', async () => {
+  test('several writes may be in flight, and the messages that wait for a write are sent when it is synced, in order (trap 1)', async () => {
     const world = new World()
     const leader = await world.elect()
     const [follower] = world.followers
@@ -133,7 +133,7 @@ describe('the disk', () => {
     expect(answers()).toEqual([...answers()].sort((a, b) => a - b))
   })
 
-  test('a disk that stands still holds back only the newest answers, however long the leader asks', async () => {
+  test('a stalled disk holds back only the newest responses, however many appends arrive', async () => {
     const world = new World()
     const leader = await world.elect()
     const [follower] = world.followers
@@ -153,7 +153,7 @@ describe('the disk', () => {
     expect(answers.at(-1)).toMatchObject({ success: true, index: leader.driver.status().lastIndex })
   })
 
-  test('appends leave while the leader’s own write is under way, but the leader does not count itself yet (trap 4)', async () => {
+  test('appends are sent while the leader’s own write is in progress, but the leader does not count itself yet (trap 4)', async () => {
     const world = new World()
     const leader = await world.elect()
     leader.storage.isHeld = true
@@ -244,7 +244,7 @@ describe('the disk', () => {
 describe('applying', () => {
   const long = (name: string) => name.padEnd(400, '.')
 
-  test('each turn applies a bounded amount, and the rest follows', async () => {
+  test('each event-loop turn applies a bounded amount, and the rest follows', async () => {
     const { world, node } = await alone()
     const words = Array.from({ length: 10 }, (_, at) => long(`w${at}`))
     for (const word of words) node.propose(word)
@@ -276,7 +276,7 @@ describe('applying', () => {
     expect(Math.max(...node.storage.reads.map((read) => read.bytesMax))).toBe(1000)
   })
 
-  test('entries that are committed while older ones are read back wait for their turn', async () => {
+  test('entries that are committed while older ones are read back are applied after them', async () => {
     const { world, node } = await alone()
     const words = Array.from({ length: 20 }, (_, at) => long(`w${at}`))
     for (const word of words) {
@@ -348,7 +348,7 @@ describe('applying', () => {
 })
 
 describe('reading', () => {
-  test('a reader on any node sees what was committed before it asked', async () => {
+  test('a reader on any node sees what was committed before its request', async () => {
     const world = new World()
     const leader = await world.elect()
     for (const node of world.nodes) {
@@ -361,7 +361,7 @@ describe('reading', () => {
     }
   })
 
-  test('the readers of one turn share one question', async () => {
+  test('the readers of one event-loop turn share one request', async () => {
     const world = new World()
     await world.elect()
     const [follower] = world.followers
@@ -372,7 +372,7 @@ describe('reading', () => {
     expect(world.mesh.sent.filter((message) => message.type === 'readRequest')).toHaveLength(1)
   })
 
-  test('a question that was lost, or whose answer was lost, is asked again under a new id (trap 10)', async () => {
+  test('a request that was lost, or whose response was lost, is retried under a new id (trap 10)', async () => {
     const world = new World()
     await world.elect()
     const [follower] = world.followers
@@ -386,7 +386,7 @@ describe('reading', () => {
     expect(new Set(ids).size).toBe(2)
   })
 
-  test('ids begin at random, so that an answer to a former process is not taken for ours (trap 10)', async () => {
+  test('ids begin at random, so that a response to a former process matches no request of this one (trap 10)', async () => {
     const world = new World()
     await world.elect()
     world.mesh.sent.length = 0
@@ -429,7 +429,7 @@ describe('reading', () => {
     expect(appliedWhenAnswered).toBeLessThan(50)
   })
 
-  test('stop rejects open readers, and later ones', async () => {
+  test('stop rejects pending readers, and later ones', async () => {
     const world = new World()
     const open = world.nodes[0]!.driver.readIndex(1000)
     world.nodes[0]!.driver.stop()
@@ -480,7 +480,7 @@ describe('time', () => {
     for (const follower of world.followers) expect(follower.driver.status().elections).toBe(0)
   })
 
-  test('messages that came during a stall are heard before the tick counts (trap 46)', async () => {
+  test('messages that came during a stall are handled before the tick counts (trap 46)', async () => {
     const storage = new MemoryStorage()
     const clock = new ManualClock()
     const mesh = new Mesh(clock)

@@ -29,7 +29,7 @@ const installRequest = (term: number, index: number, lastTerm: number) => ({
   membership: MEMBERSHIP,
 })
 
-/** A leader of term 2. Its log holds the entries 5 and 6 and its no-op 7, and has forgotten everything before. */
+/** A leader of term 2. Its log holds the entries 5 and 6 and its no-op 7. Everything before is compacted. */
 function forgetful(options: SoloOptions = {}): Solo {
   const solo = new Solo({ terms: [1, 1, 1, 1, 1, 1], base: 4, ...options })
   solo.win()
@@ -37,7 +37,7 @@ function forgetful(options: SoloOptions = {}): Solo {
   return solo
 }
 
-/** The peer n2 refuses the leader's probe: its log ends at `lastIndex`, in term 1. */
+/** The peer n2 rejects the leader's probe: its log ends at `lastIndex`, in term 1. */
 const refusal = (lastIndex: number, refused = 6) => ({
   type: 'appendResponse' as const,
   term: 2,
@@ -49,7 +49,7 @@ const refusal = (lastIndex: number, refused = 6) => ({
 
 const beat = { type: 'heartbeatResponse', term: 2, round: 0 } as const
 
-describe('a leader whose log has forgotten entries that a peer needs', () => {
+describe('a leader that has compacted entries that a peer needs', () => {
   test('offers its newest checkpoint, and sends no entries', () => {
     const leader = forgetful({ checkpoint: 5 })
     const sent = leader.hears('n2', refusal(3))
@@ -103,7 +103,7 @@ describe('a leader whose log has forgotten entries that a peer needs', () => {
     expect(ofType(leader.take(), 'installRequest')).toMatchObject([{ index: 7, lastTerm: 2 }])
   })
 
-  test('continues with entries once the peer says that it holds the checkpoint', () => {
+  test('continues with entries once the peer acknowledges the checkpoint', () => {
     const leader = forgetful({ checkpoint: 5 })
     leader.hears('n2', refusal(0))
     leader.accepts('n2', 5)
@@ -146,7 +146,7 @@ describe('a leader whose log has forgotten entries that a peer needs', () => {
     expect(() => leader.core.loaded(load!, [])).toThrow(/storage read undefined for 3/)
   })
 
-  test('is not misled by an old answer that confirms less than is needed, nor by an old refusal', () => {
+  test('is not misled by an stale response that confirms less than is needed, nor by an stale rejection', () => {
     const leader = forgetful()
     leader.hears('n2', refusal(0))
     expect(leader.accepts('n2', 3)).toEqual([])
@@ -154,7 +154,7 @@ describe('a leader whose log has forgotten entries that a peer needs', () => {
     expect(leader.status.peers[0]).toMatchObject({ mode: 'install', matchIndex: 3 })
   })
 
-  test('probes again if a refusal shows that the peer has come far enough by other means', () => {
+  test('probes again if a rejection shows that the peer has come far enough by other means', () => {
     const leader = forgetful()
     leader.hears('n2', refusal(0))
     const sent = ofType(leader.hears('n2', refusal(5)), 'appendRequest')
@@ -162,7 +162,7 @@ describe('a leader whose log has forgotten entries that a peer needs', () => {
     expect(leader.status.peers[0]!.mode).toBe('probe')
   })
 
-  test('commits nothing because of an offer, and tells the peer of no commits that it may not hold (trap 6)', () => {
+  test('commits nothing because of an offer, and sends the peer no commit index for entries that it may not hold (trap 6)', () => {
     const leader = forgetful()
     leader.hears('n2', refusal(0))
     leader.accepts('n3', 7)
@@ -171,7 +171,7 @@ describe('a leader whose log has forgotten entries that a peer needs', () => {
     expect(new Set(beats.map((message) => message.commit))).toEqual(new Set([0]))
   })
 
-  test('makes an offer though entries were under way or being read when they were forgotten', () => {
+  test('makes an offer though entries were in flight or being read when they were compacted', () => {
     const leader = forgetful({ terms: [1, 1, 1, 1, 1, 1], base: 0 })
     leader.accepts('n3', 7)
     const load = () => leader.readies.flatMap((ready) => ready.loads)
@@ -190,10 +190,10 @@ describe('a leader whose log has forgotten entries that a peer needs', () => {
     leader.hears('n2', beat)
   })
 
-  test('does not look for a lost window among the entries that it has forgotten', () => {
+  test('does not probe for a lost window among compacted entries', () => {
     const leader = forgetful({ terms: [1], base: 0, tuning: { inflightBytesMax: 1 } })
     for (const peer of ['n2', 'n3']) leader.accepts(peer, 2)
-    // One append at a time: n2's next entry is 4, and its answer about 3 never comes.
+    // One append at a time: n2's next entry is 4, and its response about 3 never comes.
     for (const index of [3, 4, 5]) {
       leader.propose('a')
       leader.sync()
@@ -214,7 +214,7 @@ describe('a leader whose log has forgotten entries that a peer needs', () => {
   })
 })
 
-describe('what a log may forget', () => {
+describe('what a log may compact', () => {
   test('is what the newest durable checkpoint reflects, and no more', () => {
     const leader = forgetful({ base: 0 })
     leader.accepts('n2', 7)
@@ -230,7 +230,7 @@ describe('what a log may forget', () => {
     const leader = forgetful()
     leader.accepts('n2', 7)
     expect(leader.core.mark(4)).toMatchObject({ index: 4, term: 1, membership: { index: 1 } })
-    expect(() => leader.core.mark(3)).toThrow('behind 4')
+    expect(() => leader.core.mark(3)).toThrow('begins after 4')
     leader.propose('a')
     expect(() => leader.core.mark(8)).toThrow('applied is 7')
     leader.carryOut()
@@ -253,7 +253,7 @@ describe('what a log may forget', () => {
   })
 })
 
-describe('a follower that has forgotten entries', () => {
+describe('a follower that has compacted entries', () => {
   const forgetfulFollower = () => new Solo({ terms: [1, 1, 1, 1, 2, 2], base: 4 })
 
   test('takes an append from before its base as matching up to there, since all of that was committed (trap 29)', () => {
@@ -271,14 +271,14 @@ describe('a follower that has forgotten entries', () => {
     expect(solo.status).toMatchObject({ commitIndex: 6, lastIndex: 7 })
   })
 
-  test('refuses an append with another entry at its base: that leader was elected before the base was committed', () => {
+  test('rejects an append with another entry at its base: that leader was elected before the base was committed', () => {
     const solo = forgetfulFollower()
     const [answer] = solo.hears('n2', appendOf(3, 2, 1, [1, 2]))
     expect(answer).toMatchObject({ success: false })
     expect(solo.log.map((entry) => entry.term)).toEqual([2, 2])
   })
 
-  test('refuses an append that does not meet its log, and never hints at an entry that it has forgotten', () => {
+  test('rejects an append that does not meet its log, and never hints at a compacted entry', () => {
     const solo = forgetfulFollower()
     const [answer] = solo.hears('n2', appendOf(3, 6, 1, [3]))
     expect(answer).toMatchObject({ success: false, index: 6, hintIndex: 4, hintTerm: 1 })
@@ -292,7 +292,7 @@ describe('a follower that has forgotten entries', () => {
 })
 
 describe('a follower that is offered a checkpoint', () => {
-  test('says so if it already has the entry, and knows now that the entry is committed', () => {
+  test('acknowledges it if it already has the entry, and knows now that the entry is committed', () => {
     const solo = new Solo({ terms: [1, 1, 1] })
     const sent = solo.hears('n2', installRequest(2, 2, 1))
     expect(sent).toMatchObject([{ type: 'appendResponse', success: true, index: 2, term: 2 }])
@@ -300,7 +300,7 @@ describe('a follower that is offered a checkpoint', () => {
     expect(solo.readies.every((ready) => ready.install === undefined)).toBe(true)
   })
 
-  test('says so only once its log is synced (trap 1)', () => {
+  test('acknowledges it only once its log is synced (trap 1)', () => {
     const solo = new Solo({ terms: [1] })
     solo.hearsUnsynced('n2', appendOf(2, 1, 1, [2, 2]))
     expect(solo.hearsUnsynced('n2', installRequest(2, 3, 2))).toEqual([])
@@ -308,12 +308,12 @@ describe('a follower that is offered a checkpoint', () => {
     expect(ofType(solo.take(), 'appendResponse')).toMatchObject([{ index: 3 }, { index: 3 }])
   })
 
-  test('says so too if it has forgotten the entry, since the entry was committed', () => {
+  test('acknowledges it too if it has compacted the entry, since the entry was committed', () => {
     const solo = new Solo({ terms: [1, 1, 2, 2], base: 3 })
     expect(solo.hears('n2', installRequest(3, 2, 1))).toMatchObject([{ success: true, index: 2 }])
   })
 
-  test('passes each offer on to its host, repeated or not, and answers nothing', () => {
+  test('passes each offer on to its host, repeated or not, and sends no response', () => {
     const solo = new Solo({ terms: [1, 1, 1] })
     for (let i = 0; i < 2; i++) {
       solo.readies.length = 0
@@ -351,7 +351,7 @@ describe('a follower that is offered a checkpoint', () => {
     expect(solo.status).toMatchObject({ role: 'follower', leader: 'n2', elections: 0 })
   })
 
-  test('refuses the offer of a former leader, so that this leader learns of the newer term (trap 8)', () => {
+  test('rejects the offer of a former leader, so that this leader learns of the newer term (trap 8)', () => {
     const solo = new Solo({ terms: [1, 1, 1], hardState: { term: 5 } })
     expect(solo.hears('n2', installRequest(3, 9, 2))).toMatchObject([
       { type: 'appendResponse', success: false, term: 5 },
@@ -368,7 +368,7 @@ describe('a checkpoint that is installed', () => {
     return solo
   }
 
-  test('replaces the log, and counts as applied without being handed out', () => {
+  test('replaces the log, and counts as applied without being reported as committed', () => {
     const solo = offered()
     expect(solo.core.installed(markAt(9, 2))).toBe(true)
     solo.sync()
@@ -378,7 +378,7 @@ describe('a checkpoint that is installed', () => {
     expect(solo.committed).toEqual([])
   })
 
-  test('is written though there is no leader to tell', () => {
+  test('is written though there is no leader to respond to', () => {
     const solo = new Solo({ terms: [1, 1, 1], hardState: { term: 2 } })
     solo.readies.length = 0
     expect(solo.core.installed(markAt(9, 2))).toBe(true)
@@ -387,7 +387,7 @@ describe('a checkpoint that is installed', () => {
     expect(solo.take()).toEqual([])
   })
 
-  test('withdraws an offer that the host was not told of yet', () => {
+  test('withdraws an offer that has not reached the host yet', () => {
     const solo = offered()
     solo.core.step(sentBy('n2', 'n1', installRequest(3, 9, 2)))
     solo.core.installed(markAt(9, 2))
@@ -444,7 +444,7 @@ describe('a checkpoint that is installed', () => {
     expect(solo.core.installed(markAt(12, 2))).toBe(true)
   })
 
-  test('brings the members that were in force at its entry', () => {
+  test('brings the members that were in effect at its entry', () => {
     const solo = offered()
     const voters = ['n1', 'n4'].map((id) => ({ id, incarnation: `${id}.1` }))
     const data = encodeMembership({ clusterId: 'cluster', voters, votersOutgoing: [], learners: [] })
@@ -495,7 +495,7 @@ describe('a member that starts from a checkpoint', () => {
   })
 })
 
-describe('a cluster whose logs forget entries', () => {
+describe('a cluster whose logs are compacted', () => {
   /** A cluster with about fifteen entries. Only the victim, which is down, still needs the first ones. */
   function aheadOf(victim: string): Cluster {
     const cluster = new Cluster(TRIO, { logs: logsOf([1]), tuning: { electionTicks: 10, heartbeatTicks: 2 } })
@@ -516,7 +516,7 @@ describe('a cluster whose logs forget entries', () => {
     return cluster
   }
 
-  test('brings back a member that was gone too long, and goes on with it', () => {
+  test('brings back a member that was gone too long, and continues with it', () => {
     const cluster = aheadOf('n3')
     cluster.restart('n3')
     cluster.tick(20)

@@ -49,7 +49,7 @@ describe('terms', () => {
 })
 
 describe('the invariants', () => {
-  test('entries are consecutive and terms never fall', () => {
+  test('entries are consecutive and terms never decrease', () => {
     expect(() => logOf([1]).append([textEntry(3, 1)])).toThrow('invariant 1')
     expect(() => logOf([2]).append([textEntry(2, 1)])).toThrow('invariant 2')
   })
@@ -63,14 +63,14 @@ describe('the invariants', () => {
     expect(() => log.appliedTo(1)).toThrow('invariant 3')
   })
 
-  test('the commit index never falls', () => {
+  test('the commit index never decreases', () => {
     const log = logOf([1, 1, 1])
     log.commitTo(2)
     log.commitTo(1)
     expect(log.commitIndex).toBe(2)
   })
 
-  test('no committed entry is cut', () => {
+  test('no committed entry is truncated', () => {
     const log = logOf([1, 1, 1])
     log.commitTo(2)
     expect(() => log.truncateFrom(2)).toThrow('invariant 4')
@@ -88,7 +88,7 @@ describe('the invariants', () => {
 })
 
 describe('persistence', () => {
-  test('each entry is handed over once, and after a cut the new entries are handed over too', () => {
+  test('each entry is submitted once, and after a truncation the new entries are submitted too', () => {
     const log = logOf([1, 1, 1])
     expect(log.takeUnhanded().map((entry) => entry.index)).toEqual([1, 2, 3])
     expect(log.takeUnhanded()).toEqual([])
@@ -112,7 +112,7 @@ describe('persistence', () => {
     expect(log.persistedIndex).toBe(3)
   })
 
-  test('entries that are cut no longer count as persisted', () => {
+  test('entries that are truncated no longer count as persisted', () => {
     const log = logOf([1, 1, 1], { recovered: true })
     expect(log.persistedIndex).toBe(3)
     log.truncateFrom(2)
@@ -152,7 +152,7 @@ describe('memory', () => {
     expect(log.termAt(1)).toBe(1)
   })
 
-  test('drops unapplied entries too when they need twice the room, since storage has them', () => {
+  test('drops unapplied entries too when they need twice the limit, since storage has them', () => {
     const log = logOf(Array(12).fill(1), { memoryBytesMax: bytesOfFour })
     log.takeUnhanded()
     log.commitTo(12)
@@ -177,7 +177,7 @@ describe('memory', () => {
   })
 })
 
-test('the log always gives the same answers as a plain array', () => {
+test('the log always gives the same results as a plain array', () => {
   const operation = fc.oneof(
     fc.record({ type: fc.constant('append'), count: fc.integer({ min: 1, max: 5 }), newTerm: fc.boolean() }),
     fc.record({ type: fc.constant('replace'), back: fc.nat({ max: 6 }) }),

@@ -1,5 +1,5 @@
 /**
- * Changes of the members, as stories of whole clusters: learners, promotions, removals, replaced incarnations, and the
+ * Changes of the members, as scenarios with whole clusters: learners, promotions, removals, replaced incarnations, and the
  * traps 15 to 20 on the way (§6 of the paper; dissertation §4.1–4.3).
  */
 import { describe, expect, test } from 'vitest'
@@ -48,7 +48,7 @@ function grow(cluster: Cluster): TestNode {
 }
 
 test('three of five members elect a leader, though one of them knows another only by its former incarnation', () => {
-  // y was emptied, and a, b, z and the new y promoted it again while x lagged. Now a and b are gone, and only the new y
+  // y was wiped, and a, b, z and the new y promoted it again while x lagged. Now a and b are gone, and only the new y
   // can win.
   const ids = ['a', 'b', 'x', 'y', 'z']
   const voters = [...members('a', 'b', 'x', 'z'), member('y', 2)]
@@ -170,7 +170,7 @@ describe('a promotion', () => {
   test.each([
     ['is silent', (cluster: Cluster) => cluster.isolate('n4')],
     ['has not answered yet', (cluster: Cluster) => cluster.crash('n4')],
-  ])('of a learner that %s is refused', (_, harm) => {
+  ])('of a learner that %s is rejected', (_, harm) => {
     const cluster = founded()
     cluster.add('n4')
     change(cluster, { type: 'addLearner', member: member('n4') })
@@ -179,7 +179,7 @@ describe('a promotion', () => {
     expect(change(cluster, { type: 'promote', id: 'n4' })).toBe('notCaughtUp')
   })
 
-  test('of a learner that lacks more than a hundred committed entries is refused until it has them', () => {
+  test('of a learner that lacks more than a hundred committed entries is rejected until it has them', () => {
     const leader = leaderOf()
     leader.accepts('n2', 2)
     leader.core.changeMembership({ type: 'addLearner', member: member('n4') })
@@ -194,7 +194,7 @@ describe('a promotion', () => {
     expect(leader.core.changeMembership({ type: 'promote', id: 'n4' })).toEqual({ term: 2, index: 105 })
   })
 
-  test('of a voter or a stranger is refused', () => {
+  test('of a voter or a non-member is rejected', () => {
     const cluster = founded()
     expect(change(cluster, { type: 'promote', id: 'n2' })).toBe('alreadyMember')
     expect(change(cluster, { type: 'promote', id: 'n9' })).toBe('unknownMember')
@@ -286,7 +286,7 @@ describe('a joint membership', () => {
   })
 })
 
-describe('an emptied directory', () => {
+describe('a wiped directory', () => {
   test('comes back as a learner, and takes the place of its former incarnation', () => {
     const cluster = founded()
     cluster.propose('kept')
@@ -303,7 +303,7 @@ describe('an emptied directory', () => {
     expect(voters).toContainEqual(member(wiped!.id, 2))
     expect(voters).toHaveLength(3)
     expect([...votersOutgoing, ...learners]).toEqual([])
-    // The new member counts now, so the leader needs nobody else.
+    // The new member counts now, so the leader needs no other member.
     const third = cluster.followers().find((node) => node !== wiped)!
     cluster.crash(third.id)
     cluster.propose('with the new one')
@@ -313,7 +313,7 @@ describe('an emptied directory', () => {
 })
 
 describe('one change at a time (trap 15)', () => {
-  test('a second change is refused before the first one is committed', () => {
+  test('a second change is rejected before the first one is committed', () => {
     const cluster = founded()
     const leader = cluster.leader!
     cluster.isolate(leader.id)
@@ -324,14 +324,14 @@ describe('one change at a time (trap 15)', () => {
     expect(change(cluster, { type: 'addLearner', member: member('n5') })).toBe('begun')
   })
 
-  test('a change is refused as long as a joint membership has not ended', () => {
+  test('a change is rejected as long as a joint membership has not ended', () => {
     const leader = leaderOf()
     leader.accepts('n2', 2)
     expect(leader.core.changeMembership({ type: 'remove', id: 'n3' })).toEqual({ term: 2, index: 3 })
     expect(leader.core.changeMembership({ type: 'remove', id: 'n2' })).toBe('changePending')
     leader.sync()
     leader.accepts('n2', 3)
-    // The joint membership is committed, and the final one is under way.
+    // The joint membership is committed, and the final one is in progress.
     expect(leader.log.at(-1)!.index).toBe(4)
     expect(leader.core.changeMembership({ type: 'remove', id: 'n2' })).toBe('changePending')
     leader.accepts('n2', 4)
@@ -353,8 +353,8 @@ describe('one change at a time (trap 15)', () => {
   })
 })
 
-describe('a membership that is cut from the log (trap 18)', () => {
-  test('is no longer in force on the follower that held it', () => {
+describe('a membership that is truncated from the log (trap 18)', () => {
+  test('is no longer in effect on the follower that held it', () => {
     const solo = new Solo({ id: 'n3', terms: [1] })
     const removal = membershipEntry(2, 1, { voters: members('n1', 'n2'), votersOutgoing: members(...TRIO) })
     const end = membershipEntry(3, 1, { voters: members('n1', 'n2') })
@@ -380,7 +380,7 @@ describe('a membership that is cut from the log (trap 18)', () => {
 })
 
 describe('a removal', () => {
-  test('of a follower: the follower learns of it, does not campaign and disturbs nobody', () => {
+  test('of a follower: the follower learns of it, does not campaign and causes no election', () => {
     const cluster = founded()
     const leader = cluster.leader!
     const [gone] = cluster.followers()
@@ -389,7 +389,7 @@ describe('a removal', () => {
     const { term } = leader.status
     expect(gone!.status).toMatchObject({ isMember: false, isVoter: false })
     expect(gone!.status.commitIndex).toBe(leader.status.commitIndex)
-    // The leader has stopped talking to the removed member long ago.
+    // The leader has stopped sending to the removed member long ago.
     cluster.tick(300)
     expect(gone!.status).toMatchObject({ role: 'follower', elections: 0 })
     expect(leader.status).toMatchObject({ role: 'leader', term })
@@ -429,7 +429,7 @@ describe('a removal', () => {
     expect(leader.status.commitIndex).toBe(4)
   })
 
-  test('of a leader: the leader hands over and goes, so that no election timeout passes', () => {
+  test('of a leader: the leader transfers leadership and steps down, so that no election timeout passes', () => {
     const cluster = founded()
     const former = cluster.leader!
     change(cluster, { type: 'remove', id: former.id })
@@ -445,7 +445,7 @@ describe('a removal', () => {
     expect(cluster.leader!.appliedTexts).toEqual(['on'])
   })
 
-  test('is refused if those who stay could not commit it, since it could not be taken back either', () => {
+  test('is rejected if the remaining voters could not commit it, since it could not be reverted either', () => {
     const leader = leaderOf()
     leader.accepts('n3', 2)
     const beat = { type: 'heartbeatResponse', term: leader.status.term, round: 0 } as const
@@ -458,7 +458,7 @@ describe('a removal', () => {
     expect(leader.core.changeMembership({ type: 'remove', id: 'n2' })).toMatchObject({ index: 3 })
   })
 
-  test('of a leader whose successor does not come: the leader goes after an election timeout', () => {
+  test('of a leader whose successor does not come: the leader steps down after an election timeout', () => {
     const leader = leaderOf()
     for (const from of ['n2', 'n3']) leader.accepts(from, 2)
     leader.core.changeMembership({ type: 'remove', id: 'n1' })
@@ -477,7 +477,7 @@ describe('a removal', () => {
     const cluster = founded()
     const former = cluster.leader!
     const [one, other] = cluster.followers()
-    // The joint membership is committed. Nobody but the leader hears of the next one, in which the leader is missing.
+    // The joint membership is committed. Only the leader holds the next one, in which the leader is missing.
     change(cluster, { type: 'remove', id: other!.id })
     cluster.tick(3)
     cluster.drop = ({ type, to }) =>
@@ -497,13 +497,13 @@ describe('a removal', () => {
     expect(former.status).toMatchObject({ role: 'follower', isVoter: false })
   })
 
-  test('of the last voter, or of an unknown member, is refused', () => {
+  test('of the last voter, or of an unknown member, is rejected', () => {
     const cluster = founded(['n1'])
     expect(change(cluster, { type: 'remove', id: 'n1' })).toBe('lastVoter')
     expect(change(cluster, { type: 'remove', id: 'n9' })).toBe('unknownMember')
   })
 
-  test('of a dead member lets the other two go on, and a second removal lets the last one go on', () => {
+  test('of a dead member lets the other two continue, and a second removal lets the last one continue', () => {
     const cluster = founded()
     const [dead, other] = cluster.followers()
     cluster.crash(dead!.id)
@@ -519,7 +519,7 @@ describe('a removal', () => {
   })
 })
 
-test('a node that was never a member gets nothing, however often it asks for a first election (trap 18)', () => {
+test('a node that was never a member gets nothing, however often it requests a bootstrap election (trap 18)', () => {
   const cluster = founded()
   const stranger = cluster.add('n4')
   cluster.tick(100)
@@ -544,7 +544,7 @@ describe('needless elections', () => {
     expect(away!.appliedTexts).toEqual(['meanwhile'])
   })
 
-  test('a node that can send but not hear does not raise the term either', () => {
+  test('a node that can send but not receive does not raise the term either', () => {
     const cluster = founded()
     const leader = cluster.leader!
     const { term } = leader.status
@@ -557,7 +557,7 @@ describe('needless elections', () => {
     expect(deaf!.status).toMatchObject({ term, leader: leader.id })
   })
 
-  test('a removed node with a later log gets no votes from members that hear a leader', () => {
+  test('a removed node with a later log gets no votes from members within a leader’s lease', () => {
     const solo = new Solo({ terms: [1] })
     solo.hears('n2', heartbeat(1))
     expect(solo.hears('n9', voteRequest(5, 9, 1, true))).toEqual([])

@@ -62,7 +62,7 @@ describe('the bytes of a membership', () => {
     }
   })
 
-  test('are refused without a voter, since no quorum could ever be counted', () => {
+  test('are rejected without a voter, since no quorum could ever be counted', () => {
     const bytes = encodeMembership({ clusterId: 'c', voters: [], votersOutgoing: [], learners: [] })
     expect(() => decodeMembership(bytes)).toThrow('without voters')
   })
@@ -91,7 +91,7 @@ describe('voters and impostors', () => {
 })
 
 describe('the history of memberships', () => {
-  test('the newest membership is in force, and after a cut of the log the one before it (trap 18)', () => {
+  test('the newest membership is in effect, and after a truncation of the log the one before it (trap 18)', () => {
     const history = new MembershipHistory()
     expect(history.current).toBeUndefined()
     history.adopt(entryOf(1, of('n1')))
@@ -105,7 +105,7 @@ describe('the history of memberships', () => {
     expect(history.current).toBeUndefined()
   })
 
-  test('an entry out of order or of another type is refused', () => {
+  test('an entry out of order or of another type is rejected', () => {
     const history = new MembershipHistory()
     history.adopt(entryOf(3, of('n1')))
     expect(() => history.adopt(entryOf(3, of('n1')))).toThrow('invariant 1')

@@ -43,7 +43,7 @@ describe('§5.1 terms', () => {
   })
 
   test.each(laterMessages.filter((message) => message.type !== 'voteRequest'))(
-    'a leader that hears of a later term by a $type becomes a follower',
+    'a leader that learns of a later term by a $type becomes a follower',
     (message) => {
       const leader = leaderOf()
       leader.hears('n2', message)
@@ -51,7 +51,7 @@ describe('§5.1 terms', () => {
     },
   )
 
-  test('a candidate that hears of a later term becomes a follower', () => {
+  test('a candidate that learns of a later term becomes a follower', () => {
     const solo = new Solo({ terms: [1] })
     solo.ticks(60)
     solo.hears('n2', vote(2, true, true))
@@ -60,7 +60,7 @@ describe('§5.1 terms', () => {
     expect(solo.status).toMatchObject({ role: 'follower', term: 5 })
   })
 
-  test('requests of a former term are refused, and the answer tells the newer one', () => {
+  test('requests of a former term are rejected, and the response carries the newer one', () => {
     const solo = new Solo({ terms: [1, 5] })
     for (const stale of [appendOf(3, 1, 1, [3]), heartbeat(3), voteRequest(3, 9, 3), voteRequest(3, 9, 3, true)]) {
       const [answer, ...others] = solo.hears('n2', stale)
@@ -71,7 +71,7 @@ describe('§5.1 terms', () => {
     expect(termsOf(solo)).toEqual([1, 5])
   })
 
-  test('a refused append of a former term gets a hint like any other, since its sender may lead the newer term by now', () => {
+  test('a rejected append of a former term gets a hint like any other, since its sender may lead the newer term by now', () => {
     const solo = new Solo({ terms: [1, 2, 2, 5] })
     const [answer] = solo.hears('n2', appendOf(3, 3, 2))
     expect(answer).toMatchObject({ success: false, index: 3, hintIndex: 3, hintTerm: 2 })
@@ -83,7 +83,7 @@ describe('§5.2 leader election', () => {
     expect(new Solo().status).toMatchObject({ role: 'follower', leader: undefined })
   })
 
-  test('a follower that hears its leader stays a follower', () => {
+  test('a follower that gets heartbeats stays a follower', () => {
     const solo = new Solo()
     for (let i = 0; i < 10; i++) {
       expect(ofType(solo.ticks(50), 'voteRequest')).toEqual([])
@@ -100,7 +100,7 @@ describe('§5.2 leader election', () => {
     }
   })
 
-  test('a follower that hears nobody for its timeout votes for itself in the next term, and asks all others', () => {
+  test('a follower whose election timeout expires votes for itself in the next term, and requests the votes of all others', () => {
     const solo = new Solo()
     solo.ticks(60)
     const requests = ofType(solo.hears('n2', vote(2, true, true)), 'voteRequest')
@@ -115,7 +115,7 @@ describe('§5.2 leader election', () => {
     { random: 0, timeout: 60 },
     { random: 0.5, timeout: 90 },
     { random: 0.9999, timeout: 119 },
-  ])('each timeout is random, from one to two election timeouts: dice $random, $timeout ticks', (drawn) => {
+  ])('each timeout is random, from one to two election timeouts: draw $random, $timeout ticks', (drawn) => {
     const solo = new Solo({ random: drawn.random })
     for (let campaigns = 0; campaigns < 3; campaigns++) {
       expect(solo.ticks(drawn.timeout - 1)).toEqual([])
@@ -135,7 +135,7 @@ describe('§5.2 leader election', () => {
     expect(solo.status).toMatchObject({ role: 'leader', leader: 'n1', term: 2 })
   })
 
-  test('a candidate that a majority refuses becomes a follower again', () => {
+  test('a candidate that a majority rejects becomes a follower again', () => {
     const solo = new Solo()
     solo.ticks(60)
     solo.hears('n2', vote(2, true, true))
@@ -209,14 +209,14 @@ describe('§5.2 leader election', () => {
     expect(solo.ticks(1)).toHaveLength(2)
   })
 
-  test('a member that refuses its vote does not wait longer for that', () => {
+  test('a member that rejects its vote does not wait longer for that', () => {
     const solo = new Solo({ terms: [1, 1] })
     solo.ticks(59)
     expect(solo.hears('n2', voteRequest(2, 1, 1))).toMatchObject([{ granted: false }])
     expect(solo.ticks(1)).toHaveLength(2)
   })
 
-  test('a leader sends everybody a heartbeat in each heartbeat interval', () => {
+  test('a leader sends every peer a heartbeat in each heartbeat interval', () => {
     const leader = leaderOf()
     leader.accepts('n2', 2)
     leader.accepts('n3', 2)
@@ -247,7 +247,7 @@ describe('§5.2 leader election', () => {
 })
 
 describe('§5.3 log replication', () => {
-  test('a leader appends a proposal and sends it to everybody at once', () => {
+  test('a leader appends a proposal and sends it to every peer at once', () => {
     const leader = leaderOf()
     leader.accepts('n2', 2)
     leader.accepts('n3', 2)
@@ -261,7 +261,7 @@ describe('§5.3 log replication', () => {
     for (const { entries } of appends) expect(entries).toEqual([leader.log[2]])
   })
 
-  test('only a leader takes proposals', () => {
+  test('only a leader accepts proposals', () => {
     const solo = new Solo()
     expect(solo.propose('a')).toBeUndefined()
     solo.ticks(60)
@@ -349,7 +349,7 @@ describe('§5.3 log replication', () => {
     expect(solo.status.lastIndex).toBe(4)
   })
 
-  test('a leader goes back for a follower that refuses, whole terms at a time, and then sends what is missing', () => {
+  test('a leader goes back for a follower that rejects, whole terms at a time, and then sends what is missing', () => {
     const leader = leaderOf([1, 1, 1, 5, 5, 5, 5])
     const refused = { type: 'appendResponse', term: 6, success: false, index: 7, hintIndex: 3, hintTerm: 1 } as const
     const [append] = ofType(leader.hears('n2', refused), 'appendRequest')
@@ -361,7 +361,7 @@ describe('§5.3 log replication', () => {
     { terms: [1, 1, 3, 3, 3], prev: [4, 2], hint: [2, 1] },
     { terms: [1, 1, 3, 3, 5], prev: [5, 4], hint: [4, 3] },
     { terms: [2, 2, 2, 2, 2], prev: [4, 1], hint: [0, 0] },
-  ])('a log of terms $terms refuses an append after $prev with the hint $hint (trap 12)', ({ terms, prev, hint }) => {
+  ])('a log of terms $terms rejects an append after $prev with the hint $hint (trap 12)', ({ terms, prev, hint }) => {
     const solo = new Solo({ terms })
     const [answer] = solo.hears('n2', appendOf(6, prev[0]!, prev[1]!))
     expect(answer).toMatchObject({ success: false, index: prev[0], hintIndex: hint[0], hintTerm: hint[1] })
@@ -375,7 +375,7 @@ describe('§5.3 log replication', () => {
     { name: 'c: one too many', terms: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6] },
     { name: 'd: a later term of its own', terms: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7] },
     { name: 'e: misses some and has others', terms: [1, 1, 1, 4, 4, 4, 4] },
-    { name: 'f: two terms that nobody else has', terms: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3] },
+    { name: 'f: two terms that no other log has', terms: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3] },
   ])('§5.3, figure 7: the log of a follower becomes the leader’s: $name', ({ terms }) => {
     const logs = {
       n1: { log: foundedLog(TRIO, leaderTerms), hardState: { term: 7, vote: '', commit: 0 } },
@@ -419,7 +419,7 @@ describe('§5.4 safety', () => {
     expect(leader.status.commitIndex).toBe(4)
   })
 
-  test('§5.4.2 committed entries are never cut: an append that would do so ends the process', () => {
+  test('§5.4.2 committed entries are never truncated: an append that would do so ends the process', () => {
     const solo = new Solo({ terms: [1, 1, 1] })
     solo.hears('n2', appendOf(1, 3, 1, [], 3))
     expect(() => solo.hears('n2', appendOf(2, 1, 1, [2]))).toThrow('invariant 4')
@@ -435,7 +435,7 @@ describe('§5.5 crashes of followers and candidates', () => {
     expect(termsOf(solo)).toEqual([1, 1, 1])
   })
 
-  test('vote requests and appends are answered only once everything that the answer depends on is synced (trap 1)', () => {
+  test('vote requests and appends are answered only once everything that the response depends on is synced (trap 1)', () => {
     const solo = new Solo()
     expect(solo.hearsUnsynced('n2', voteRequest(2, 1, 1))).toEqual([])
     solo.sync()
@@ -445,7 +445,7 @@ describe('§5.5 crashes of followers and candidates', () => {
     expect(ofType(solo.take(), 'appendResponse')).toMatchObject([{ success: true, index: 2 }])
   })
 
-  test('refusals, too, wait for the sync (trap 1)', () => {
+  test('rejections, too, wait for the sync (trap 1)', () => {
     const solo = new Solo()
     expect(solo.hearsUnsynced('n2', appendOf(2, 7, 2))).toEqual([])
     expect(solo.hearsUnsynced('n2', voteRequest(2, 0, 0))).toEqual([])
@@ -461,7 +461,7 @@ describe('§5.5 crashes of followers and candidates', () => {
     expect(ofType(solo.take(), 'voteRequest')).toMatchObject([{ pre: false }, { pre: false }])
   })
 
-  test('a heartbeat is answered without waiting for the disk, since the answer promises nothing about the disk', () => {
+  test('a heartbeat is answered without waiting for the disk, since the response claims nothing about the disk', () => {
     const solo = new Solo()
     expect(solo.hearsUnsynced('n2', heartbeat(2, 0, 7))).toMatchObject([{ type: 'heartbeatResponse', round: 7 }])
   })
@@ -471,7 +471,7 @@ describe('§6 membership', () => {
   const voters = ['n1', 'n2', 'n3', 'n4', 'n5'].map((id) => ({ id, incarnation: `${id}.1` }))
   const ofFive = encodeMembership({ clusterId: 'cluster', voters, votersOutgoing: [], learners: [] })
 
-  test('the latest membership of the log is in force as soon as it is held, and the former one if it is cut (trap 18)', () => {
+  test('the latest membership of the log is in effect as soon as it is held, and the former one if it is truncated (trap 18)', () => {
     const solo = new Solo()
     const entry = { index: 2, term: 1, type: EntryType.membership, data: ofFive }
     solo.hears('n2', { ...appendOf(1, 1, 1), entries: [entry] })

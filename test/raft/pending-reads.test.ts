@@ -16,7 +16,7 @@ function add(name: string, deadlineMs = 1e9): void {
 }
 
 describe('a reader', () => {
-  test('shares one request with the others of its turn', () => {
+  test('shares one request with the others of its event-loop turn', () => {
     add('a')
     add('b')
     expect(readers.takeRequest()).toBe(1001)
@@ -38,7 +38,7 @@ describe('a reader', () => {
     expect(outcomes).toHaveLength(1)
   })
 
-  test('that was refused is asked for again with the next tick, under a new id (trap 10)', () => {
+  test('that was rejected is retried with the next tick, under a new id (trap 10)', () => {
     add('a')
     const requestId = readers.takeRequest()!
     readers.answered({ requestId, index: -1 })
@@ -50,7 +50,7 @@ describe('a reader', () => {
     expect(outcomes).toEqual([])
   })
 
-  test('without an answer is asked for again after a while', () => {
+  test('without a response is retried after a while', () => {
     add('a')
     const requestId = readers.takeRequest()!
     for (let ticks = 0; ticks < 19; ticks++) readers.tick(0)
@@ -90,7 +90,7 @@ describe('a reader', () => {
     expect(outcomes.sort()).toEqual(['asked', 'confirmed', 'gathered'].map((name) => `${name} ReadUnavailable`))
   })
 
-  test('is refused at once beyond the bound, and let in again when there is room', () => {
+  test('is rejected at once beyond the bound, and accepted again when there is capacity', () => {
     for (let i = 0; i < 10_000; i++) add(`${i}`, 10)
     expect(outcomes).toEqual([])
     add('too many')

@@ -22,7 +22,7 @@ describe('probing', () => {
     { refused: 9, hint: 1, next: 4, taken: true },
     { refused: 8, hint: 2, next: 10, taken: false },
     { refused: 3, hint: 2, next: 10, taken: false },
-  ])('with next at 10 and match at 3, a refusal of $refused that proposes $hint leads to $next', (refusal) => {
+  ])('with next at 10 and match at 3, a rejection of $rejected that proposes $hint leads to $next', (refusal) => {
     const progress = replicating(3)
     progress.restart()
     progress.nextIndex = 10
@@ -30,7 +30,7 @@ describe('probing', () => {
     expect(progress.nextIndex).toBe(refusal.next)
   })
 
-  test('ends with the first answer that shows where the logs meet', () => {
+  test('ends with the first response that shows where the logs meet', () => {
     const progress = new Progress({ id: 'n2', incarnation: 'n2.1' }, 5, 0, 1000)
     progress.sent(7, 100)
     expect(progress.accepted(7, 0)).toBe(true)
@@ -45,7 +45,7 @@ describe('probing', () => {
     expect(progress).toMatchObject({ matchIndex: 0, confirmedIndex: 10, nextIndex: 4, probeSent: false })
   })
 
-  test('ignores an old refusal of a peer that has confirmed something since it is back', () => {
+  test('ignores an stale rejection of a peer that has confirmed something since it is back', () => {
     const progress = replicating(10)
     progress.restart()
     progress.accepted(10, 0)
@@ -53,7 +53,7 @@ describe('probing', () => {
     expect(progress.matchIndex).toBe(10)
   })
 
-  test('does not end with an old answer', () => {
+  test('does not end with an stale response', () => {
     const progress = replicating(10)
     progress.restart()
     progress.sent(11, 100)
@@ -84,13 +84,13 @@ describe('replicating', () => {
     expect(progress.maySend).toBe(false)
   })
 
-  test('an append without entries takes no room', () => {
+  test('an append without entries does not count against the window', () => {
     const progress = replicating()
     progress.sent(10, 0)
     expect(progress).toMatchObject({ inflightBytes: 0, nextIndex: 11, maySend: true })
   })
 
-  test('one refusal starts again after the match, with an empty window, and old refusals do nothing', () => {
+  test('one rejection starts again after the match, with an empty window, and old rejections do nothing', () => {
     const progress = replicating()
     progress.sent(15, 999)
     progress.sent(20, 999)

@@ -25,7 +25,7 @@ describe('the value that a quorum has reached', () => {
     expect(reachedByQuorum({ voters, votersOutgoing: [] }, (value) => value)).toBe(reached)
   })
 
-  test('needs both majorities while a change is under way (§6)', () => {
+  test('needs both majorities while a change is in progress (§6)', () => {
     expect(reachedByQuorum({ voters: [9, 9, 1], votersOutgoing: [4, 2, 1] }, (value) => value)).toBe(2)
   })
 

@@ -1,5 +1,5 @@
 /**
- * Handing leadership over (dissertation §3.10): what the leader does until its successor leads, and which votes the
+ * Leadership transfer (dissertation §3.10): what the leader does until its successor leads, and which votes the
  * successor gets.
  */
 import { describe, expect, test } from 'vitest'
@@ -15,7 +15,7 @@ function established() {
   return leader
 }
 
-describe('a leader that hands over', () => {
+describe('a leader that transfers leadership', () => {
   test('makes the named member the leader within a few messages, in the next term', () => {
     const cluster = new Cluster(TRIO, { tuning: TUNING })
     const former = cluster.elect()
@@ -27,7 +27,7 @@ describe('a leader that hands over', () => {
     for (const node of cluster.nodes.values()) expect(node.status.leader).toBe(target!.id)
   })
 
-  test('brings its target up to its own log first, and takes no proposals meanwhile', () => {
+  test('brings its target up to its own log first, and accepts no proposals meanwhile', () => {
     const leader = established()
     leader.propose('a')
     leader.sync()
@@ -50,7 +50,7 @@ describe('a leader that hands over', () => {
     expect(ofType(leader.take(), 'timeoutNow')).toMatchObject([{ to: 'n3' }])
   })
 
-  test('goes on leading after an election timeout in which nobody took over', () => {
+  test('stays leader if no successor is elected within an election timeout', () => {
     const leader = established()
     leader.core.transferLeadership('n2')
     for (let i = 0; i < 6; i++) {
@@ -61,14 +61,14 @@ describe('a leader that hands over', () => {
     expect(leader.propose('on')).toBeDefined()
   })
 
-  test('goes on at once when the link to its target closes', () => {
+  test('aborts the transfer at once when the link to its target closes', () => {
     const leader = established()
     leader.core.transferLeadership('n2')
     leader.core.peerDown('n2')
     expect(leader.propose('on')).toBeDefined()
   })
 
-  test('tells its target again, since messages are lost', () => {
+  test('resends TimeoutNow, since messages can be lost', () => {
     const leader = established()
     leader.core.transferLeadership('n2')
     leader.sync()
@@ -78,14 +78,14 @@ describe('a leader that hands over', () => {
     expect([told, ofType(again, 'timeoutNow').length]).toEqual([1, 1])
   })
 
-  test('refuses a second target, and ignores repeats of the first one', () => {
+  test('rejects a second target, and ignores repeats of the first one', () => {
     const leader = established()
     expect(leader.core.transferLeadership('n2')).toBe(true)
     expect(leader.core.transferLeadership('n2')).toBe(true)
     expect(leader.core.transferLeadership('n3')).toBe(false)
   })
 
-  test('does not hand over to a learner, a stranger, itself, a member in doubt, or one whose log is not known', () => {
+  test('does not transfer to a learner, a non-member, itself, a member in doubt, or one whose log is not known', () => {
     const leader = established()
     leader.core.changeMembership({ type: 'addLearner', member: { id: 'n4', incarnation: 'n4.1' } })
     leader.sync()
@@ -97,15 +97,15 @@ describe('a leader that hands over', () => {
     expect(leader.core.transferLeadership()).toBe(false)
   })
 
-  test('must lead: any other member refuses', () => {
+  test('must lead: any other member rejects', () => {
     expect(new Solo().core.transferLeadership()).toBe(false)
   })
 })
 
-describe('a member that is told to take over', () => {
+describe('a member that receives TimeoutNow', () => {
   const timeoutNow = (term: number) => ({ type: 'timeoutNow', term }) as const
 
-  test('campaigns at once, without a pre-vote, and says that the leader asked for this', () => {
+  test('campaigns at once, without a pre-vote, and marks its requests as a transfer', () => {
     const solo = new Solo()
     solo.hears('n2', heartbeat(1))
     const sent = solo.hears('n2', timeoutNow(1))
@@ -123,7 +123,7 @@ describe('a member that is told to take over', () => {
     expect(solo.status).toMatchObject({ role: 'follower', term: 3 })
   })
 
-  test('gets votes from members that hear the leader, which other candidates do not get (dissertation §4.2.3)', () => {
+  test('gets votes from members within the leader’s lease, which other candidates do not get (dissertation §4.2.3)', () => {
     const solo = new Solo()
     solo.hears('n2', heartbeat(1))
     expect(solo.hears('n3', voteRequest(2, 1, 1))).toEqual([])

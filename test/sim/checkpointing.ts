@@ -1,9 +1,10 @@
 /**
- * Checkpoints of a simulated member: it makes some, forgets its log behind them, and installs those of others. The state of the
- * machine is one hash here, so what stands for the store and the transfer between hosts is a value; when it becomes durable, and
- * what dies halfway, is the simulator's to choose. Log, compaction, recovery and driver are production's.
+ * Checkpoints of a simulated member: it creates them, compacts its log up to them, and installs those of peers. The
+ * state of the machine is one hash here, so the store and the transfer between hosts are plain values. The simulator
+ * chooses when they become durable, and which steps a crash interrupts. Log, compaction, recovery and driver are the
+ * production code.
  *
- * Never: judges. The oracle hears of resets and applied states at the ports.
+ * This file checks nothing: the oracle observes resets and applied states at the ports.
  */
 import { findMisfit } from '../../node/storage/start/reconcile.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
@@ -18,12 +19,12 @@ export interface SimulatedCheckpoint {
   readonly origin: 'local' | 'installed'
 }
 
-/** What a member's store holds: written at once or not at all, and it never fails. */
+/** A member's checkpoint store. Writes are atomic and never fail. */
 export class CheckpointDisk {
   current: SimulatedCheckpoint | undefined
   #removed = nothingRemoved
 
-  /** True if it is in force now: a newer one stays. */
+  /** Stores the checkpoint unless a newer one is stored. Returns true if it is now the current one. */
   put(checkpoint: SimulatedCheckpoint): boolean {
     if (checkpoint.mark.index <= (this.current?.mark.index ?? 0)) return false
     this.current = checkpoint
@@ -35,7 +36,7 @@ export class CheckpointDisk {
     this.#removed = nothingRemoved
   }
 
-  /** What the log needs of the store at a start. */
+  /** The options that the log takes from the store at startup. */
   walOptions(group: GroupId): Pick<WalOptions, 'manifest' | 'checkpoint'> {
     const read = () => this.#removed
     const manifest: SegmentManifest = {
@@ -50,10 +51,10 @@ export class CheckpointDisk {
     return current === undefined ? { manifest } : { manifest, checkpoint: { group, mark: current.mark } }
   }
 
-  /** Makes log and checkpoint meet, as a node's start does: an install may have died between the two. */
+  /** Reconciles log and checkpoint, as a node does at startup: a crash may have interrupted an install. */
   async meet(log: LogStorage): Promise<void> {
     const misfit = findMisfit(log.recovered(), this.current)
-    if (misfit?.forgets === true) throw new Error(`a simulated disk forgot: ${misfit.what}`)
+    if (misfit?.forgets === true) throw new Error(`a simulated disk lost data: ${misfit.what}`)
     if (misfit !== undefined) await log.reset(misfit.base)
   }
 }
@@ -62,16 +63,16 @@ export interface CheckpointingOptions {
   readonly group: GroupId
   readonly clock: NodeClock
   readonly random: Random
-  /** Mean pause between two checkpoints of this member. */
+  /** Mean interval between two checkpoints of this member. */
   readonly everyMs: number
   readonly disk: CheckpointDisk
   readonly driver: RaftDriver
   readonly wal: Wal
-  /** What the machine is now. */
+  /** Returns the machine's current state. */
   readonly state: () => { readonly applied: LogIndex; readonly stateHash: number }
-  /** Replaces it. */
+  /** Replaces the machine's state. */
   readonly restore: (checkpoint: SimulatedCheckpoint) => void
-  /** What a peer could give away. */
+  /** Returns the checkpoint that can be fetched from a peer. */
   readonly offeredBy: (peer: NodeId) => SimulatedCheckpoint | undefined
   readonly onFatal: (error: unknown) => void
   readonly note: (what: string, index: LogIndex) => void
@@ -89,7 +90,7 @@ export class Checkpointing {
     if (options.everyMs > 0) this.#wait()
   }
 
-  /** The process is about to end in an orderly way: nothing is begun any more. */
+  /** Starts no further work. Called before a graceful shutdown. */
   stop(): void {
     this.#isStopped = true
   }
@@ -108,7 +109,7 @@ export class Checkpointing {
     })
   }
 
-  /** The state is captured now and durable later; meanwhile the machine goes on. */
+  /** Captures the state now and makes it durable later. The machine continues to apply entries meanwhile. */
   #capture(): void {
     const { random, driver, state } = this.#options
     const { applied, stateHash } = state()
@@ -132,24 +133,24 @@ export class Checkpointing {
     driver.compact(index)
     const { firstIndex } = driver.status()
     const plan = { group, firstIndex, live: nothingKept }
-    // The log's files go later, in their own time.
+    // The log's files are deleted later, after a random delay.
     this.#after(random.between(0, 200), () => void wal.compact(plan).catch(onFatal))
   }
 
-  /** Told again and again; one install at a time. */
+  /** Handles an offer of a checkpoint. The leader repeats its offers; only one install runs at a time. */
   offer({ from, mark }: InstallOffer): void {
     if (this.#isFetching) return
     const { random, offeredBy } = this.#options
     this.#isFetching = true
     this.#after(random.between(1, 400), () => {
       const fetched = offeredBy(from.id)
-      // Its owner has a newer one meanwhile, and offers that.
+      // The peer has created a newer checkpoint meanwhile, and will offer that one.
       if (fetched?.mark.index !== mark.index) this.#isFetching = false
       else this.#keep({ ...fetched, origin: 'installed' })
     })
   }
 
-  /** Durable first, and then the log: a crash comes in between now and then. */
+  /** Stores the checkpoint, then resets the log. The delay between the two lets a crash interrupt the install. */
   #keep(checkpoint: SimulatedCheckpoint): void {
     const { random, disk, driver, restore, note } = this.#options
     disk.put(checkpoint)

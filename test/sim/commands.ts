@@ -1,6 +1,6 @@
 /**
- * The commands that simulated clients propose: a number of their own each, and filling of a size that makes appends,
- * windows and segments end at odd places.
+ * The commands that simulated clients propose: a unique number, and padding whose size makes appends, windows and
+ * segments end at varying offsets.
  */
 
 const numberBytes = 4
@@ -8,7 +8,7 @@ const numberBytes = 4
 export function encodeCommand(command: number, fillingBytes: number): Uint8Array {
   const data = new Uint8Array(numberBytes + fillingBytes)
   for (let i = 0; i < numberBytes; i++) data[i] = command >>> (8 * i)
-  // Not all zeros, which is what a disk shows where nothing was written.
+  // Not all zeros, since unwritten parts of a disk read as zeros.
   data.fill(command | 1, numberBytes)
   return data
 }

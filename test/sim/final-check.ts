@@ -1,8 +1,9 @@
 /**
- * The end of a run: in a healed cluster one thing happens, and what a good leader must survive, or a bad one must not, is
- * held against the clock. The faults before judge safety; this judges that elections are neither needless nor late.
+ * The final check of a run: one fault is injected into the healed cluster, and the leader must survive it or be
+ * replaced within a time limit. The earlier faults test safety; this tests that elections are neither needless nor
+ * late.
  *
- * Never: plays where the outcome is open: a majority of members is up and connected throughout.
+ * A majority of members is up and connected throughout, so the expected outcome is never ambiguous.
  */
 import type { NodeId } from '../../raft/index.ts'
 import type { Trace } from '../simulation/trace.ts'
@@ -14,25 +15,25 @@ import type { FinaleKind } from './swarm.ts'
 
 export interface Stage {
   readonly kind: FinaleKind
-  /** All configured members. */
+  /** The number of configured members. */
   readonly members: number
-  /** Those that count. */
+  /** The nodes that are still voters. */
   readonly nodes: readonly SimulatedNode[]
   readonly network: Network
   readonly trace: Trace
   readonly random: Random
-  /** Lets time pass; ends early when `until` holds. */
+  /** Advances simulated time; ends early when `until` holds. */
   readonly run: (ms: number, until?: () => boolean) => Promise<void>
 }
 
-/** Long enough for several election timeouts of whoever is cut off. */
+/** Long enough for several election timeouts of the isolated node. */
 const isolationMs = 3000
 const aftermathMs = 2000
-/** Redials and what they set off. */
+/** Time for redials and the messages that they trigger. */
 const settlingMs = 200
-/** A leader without a quorum gives up one election timeout (600 ms) after it last heard of one, whatever its clock. */
+/** A leader steps down one election timeout (600 ms) after its last contact with a quorum, plus clock skew. */
 const stepDownWithinMs = 900
-/** A dead process is noticed by its closed socket: its successor leads before the shortest election timeout is over. */
+/** A closed socket reveals a dead leader, so its successor leads before the shortest election timeout is over. */
 const fastElectionWithinMs = 550
 
 export class Finale {
@@ -44,10 +45,10 @@ export class Finale {
 
   async play(): Promise<void> {
     const { kind, members, nodes, trace } = this.#stage
-    // One more must be away for a while.
+    // The cluster must keep a majority with one more node away.
     if (nodes.length - 1 <= members / 2) return
     if (kind === 'none') return
-    trace.note('finale', '', kind)
+    trace.note('finalCheck', '', kind)
     await this.#clearTheAir()
     if (kind === 'rejoin') await this.#cutOffFollower(true)
     else if (kind === 'deafFollower') await this.#cutOffFollower(false)
@@ -55,14 +56,14 @@ export class Finale {
     else if (kind === 'deadLeader') await this.#killLeader()
   }
 
-  /** New sockets everywhere, so that no message of the stormy days arrives in the quiet: from a dead leader, for instance. */
+  /** Resets all sockets, so that no delayed message of the fault phase arrives, for example from a dead leader. */
   async #clearTheAir(): Promise<void> {
     const { network, nodes, run } = this.#stage
     for (const one of nodes) for (const other of nodes) if (one.id < other.id) network.reset(one.id, other.id)
     await run(settlingMs)
   }
 
-  /** PreVote and the lease (dissertation §9.6, §4.2.3): a member that hears nobody deposes nobody, then or on its return. */
+  /** PreVote and the lease (dissertation §9.6, §4.2.3): an isolated follower never deposes the leader, even on return. */
   async #cutOffFollower(bothWays: boolean): Promise<void> {
     const { random, run } = this.#stage
     const leader = this.#leader()
@@ -78,7 +79,7 @@ export class Finale {
     )
   }
 
-  /** CheckQuorum (dissertation §6.2): a leader that nobody answers stops, the others go on, and its return disturbs nobody. */
+  /** CheckQuorum (dissertation §6.2): an isolated leader steps down and is replaced. Its return causes no election. */
   async #isolateLeader(): Promise<void> {
     const { run } = this.#stage
     const leader = this.#leader()
@@ -94,7 +95,7 @@ export class Finale {
     if (!next.claimsToLead || next.role?.term !== term) throw new Violation('a healthy leader stays', this.#roles())
   }
 
-  /** Evidence of a dead process shortens the wait. */
+  /** A refused redial shortens the election timeout. */
   async #killLeader(): Promise<void> {
     const { run } = this.#stage
     const leader = this.#leader()
@@ -113,7 +114,7 @@ export class Finale {
     return this.#stage.nodes.filter((node) => node !== than)
   }
 
-  /** Cuts what reaches the node and, if told, what it says. */
+  /** Cuts the node's inbound links and, with `bothWays`, its outbound links. Returns a function that heals them. */
   #cutOff(node: SimulatedNode, bothWays: boolean): () => void {
     const { network, trace } = this.#stage
     trace.note('cut', node.id, bothWays ? 'both' : 'in')
@@ -121,7 +122,7 @@ export class Finale {
     const mends = peers.map((peer) => network.cut(peer, node.id))
     if (bothWays) mends.push(...peers.map((peer) => network.cut(node.id, peer)))
     return () => {
-      trace.note('mend', node.id)
+      trace.note('heal', node.id)
       for (const mend of mends) mend()
     }
   }

@@ -1,4 +1,4 @@
-/** `npm run sim`: the core's simulator (command-line.ts tells the arguments). */
+/** `npm run sim`: the Raft simulator. See test/simulation/command-line.ts for the arguments. */
 
 import { runCommandLine } from '../simulation/command-line.ts'
 import { floorsPerThousand } from './minimum-coverage.ts'

@@ -1,8 +1,8 @@
 /**
- * Brings trouble: begins the faults that a swarm has drawn, and strikes processes at their most delicate moments. When it is
- * told to stop it undoes everything.
+ * Injects the faults that were drawn for a run, and crashes or isolates processes at critical moments. `stop` undoes
+ * all faults.
  *
- * Never: damages what Raft cannot bear. One directory is wiped at most, and only in a cluster that has a majority of others.
+ * It stays within what Raft tolerates: at most one directory is wiped, and only if the others form a majority.
  */
 import { CommonFaults } from '../simulation/common-faults.ts'
 import { Realm, type RealmParts, type Undo } from '../simulation/fault-target.ts'
@@ -28,7 +28,7 @@ const stormWeather: Weather = {
   ordered: false,
 }
 
-/** A wiped directory ends that member's part in the cluster for good; more than a minority of them is a lost cluster. */
+/** A wiped member leaves the cluster for good here, so wiping more than a minority would lose the cluster. */
 const wipesMax = 1
 
 export type Parts = RealmParts<SimulatedNode, Weather, Network, Swarm>
@@ -70,12 +70,12 @@ export class Nemesis {
     })
   }
 
-  /** Ends all faults. Crashed processes are started by whoever called. */
+  /** Ends all faults. The caller restarts crashed processes. */
   stop(): void {
     this.#realm.endAll()
   }
 
-  /** A node is at a delicate moment. */
+  /** Called when a node is at a critical moment. May isolate or crash the node. */
   strike(node: SimulatedNode, moment: Moment): void {
     if (!this.#realm.isActive) return
     const { random, scheduler, swarm } = this.#realm
@@ -83,17 +83,17 @@ export class Nemesis {
     const chance = ambush[moment]
     if (chance === 0 || !random.chance(chance)) return
     if (random.chance(ambush.cutOff)) {
-      // At once: what the node has just sent does not arrive.
+      // At once, so that the messages which the node has just sent do not arrive.
       this.#realm.endAfter(random.exponential(ambush.cutOffMs), this.#common.isolate([node], 'both'))
       return
     }
-    // Not within the caller's own step, which must end as the process would have ended it.
+    // In a later event, since the caller's synchronous step must run to its end first.
     scheduler.after(random.pick([0, 0.05, 0.5]), () => {
       if (this.#realm.isActive) this.#crashAndRestart([node])
     })
   }
 
-  /** Two halves that meet in one node alone. */
+  /** Partitions the cluster into two halves that are connected only through one node. */
   #bridge(): Undo | undefined {
     const { network, nodes, random, trace } = this.#realm
     if (nodes.length < 5) return this.#common.cutPair(true)
@@ -126,7 +126,7 @@ export class Nemesis {
 
   // ---- processes and disks
 
-  /** The process of a node whose disk failed has ended itself. */
+  /** Restarts a node whose process has exited because its disk failed. */
   replace(node: SimulatedNode): void {
     // Not within the step in which the failure was reported.
     this.#realm.scheduler.after(0, () => {
@@ -155,7 +155,7 @@ export class Nemesis {
     scheduler.after(random.between(swarm.downMs[0], swarm.downMs[1]), () => {
       if (this.#realm.isActive) node.start()
     })
-    // Everybody else was started when the faults ended.
+    // The fault phase is over and all other nodes were started then, so this one starts at once.
     if (!this.#realm.isActive) node.start()
   }
 
@@ -166,7 +166,7 @@ export class Nemesis {
     node.disk.failNextWrite(random.pick(['EIO', 'ENOSPC']))
   }
 
-  /** Only once the cluster is founded: before that a directory holds nothing that anybody relies on. */
+  /** Wipes a directory, but only after bootstrap: before that it holds no state that the cluster relies on. */
   #wipe(): undefined {
     const { nodes } = this.#realm
     const node = this.#realm.anyNode()

@@ -1,11 +1,11 @@
 /**
  * The simulated network: the production `Transport` port of every node on one scheduler.
  *
- * A message may be dropped, delayed, repeated, overtaken, or swallowed by a cut of its direction; what is under way to a
- * process that has died reaches the next one of that name, as a late packet may. The network also tells what a node
- * sees of its sockets: a dead process refuses a redial, a cut link does not answer at all.
+ * A message may be dropped, delayed, duplicated, reordered, or lost because its direction is cut. A message in flight
+ * to a process that has died reaches the next process of that name, as a late packet may. The network also reports the
+ * state of a node's sockets: a dead process refuses a redial, and a cut link does not respond at all.
  *
- * Never: a look into a message beyond its two ends.
+ * It reads only the sender and the receiver of a message.
  */
 import type { Message } from '../../raft/base/message.ts'
 import type { NodeId } from '../../raft/base/types.ts'
@@ -13,15 +13,15 @@ import type { Scheduler } from '../simulation/scheduler.ts'
 import type { Trace } from '../simulation/trace.ts'
 import type { Random } from '../support/random.ts'
 
-/** The weather: what happens to every message, in milliseconds and probabilities. */
+/** Delay, loss and duplication of messages, in milliseconds and probabilities. */
 export interface Weather {
   readonly delayMs: readonly [low: number, high: number]
-  /** Chance of a much longer way, up to `spikeMs`: the message is then overtaken by later ones. */
+  /** Chance of a latency spike of up to `spikeMs`. Later messages then overtake the message. */
   readonly spikeChance: number
   readonly spikeMs: number
   readonly dropChance: number
   readonly duplicateChance: number
-  /** True: messages of one direction keep their order, spikes and repeats aside, as on a socket. */
+  /** True: messages of one direction keep their order as on a socket, except for spikes and duplicates. */
   readonly ordered: boolean
 }
 
@@ -34,10 +34,10 @@ export const fairWeather: Weather = {
   ordered: true,
 }
 
-/** What a running process hears of the network. */
+/** The callbacks of a running process for network events. */
 export interface Endpoint {
   receive(message: Message): void
-  /** The peer's socket closed and its redial was refused: nobody listens there. */
+  /** The peer's socket closed and the redial was refused: no process listens there. */
   peerRefused(peer: NodeId): void
   /** A link to the peer opened. */
   peerConnected(peer: NodeId): void
@@ -50,7 +50,7 @@ export interface NetworkCounts {
   messagesDelivered: number
 }
 
-/** How long a closed socket and the refused redial, or a successful one, take to be noticed. */
+/** How long a node takes to notice a closed socket and the result of its redial. */
 const redialMs = [0.5, 20] as const
 
 interface Direction {
@@ -58,11 +58,11 @@ interface Direction {
   readonly to: NodeId
   /** How many faults cut this direction now. */
   cuts: number
-  /** Rises at a reset: what was sent before it and is still under way is lost. */
+  /** Increases at a reset. Messages in flight from an earlier epoch are lost. */
   epoch: number
-  /** Latest arrival so far, for order. */
+  /** The latest arrival time so far, to keep messages in order. */
   lastArrival: number
-  /** What `from` was last told about `to`. */
+  /** The last state of `to` that was reported to `from`. */
   told: 'connected' | 'refused' | 'nothing'
 }
 
@@ -88,7 +88,7 @@ export class Network {
     }
   }
 
-  /** A process starts to listen; it finds its peers, and they find it, after a redial. */
+  /** A process starts to listen. It connects to its peers, and they connect to it, after a redial. */
   attach(id: NodeId, endpoint: Endpoint): void {
     this.#endpoints.set(id, endpoint)
     for (const peer of this.#peersOf(id)) {
@@ -135,7 +135,7 @@ export class Network {
     }
   }
 
-  /** Both sockets of a pair break: what is under way is lost, and the redial succeeds. */
+  /** Breaks both sockets of a pair: messages in flight are lost, and the redial succeeds. */
   reset(one: NodeId, other: NodeId): void {
     for (const direction of [this.#direction(one, other), this.#direction(other, one)]) {
       direction.epoch++
@@ -172,7 +172,7 @@ export class Network {
     this.#trace.message('drop', message)
   }
 
-  /** `from` dials `to` again and learns what it finds; a cut in either direction answers nothing. */
+  /** `from` dials `to` again and gets the result. If either direction is cut, there is no result. */
   #redial(from: NodeId, to: NodeId): void {
     this.#scheduler.after(this.#random.between(redialMs[0], redialMs[1]), () => {
       const direction = this.#direction(from, to)

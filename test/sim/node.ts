@@ -1,9 +1,9 @@
 /**
- * One simulated member: the production driver and write-ahead log of as many lives as its process has, on a clock, a
- * network and a disk that are not real.
+ * One simulated member: the production driver and write-ahead log, across all restarts of its process, on a simulated
+ * clock, network and disk.
  *
- * Never: a shortcut past the ports. Whatever the oracle learns it learns at a port: appends and reads at `LogStorage`,
- * messages at `Transport`, applied entries and roles at `StateMachine`.
+ * The oracle observes the member only at the ports: appends and reads at `LogStorage`, messages at `Transport`, applied
+ * entries and roles at `StateMachine`.
  */
 
 import { StorageFailedError } from '../../node/storage/errors.ts'
@@ -31,13 +31,13 @@ import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
 import { CheckpointDisk, Checkpointing, type SimulatedCheckpoint } from './checkpointing.ts'
 import { commandOf } from './commands.ts'
-import { type Life, newLife } from './incarnation.ts'
+import { type Life, newLife } from './process-state.ts'
 import type { Network } from './network.ts'
 import type { Oracle } from './oracle.ts'
 import type { Swarm } from './swarm.ts'
 import { watchedLog } from './watched-log.ts'
 
-/** What the world around a node is made of; the same for all nodes of a run. */
+/** The environment that all nodes of a run share. */
 export interface World {
   readonly ids: readonly NodeId[]
   readonly swarm: Swarm
@@ -45,15 +45,15 @@ export interface World {
   readonly network: Network
   readonly oracle: Oracle
   readonly trace: Trace
-  /** A node does something delicate: the nemesis may strike at once. */
+  /** Called when a node is at a critical moment. The nemesis may inject a fault at once. */
   readonly onMoment: (node: SimulatedNode, moment: Moment) => void
-  /** What a member's store holds, if it runs and could be asked for it. */
+  /** The stored checkpoint of a member, if the member is running. */
   readonly checkpointOf: (id: NodeId) => SimulatedCheckpoint | undefined
-  /** A command was applied where it was proposed. */
+  /** A command was applied on the node on which it was proposed. */
   readonly onAcknowledged: (command: number, index: LogIndex) => void
-  /** The process ended itself, because its disk failed. */
+  /** The process has exited because its disk failed. */
   readonly onDiskFailure: (node: SimulatedNode) => void
-  /** Something broke that is nobody's fault but the code's. */
+  /** An error that no injected fault explains. It fails the run. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -65,12 +65,12 @@ const directory = '/wal'
 export class SimulatedNode {
   readonly id: NodeId
   readonly disk: NodeDisk
-  /** The log was opened once: from then on its absence is damage. */
+  /** True once the log was opened. From then on a missing log is damage. */
   #wasOpened = false
   /** The store beside the log. */
   readonly store = new CheckpointDisk()
   installs = 0
-  /** How often its directory was emptied. */
+  /** How often the directory was wiped. */
   wipes = 0
   readonly #world: World
   readonly #random: Random
@@ -100,7 +100,7 @@ export class SimulatedNode {
     return this.#life?.role
   }
 
-  /** A leader in its own eyes, which may be out of date. */
+  /** Whether the node believes that it leads. It may have been deposed already. */
   get claimsToLead(): boolean {
     return this.#life?.role?.role === 'leader'
   }
@@ -128,7 +128,7 @@ export class SimulatedNode {
     this.#open(life).catch((error: unknown) => this.#fail(life, error))
   }
 
-  /** The process dies at once, and its disk keeps what was synced and perhaps some of the rest. Returns the bytes lost. */
+  /** Kills the process. The disk keeps the synced data and perhaps some of the rest. Returns the bytes lost. */
   crash(): number {
     const life = this.#life
     if (life === undefined) return 0
@@ -140,7 +140,7 @@ export class SimulatedNode {
     return bytesLost
   }
 
-  /** The process ends in an orderly way; resolves when it is gone. Whatever was appended must be there when it comes back. */
+  /** Stops the process gracefully, and resolves when it has exited. All appended entries must survive the restart. */
   async stop(): Promise<void> {
     const life = this.#life
     if (life?.driver === undefined || life.wal === undefined || life.clock.paused) return
@@ -175,9 +175,9 @@ export class SimulatedNode {
     this.#world.trace.note('resume', this.id)
   }
 
-  /** A wrong rumour: the peer's socket closed and a redial was refused, though the peer lives. */
+  /** Reports falsely that the peer's socket closed and a redial was refused, although the peer is alive. */
   believeDead(peer: NodeId): void {
-    this.#world.trace.note('rumour', this.id, peer)
+    this.#world.trace.note('falseDown', this.id, peer)
     this.#life?.driver?.peerDown(peer)
   }
 
@@ -190,7 +190,7 @@ export class SimulatedNode {
     return true
   }
 
-  /** A linearizable read; true once it was allowed, false when nobody could tell in time. */
+  /** A linearizable read. Resolves to true if a leader confirmed it in time. */
   async read(timeoutMs: number): Promise<boolean> {
     const life = this.#life
     if (life?.driver === undefined || life.clock.paused) return false
@@ -208,7 +208,7 @@ export class SimulatedNode {
     return true
   }
 
-  /** After each step: term and commit index never fall, and what a leader takes for committed is so. */
+  /** Checks after each step that term and commit index never decrease, and that a leader's commits are valid. */
   checkProgress(): void {
     const life = this.#life
     if (life?.driver === undefined || life.clock.turns === life.seen.turns) return
@@ -216,7 +216,7 @@ export class SimulatedNode {
     const { seen } = life
     if (term < seen.term || commitIndex < seen.commitIndex || appliedIndex > commitIndex) {
       throw new Violation(
-        'term and commit index never fall',
+        'term and commit index never decrease',
         `${this.id}: term ${term}, committed ${commitIndex}, applied ${appliedIndex} after ${JSON.stringify(seen)}`,
       )
     }
@@ -224,12 +224,12 @@ export class SimulatedNode {
     life.seen = { turns: life.clock.turns, term, commitIndex }
   }
 
-  /** Runs a callback of the present process's world, when that process runs. */
+  /** Runs a callback in the current process: later if it is paused, never if it is dead. */
   #run(callback: () => void): void {
     this.#life?.clock.run(callback)
   }
 
-  /** A disk that was made to fail ends the process, as it should (trap 21); everything else fails the run. */
+  /** An injected disk failure ends the process, as it should (trap 21). Any other error fails the run. */
   #fail(life: Life, error: unknown): void {
     if (this.#life !== life) return
     if (this.disk.isFailing && error instanceof StorageFailedError) this.#world.onDiskFailure(this)
@@ -280,7 +280,7 @@ export class SimulatedNode {
         onRoleChange: (change) => this.#changeRole(life, change),
         onInstall: (offer) => life.checkpointing?.offer(offer),
         onTrusted: () => {},
-        onForgotten: (why) => this.#fail(life, new InvariantError(`no disk here forgets, but ${why}`)),
+        onForgotten: (why) => this.#fail(life, new InvariantError(`no disk in this simulator loses synced data, but ${why}`)),
       },
       onFatal: (error) => this.#fail(life, error),
       tuning: {
@@ -349,7 +349,7 @@ export class SimulatedNode {
     const proposal = life.proposals.get(index)
     if (proposal !== undefined) {
       life.proposals.delete(index)
-      // Another leader's entry in this place is not ours, whatever it says (trap 47).
+      // An entry of another term at this index is not this proposal, regardless of its content (trap 47).
       if (proposal.term === term) this.#acknowledge(entry, proposal.command, onAcknowledged)
     }
     if (isNews && this.claimsToLead) this.#tellCommit(life)
@@ -377,7 +377,7 @@ export class SimulatedNode {
     const wasLeader = this.claimsToLead
     trace.note('role', this.id, role, term, leader, established ? 'established' : '')
     if (life.role !== undefined && term < life.role.term) {
-      throw new Violation('the term never falls', `${this.id}: ${term} after ${life.role.term}`)
+      throw new Violation('the term never decreases', `${this.id}: ${term} after ${life.role.term}`)
     }
     life.role = change
     if (role !== 'leader') return

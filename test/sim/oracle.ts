@@ -1,9 +1,9 @@
 /**
- * Raft's promises, checked while a cluster runs: figure 3 of the paper, and what the paper takes for granted of a node
- * that crashes. It hears of every append, message, election, commit, apply and read of every node, and keeps of the whole
- * history just enough to judge the next step in constant time.
+ * Checks Raft's safety properties while a cluster runs: figure 3 of the paper, and the durability that the paper
+ * assumes of a node that crashes. It observes every append, message, election, commit, apply and read of every node,
+ * and keeps just enough history to check the next step in constant time.
  *
- * Never: asks the code under test what it believes; a leader's word about its commit is taken as the claim to be checked.
+ * It never trusts the code under test: a leader's commit index is a claim that is checked against the logs.
  */
 import {
   decodeMembership,
@@ -20,7 +20,7 @@ import { contentHash, LogModel } from '../simulation/log-model.ts'
 import { Violation } from '../simulation/violation.ts'
 import { commandOf } from './commands.ts'
 
-/** Keys of the maps pack two small numbers; beyond this a run would be endless anyway. */
+/** Map keys pack an index and a term into one number. No run reaches this many terms. */
 const termsMax = 1 << 20
 
 function check(holds: boolean, invariant: string, detail: () => string): void {
@@ -29,7 +29,7 @@ function check(holds: boolean, invariant: string, detail: () => string): void {
 
 export class Oracle {
   readonly models = new Map<NodeId, LogModel>()
-  /** What is committed, by the word of whoever said so first: row `index - 1`. */
+  /** The committed entries, as first reported by any node. Entry `index` is in row `index - 1`. */
   readonly #committedTerms: Term[] = []
   readonly #committedHashes: number[] = []
   readonly #stateHashes: number[] = []
@@ -37,12 +37,12 @@ export class Oracle {
   readonly #commands = new Map<number, LogIndex>()
   /** Every entry that any log ever held: (index, term) → its hash and the term before it. */
   readonly #entries = new Map<number, { readonly hash: number; readonly previousTerm: Term }>()
-  /** Term → who led it, as `node/life`. */
+  /** Term → its leader, as `node/process number`. */
   readonly #leaders = new Map<Term, string>()
-  /** Votes that were told: `voter/incarnation` → term → candidate. */
+  /** Votes that were sent: `voter/incarnation` → term → candidate. */
   readonly #votes = new Map<string, Map<Term, NodeId>>()
   readonly #majority: number
-  /** Who belongs to the cluster, once that is applied somewhere. */
+  /** The newest membership that any node has applied. */
   membership: Membership | undefined
 
   constructor(ids: readonly NodeId[]) {
@@ -63,7 +63,7 @@ export class Oracle {
     return this.models.get(id) as LogModel
   }
 
-  /** The driver hands a batch to storage. */
+  /** The driver submits a batch to storage. */
   onAppend(id: NodeId, batch: Parameters<LogStorage['append']>[0]): void {
     const model = this.model(id)
     const { held } = model
@@ -72,7 +72,7 @@ export class Oracle {
       const before = held.hardState
       check(
         hardState.term >= before.term,
-        'the term never falls',
+        'the term never decreases',
         () => `${id}: ${hardState.term} after ${before.term}`,
       )
       check(
@@ -97,19 +97,19 @@ export class Oracle {
     model.appended(batch, hashes)
   }
 
-  /** The driver empties a log: it goes on behind a checkpoint's mark, which can only be of what is committed. */
+  /** The driver resets a log to a checkpoint's mark, which must be a committed entry. */
   onReset(id: NodeId, { index, term }: Parameters<LogStorage['reset']>[0]): void {
     const model = this.model(id)
     check(
       term === this.#committedTerms[index - 1],
-      'a checkpoint is of what is committed',
+      'a checkpoint covers only committed entries',
       () => `${id} resets its log to ${index} of term ${term}, committed there is ${this.#committedTerms[index - 1]}`,
     )
     this.#checkCut(model, index + 1)
     model.reset({ terms: this.#committedTerms.slice(0, index), hashes: this.#committedHashes.slice(0, index) })
   }
 
-  /** A machine takes over the state of a checkpoint. */
+  /** A state machine is restored from a checkpoint. */
   onRestore(id: NodeId, index: LogIndex, stateHash: number): void {
     check(
       this.#stateHashes[index - 1] === stateHash,
@@ -118,15 +118,15 @@ export class Oracle {
     )
   }
 
-  /** Entries at or above `index` are about to go. */
+  /** Checks that truncating the log at `index` removes no committed entry. */
   #checkCut(model: LogModel, index: LogIndex): void {
     const { held } = model
     const last = Math.min(held.lastIndex, this.committedIndex)
     for (let cut = index; cut <= last; cut++) {
       check(
         held.termAt(cut) !== this.#committedTerms[cut - 1],
-        'a committed entry is never cut',
-        () => `${model.id} cuts its log at ${index}, and entry ${cut} of term ${held.termAt(cut)} is committed`,
+        'a committed entry is never truncated',
+        () => `${model.id} truncates its log at ${index}, and entry ${cut} of term ${held.termAt(cut)} is committed`,
       )
     }
   }
@@ -147,26 +147,26 @@ export class Oracle {
     )
   }
 
-  /** What a message promises must be on the sender's disk by now (figure 2: "persistent … before responding"). */
+  /** The state that a message reports must be synced on its sender (figure 2: "persistent … before responding"). */
   onSend(message: Message): void {
     const { from, to, term } = message
     const model = this.model(from)
     if (message.type === 'voteResponse' && message.granted && !message.pre) {
       this.#tellVote(from, message.fromIncarnation, term, to)
-      // A later term on the disk protects the vote as well: nobody can be voted for in this one any more.
+      // A later term on disk protects the vote as well: the node can no longer vote in this term.
       check(
         model.syncedVotes.get(term) === to || model.synced.hardState.term > term,
-        'a vote is synced before it is told',
-        () => `${from} told ${to} of its vote in term ${term}, synced is '${model.syncedVotes.get(term) ?? ''}'`,
+        'a vote is synced before it is sent',
+        () => `${from} sent ${to} its vote in term ${term}, synced is '${model.syncedVotes.get(term) ?? ''}'`,
       )
     } else if (message.type === 'appendResponse' && message.success) {
       const { synced } = model
-      // An answer to a deposed leader may be late: its successor may have cut what it speaks of.
+      // A response to a deposed leader may be late: its successor may have truncated the acknowledged entries.
       check(
         synced.hardState.term > term || (synced.hardState.term === term && synced.lastIndex >= message.index),
         'entries are synced before they are acknowledged',
         () =>
-          `${from} told ${to} of ${message.index} in term ${term}, synced are ${synced.lastIndex} in ${synced.hardState.term}`,
+          `${from} acknowledged ${message.index} to ${to} in term ${term}, synced are ${synced.lastIndex} in ${synced.hardState.term}`,
       )
     } else if (message.type === 'appendRequest') {
       this.onCommit(from, message.commit)
@@ -202,7 +202,7 @@ export class Oracle {
     this.#leaders.set(term, who)
     const { held, syncedVotes } = this.model(id)
     this.#tellVote(id, incarnation, term, id)
-    check(syncedVotes.get(term) === id, 'a vote is synced before it is told', () => `${id} leads by its unsynced vote`)
+    check(syncedVotes.get(term) === id, 'a vote is synced before it is sent', () => `${id} leads by its unsynced vote`)
     const last = this.committedIndex
     check(
       last === 0 || held.termAt(last) === this.#committedTerms[last - 1],
@@ -251,8 +251,8 @@ export class Oracle {
   }
 
   /**
-   * Whoever could be elected now, by the logs alone, holds what was just committed: leader completeness (§5.4.3) for all
-   * elections to come, not only for those that this run will see. Figure 8 of the paper is what it rules out.
+   * Checks that every node whose log could win an election now holds the entry that was just committed: leader
+   * completeness (§5.4.3) for all possible elections, not only those of this run. This rules out figure 8 of the paper.
    */
   #checkElectable(candidate: LogModel, index: LogIndex, term: Term): void {
     if (candidate.held.termAt(index) === term || candidate.isReplaced) return
@@ -291,17 +291,17 @@ export class Oracle {
     this.#commands.set(command, index)
   }
 
-  /** Where a command was applied. */
+  /** The index at which a command was applied. */
   indexOf(command: number): LogIndex | undefined {
     return this.#commands.get(command)
   }
 
-  /** A client is told that its command is done. */
+  /** A command is acknowledged to its client. */
   onAcknowledge(id: NodeId, index: LogIndex): void {
     this.#checkSynced(index, this.#committedTerms[index - 1] as Term, () => `${id} acknowledged ${index}`)
   }
 
-  /** Storage gives back what the log held when it was asked; `cuts`: how often the log had been cut by then. */
+  /** Storage must return what the log held when the read began. `truncations` is the count at that time. */
   onRead(id: NodeId, entries: readonly Entry[], cuts: number): void {
     const model = this.model(id)
     const { held } = model
@@ -311,13 +311,13 @@ export class Oracle {
       const isHeld = held.termAt(index) === term && held.hashes[index - 1] === hash
       check(
         isHeld || (model.cuts > cuts && this.#entries.get(index * termsMax + term)?.hash === hash),
-        'the log gives back what it was given',
+        'the log returns what was written',
         () => `${id} read entry ${index} of term ${term}, held is term ${held.termAt(index)}`,
       )
     }
   }
 
-  /** A linearizable read may go on at `applied`; `floor` was committed when it was asked for. */
+  /** A linearizable read proceeds at `applied`. `minIndex` was committed when the read was requested. */
   onReadIndex(id: NodeId, floor: LogIndex, applied: LogIndex): void {
     check(
       applied >= floor,

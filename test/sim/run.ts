@@ -1,7 +1,7 @@
 /**
- * One seed, one run: a cluster is drawn, troubled, healed and judged.
+ * One run for one seed: draws a cluster, injects faults, heals the cluster and checks the result.
  *
- * Never: anything that is not a function of the seed, but for the duration that the caller may measure.
+ * Everything in a run is a function of the seed, except its duration in real time.
  */
 import type { NodeId } from '../../raft/index.ts'
 import { fastDisk } from '../simulation/disk.ts'
@@ -18,7 +18,7 @@ import { Oracle } from './oracle.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 import { Workload } from './workload.ts'
 
-/** What a run did, to be summed over many: a simulation in which little happens proves little. */
+/** The events of a run, summed over many runs to measure coverage. */
 export interface RunCounts {
   elections: number
   commits: number
@@ -40,9 +40,9 @@ export interface RunCounts {
   simulatedMs: number
 }
 
-/** After all faults have ended, a cluster must be whole again within this time. */
+/** After all faults have ended, a cluster must recover within this time. */
 const healedWithinMs = 10_000
-/** An undisturbed cluster is founded within this time. */
+/** A cluster without faults bootstraps within this time. */
 const foundedWithinMs = 5000
 /** Commands proposed after the faults, all of which must be acknowledged. */
 const healingCommands = 5
@@ -67,7 +67,7 @@ class Run {
   #healedMs = 0
   /** The term in which the healed cluster was given its commands. */
   #proposedInTerm = 0
-  /** The first thing that broke. */
+  /** The first error of the run. */
   #error: { readonly error: unknown } | undefined
 
   constructor(seed: number, options: RunOptions) {
@@ -142,7 +142,7 @@ class Run {
     await this.#advance(this.#swarm.faultMs)
   }
 
-  /** All faults end and all processes run: the cluster must recover by itself and do its work. */
+  /** Ends all faults and starts all processes. The cluster must recover by itself and commit new commands. */
   async #heal(): Promise<void> {
     this.#trace.note('heal', '')
     this.#nemesis.stop()
@@ -150,7 +150,7 @@ class Run {
     this.#network.weather = fairWeather
     for (const node of this.#nodes) {
       node.disk.pace = fastDisk
-      // Its process is about to end because of that; what comes back finds a disk that works.
+      // The process is about to exit because of the failure. The restarted process finds a working disk.
       if (node.disk.isFailing) node.crash()
       node.start()
     }
@@ -165,8 +165,8 @@ class Run {
   }
 
   /**
-   * Proposes to the leader on whom all agree. Should it resign, because it noticed only now that it had been cut off, its
-   * commands are lost with good reason, and its successor gets others.
+   * Proposes commands to the leader that all nodes follow. If it steps down, because it notices only now that it was
+   * isolated, its commands may be lost, and its successor gets new ones.
    */
   #proposeInTerm(wanted: Set<number>): void {
     const leader = this.#leader()
@@ -209,7 +209,7 @@ class Run {
     )
   }
 
-  /** Without those whose directory was emptied after the cluster was founded: they belong to it no more. */
+  /** The nodes that are still members: all but those whose directory was wiped after bootstrap. */
   #healthy(): readonly SimulatedNode[] {
     const { membership } = this.#oracle
     if (membership === undefined) return this.#nodes
@@ -217,7 +217,7 @@ class Run {
     return this.#nodes.filter((node) => voters.has(node.incarnation))
   }
 
-  /** What only the end can tell: nothing that was acknowledged is missing. */
+  /** Checks at the end of a run that no acknowledged command is missing. */
   #judge(): void {
     for (const [command, index] of this.#workload.acknowledged) {
       if (this.#oracle.indexOf(command) === index) continue
@@ -231,7 +231,7 @@ class Run {
     if (this.#error !== undefined) throw this.#error.error
   }
 
-  /** After every step: what a node believes of its log is held against what is known. */
+  /** Checks each node's term and commit index after every step. */
   #checkStep(): void {
     for (const node of this.#nodes) node.checkProgress()
   }

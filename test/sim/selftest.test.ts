@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { hunt } from '../simulation/selftest.ts'
 import { breaks, coreWorker } from './mutations.ts'
 
-/** One of each kind, those that a few seeds find. `npm run sim -- --selftest` hunts all of them. */
+/** One mutation of each kind that a few seeds detect. `npm run sim -- --selftest` tests all of them. */
 const quick = [
   'campaign without a pre-vote',
   'commit with less than a majority',
@@ -10,20 +10,20 @@ const quick = [
   'resolve an append before it is written',
 ]
 
-describe('a planted break', () => {
-  it.each(quick)('is found by a few seeds: %s', { timeout: 120_000 }, async (name) => {
+describe('a mutation', () => {
+  it.each(quick)('is detected by a few seeds: %s', { timeout: 120_000 }, async (name) => {
     const planted = breaks.filter((each) => each.name === name)
     expect(planted).toHaveLength(1)
     const { found } = await hunt(planted[0]!, { seeds: 40, worker: coreWorker })
     expect(found).toBeDefined()
   })
 
-  it('that is none goes unnoticed', { timeout: 120_000 }, async () => {
+  it('without edits is not detected', { timeout: 120_000 }, async () => {
     const harmless = { name: 'none', rule: 'none', edits: [] }
     expect((await hunt(harmless, { seeds: 10, worker: coreWorker })).found).toBeUndefined()
   })
 
-  it('is looked at by its witness first, and by all others when that one sees nothing', {
+  it('is tested with its witness first, and with all other seeds if that one passes', {
     timeout: 120_000,
   }, async () => {
     const [planted] = breaks.filter(({ name }) => name === 'campaign without a pre-vote')
@@ -35,10 +35,10 @@ describe('a planted break', () => {
   })
 
   it('whose text is no longer in the sources is an error, not a pass', async () => {
-    const outdated = { file: 'raft/base/quorum.ts', find: 'a line that nobody wrote', replace: '' }
+    const outdated = { file: 'raft/base/quorum.ts', find: 'a line that is not in the file', replace: '' }
     const planted = { name: 'outdated', rule: 'none', edits: [outdated] }
     const hunting = hunt(planted, { seeds: 1, worker: coreWorker })
-    await expect(hunting).rejects.toThrow(/'outdated' cannot be planted/)
-    await expect(hunting).rejects.toHaveProperty('cause.message', expect.stringMatching(/stands 0 times/))
+    await expect(hunting).rejects.toThrow(/'outdated' cannot be applied/)
+    await expect(hunting).rejects.toHaveProperty('cause.message', expect.stringMatching(/occurs 0 times/))
   })
 })

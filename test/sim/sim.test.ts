@@ -5,22 +5,22 @@ import { Scheduler } from '../simulation/scheduler.ts'
 import { floorsPerThousand } from './minimum-coverage.ts'
 import { type RunCounts, runSeed } from './run.ts'
 
-/** Others than those that CI runs by the thousand, which begin at 1. */
+/** Distinct from the seeds of `npm run sim`, which begin at 1. */
 const firstSeed = 1_000_001
 const seeds = 60
 
 describe('a simulated cluster', () => {
-  it(`keeps Raft's promises and recovers, whatever ${seeds} seeds bring`, { timeout: 180_000 }, async () => {
+  it(`keeps Raft's guarantees and recovers, for ${seeds} seeds`, { timeout: 180_000 }, async () => {
     const report = new Report<RunResult<RunCounts>>(floorsPerThousand)
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) report.add(await runSeed(seed))
     expect(report.failures.map((result) => describeFailure(result))).toEqual([])
-    // The floors proper hold for a thousand seeds; of sixty it is asked that something happened.
+    // The minimum coverage applies to 1,000 seeds. So few seeds only have to show some activity.
     for (const name of ['elections', 'acknowledged', 'crashes', 'entriesLost', 'messagesDropped'] as const) {
       expect(report.perThousand(name), name).toBeGreaterThan(300)
     }
   })
 
-  it('does the same in the same order when it is run again, and something else for another seed', async () => {
+  it('is deterministic: the same seed gives the same trace, and another seed a different one', async () => {
     const hashes = new Set<string>()
     for (const seed of [1, 2, 3]) {
       const { traceHash, counts } = await runSeed(seed)
@@ -96,21 +96,21 @@ describe('the report', () => {
     failure: { invariant: 'one leader per term', message: 'one leader per term: n1 and n2', trace: ['the last step'] },
   }
 
-  it('tells of a failed seed what was violated, the last steps, and the command that shows it again', () => {
+  it('describes a failed seed by the violation, the last steps, and the command that replays it', () => {
     const text = describeFailure(result)
     expect(text).toContain('one leader per term: n1 and n2')
     expect(text).toContain('the last step')
     expect(text).toContain('npm run sim -- --seed 77')
   })
 
-  it('names every floor that was missed, and no other', () => {
+  it('names every count that is below its minimum, and no other', () => {
     const report = new Report<RunResult<RunCounts>>(floorsPerThousand)
     report.add(result)
     expect(report.missedFloors()).toEqual([
-      'elections: 1000 per 1,000 seeds, the floor is 3000',
-      'crashes: 0 per 1,000 seeds, the floor is 5000',
-      'checkpoints: 0 per 1,000 seeds, the floor is 1200',
-      'installs: 0 per 1,000 seeds, the floor is 700',
+      'elections: 1000 per 1,000 seeds, the minimum is 3000',
+      'crashes: 0 per 1,000 seeds, the minimum is 5000',
+      'checkpoints: 0 per 1,000 seeds, the minimum is 1200',
+      'installs: 0 per 1,000 seeds, the minimum is 700',
     ])
   })
 })

@@ -1,8 +1,9 @@
 /**
- * What kind of run a seed is. Each seed draws its own few faults with their own rates, since a run with all faults at once
- * visits the same middling trouble again and again, while rare combinations of few faults lead far out (swarm testing).
+ * The parameters that a seed draws for its run (swarm testing). Each seed enables only a few kinds of fault, with rates
+ * of their own: runs with all faults at once keep visiting the same states, while rare combinations of a few faults
+ * reach unusual ones.
  *
- * Never: anything drawn later than here, other than when and whom a fault strikes.
+ * Later draws decide only when a fault occurs and which node it hits.
  */
 import type { DiskPace } from '../simulation/disk.ts'
 import { drawFaults, type Fault } from '../simulation/fault.ts'
@@ -34,11 +35,11 @@ export const faultKinds = [
 ] as const
 export type FaultKind = (typeof faultKinds)[number]
 
-/** Chances that a node is struck at its most delicate moments: it dies, or all its links are cut for a while. */
+/** Chances that a node is crashed, or isolated for a while, at each critical moment. */
 export interface Ambush {
-  /** Right after it has told a vote. */
+  /** Right after it has sent a vote. */
   readonly toldVote: number
-  /** While a write is on its way to the disk. */
+  /** While a write to the disk is in flight. */
   readonly writing: number
   /** Right after it was elected: its first entry is written and sent, and has not arrived yet. */
   readonly elected: number
@@ -46,20 +47,20 @@ export interface Ambush {
   readonly firstCommit: number
   /** A leader, right after any other commit. */
   readonly committed: number
-  /** Chance that the node is cut off rather than killed. */
+  /** Chance that the node is isolated rather than crashed. */
   readonly cutOff: number
   readonly cutOffMs: number
 }
 
-/** What is looked at in the quiet after the faults. */
+/** The checks that can follow the fault phase (final-check.ts). */
 export const finaleKinds = ['none', 'rejoin', 'deafFollower', 'isolatedLeader', 'deadLeader'] as const
 export type FinaleKind = (typeof finaleKinds)[number]
 
 export interface Swarm {
   readonly nodes: number
-  /** In some runs already the founding of the cluster is troubled. */
+  /** False: faults begin while the cluster is still bootstrapping. */
   readonly foundedInPeace: boolean
-  /** How long faults go on. */
+  /** The duration of the fault phase. */
   readonly faultMs: number
   readonly weather: Weather
   readonly disk: DiskPace
@@ -68,17 +69,17 @@ export interface Swarm {
   /** Downtime of a crashed process. */
   readonly downMs: readonly [low: number, high: number]
   readonly proposalsPerSecond: number
-  /** Proposals of one moment. */
+  /** The most proposals in one burst. */
   readonly burstMax: number
   readonly commandBytesMax: number
   readonly readsPerSecond: number
-  /** Small ones make appends, windows, caches and segments end in the middle of everything. */
+  /** Small limits make appends, windows, caches and segments fill up often. */
   readonly appendBytesMax: number
   readonly inflightBytesMax: number
   readonly cacheBytesMax: number
   readonly segmentBytes: number
   readonly clockSkew: number
-  /** Mean pause between two checkpoints of a member, which then forgets its log; 0: it makes none. */
+  /** Mean interval between two checkpoints of a member, each followed by log compaction; 0: no checkpoints. */
   readonly checkpointEveryMs: number
   readonly finale: FinaleKind
 }

@@ -1,8 +1,4 @@
-/**
- * A member's log as its driver sees it, with the oracle listening: what is written, when it is durable, what is read.
- *
- * Never: changes anything on the way.
- */
+/** Wraps a member's log and reports its writes, syncs and reads to the oracle. It changes no data. */
 import type { LogStorage, NodeId } from '../../raft/index.ts'
 import type { Trace } from '../simulation/trace.ts'
 import type { Oracle } from './oracle.ts'
@@ -12,9 +8,9 @@ export interface WatchedLog {
   readonly log: LogStorage
   readonly oracle: Oracle
   readonly trace: Trace
-  /** Whether the process that opened the log still runs: what comes later is nobody's. */
+  /** Whether the process that opened the log still runs. Completions after its exit are ignored. */
   readonly isAlive: () => boolean
-  /** A write is on its way. */
+  /** Called when a write begins. */
   readonly onWriting: () => void
 }
 

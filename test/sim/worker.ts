@@ -1,4 +1,4 @@
-/** A process that runs seeds of the core's simulator. */
+/** A worker process that runs seeds of the Raft simulator. */
 
 import { serve } from '../simulation/serve.ts'
 import { runSeed } from './run.ts'

@@ -1,8 +1,8 @@
 /**
- * The clients of a simulated cluster: they propose numbered commands to whoever claims to lead, believe an acknowledgement,
- * and ask for linearizable reads anywhere.
+ * The clients of a simulated cluster. They propose numbered commands to any node that claims to lead, record the
+ * acknowledgements, and request linearizable reads on any node.
  *
- * Never: a retry. Each proposal is a command of its own, so whatever is applied twice was duplicated by the cluster.
+ * They never retry. Each proposal is a unique command, so a command that is applied twice was duplicated by the cluster.
  */
 import type { LogIndex } from '../../raft/index.ts'
 import type { Scheduler } from '../simulation/scheduler.ts'
@@ -11,7 +11,7 @@ import { encodeCommand } from './commands.ts'
 import type { SimulatedNode } from './node.ts'
 import type { Swarm } from './swarm.ts'
 
-/** Reads wait so long; their clients would give up too. */
+/** The timeout of a read, as a real client would have one. */
 const readTimeoutMs = 2000
 
 export class Workload {
@@ -51,7 +51,7 @@ export class Workload {
     this.#active = false
   }
 
-  /** Proposes one command there; undefined when the node does not take it. */
+  /** Proposes one command to this node. Returns its number, or undefined if the node rejects it. */
   propose(node: SimulatedNode): number | undefined {
     const command = ++this.#commands
     const data = encodeCommand(command, this.#random.below(this.#swarm.commandBytesMax))
@@ -76,7 +76,7 @@ export class Workload {
   }
 
   #read(): void {
-    // A deposed leader that does not know it is the one that might answer wrongly.
+    // Leaders are preferred: a deposed leader that does not know it yet is the likeliest source of a stale read.
     const leaders = this.#nodes.filter((node) => node.claimsToLead)
     const node = this.#random.pick(leaders.length > 0 && this.#random.chance(0.5) ? leaders : this.#nodes)
     node.read(readTimeoutMs).then((done) => {

@@ -1,8 +1,8 @@
 /**
- * A simulator's worker as one file of JavaScript, in a directory of its own that goes when it is done with: it starts in a fraction of the time that
- * compiling each source anew takes, and breaks are planted on the way, without a copy of the sources.
+ * Bundles a simulator's worker into one JavaScript file in a temporary directory. The bundle starts much faster than
+ * compiling each source, and mutations are applied while bundling, without a copy of the sources.
  *
- * Never: touches the sources themselves, or passes an edit whose text is no longer there.
+ * The sources themselves are never changed. An edit whose text is missing is an error.
  */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import os from 'node:os'
@@ -17,13 +17,13 @@ export interface Bundle {
   remove(): void
 }
 
-/** Bundles `entry`, a path from the repository's root, with these edits made. Throws when one of them cannot be made. */
+/** Bundles `entry`, a path from the repository's root, with these edits applied. Throws if an edit does not apply. */
 export async function bundle(entry: string, edits: readonly Edit[] = [], options?: BuildOptions): Promise<Bundle> {
   const directory = mkdtempSync(path.join(os.tmpdir(), 'meshmq-sim-'))
   const remove = () => rmSync(directory, { recursive: true, force: true })
   try {
     const texts = edited(edits)
-    // Where the bundle looks for what it imports, and for the version of the package.
+    // The bundle resolves its imports and the package's version through these links.
     for (const part of ['node_modules', 'package.json']) symlinkSync(path.join(root, part), path.join(directory, part))
     const file = path.join(directory, 'worker.js')
     await build({
@@ -48,14 +48,14 @@ export async function bundle(entry: string, edits: readonly Edit[] = [], options
   }
 }
 
-/** The sources that edits change, by absolute path. */
+/** The edited sources, by absolute path. */
 function edited(edits: readonly Edit[]): Map<string, string> {
   const texts = new Map<string, string>()
   for (const { file, find, replace } of edits) {
     const target = path.join(root, file)
     const text = texts.get(target) ?? readFileSync(target, 'utf8')
     const places = text.split(find).length - 1
-    if (places !== 1) throw new Error(`the text to change stands ${places} times in ${file}, not once`)
+    if (places !== 1) throw new Error(`the text to change occurs ${places} times in ${file}, not once`)
     texts.set(
       target,
       text.replace(find, () => replace),
@@ -65,12 +65,12 @@ function edited(edits: readonly Edit[]): Map<string, string> {
 }
 
 /**
- * Gives the bundler the changed texts, and takes each out of the map. `import.meta.dirname` becomes the folder of the source, since the
- * bundle is in another folder.
+ * An esbuild plugin that loads the edited sources, and removes each from the map. `import.meta.dirname` is replaced by
+ * the folder of the source, since the bundle is in another folder.
  */
 function planting(texts: Map<string, string>): Plugin {
   return {
-    name: 'planting',
+    name: 'mutations',
     setup(context) {
       context.onLoad({ filter: /\.ts$/ }, ({ path: file }) => {
         const text = texts.get(file) ?? readFileSync(file, 'utf8')

@@ -1,6 +1,6 @@
 /**
- * What the simulators' command lines have in common. Exit code 0: all passed; 1: a seed failed, a floor was missed or a break went
- * unnoticed; 2: wrong usage.
+ * The command line that both simulators share. Exit code 0: all passed; 1: a seed failed, the minimum coverage was
+ * missed or a mutation went undetected; 2: wrong usage.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
@@ -18,16 +18,16 @@ const failuresShownMax = 3
 
 /** One of the simulators. */
 export interface Simulator<R extends RunResult<object>> {
-  /** Under which npm runs it. */
+  /** The name of its npm script. */
   readonly script: string
   readonly runSeed: (seed: number, options?: RunOptions) => Promise<R>
   readonly floors: Partial<Record<keyof R['counts'], number>>
-  /** Serves its seeds, in a process of its own. */
+  /** The entry point of its worker processes. */
   readonly worker: string
   readonly breaks: readonly PlantedBreak[]
-  /** File that names, for each break, the seed that found it last. */
+  /** The file that lists, for each mutation, the seed that last detected it. */
   readonly witnesses: string
-  /** Seeds that may pass before a break counts as unnoticed. */
+  /** The number of seeds that may pass before a mutation counts as undetected. */
   readonly selftestSeeds: number
 }
 
@@ -50,7 +50,7 @@ interface Settings {
   readonly trace: boolean
 }
 
-/** Does what the arguments of this process say, and sets its exit code. */
+/** Runs the simulator with the arguments of this process, and sets the exit code. */
 export function runCommandLine<R extends RunResult<object>>(simulator: Simulator<R>): void {
   new CommandLine(simulator).run().then(
     (code) => {
@@ -108,13 +108,13 @@ class CommandLine<R extends RunResult<object>> {
     }
     console.log(report.lines((performance.now() - began) / 1000).join('\n'))
     const missed = floors ? report.missedFloors() : []
-    for (const line of missed) console.log(`too little happened: ${line}`)
+    for (const line of missed) console.log(`coverage is too low: ${line}`)
     const { failures } = report
     if (failures.length > 0) console.log(`failed seeds: ${failures.map(({ seed }) => seed).join(' ')}`)
     return failures.length === 0 && missed.length === 0 ? 0 : 1
   }
 
-  /** Hunts all planted breaks, `workers` at a time; those that nobody is known to have found, and so may take long, first. */
+  /** Tests all mutations, `workers` at a time. Those without a witness may take long, so they start first. */
   async #selftest({ workers, only, renew }: Typed): Promise<number> {
     const { breaks, selftestSeeds: seeds, witnesses, worker } = this.#simulator
     const witnessesFile = path.resolve(import.meta.dirname, '../..', witnesses)
@@ -133,12 +133,12 @@ class CommandLine<R extends RunResult<object>> {
     await Promise.all(Array.from({ length: workers }, huntNext))
     if (renew === true) writeFileSync(witnessesFile, `${JSON.stringify(renewed(breaks, known, verdicts), null, 2)}\n`)
     const found = verdicts.filter((verdict) => verdict.found !== undefined).length
-    console.log(`${found} of ${wanted.length} planted breaks found`)
+    console.log(`${found} of ${wanted.length} mutations detected`)
     return found === wanted.length ? 0 : 1
   }
 }
 
-/** Who found which break, now or before. */
+/** The seed that detected each mutation, in this self-test or an earlier one. */
 function renewed(breaks: readonly PlantedBreak[], known: Record<string, number>, verdicts: readonly Verdict[]) {
   const seeds = new Map(Object.entries(known))
   for (const { planted, found } of verdicts) if (found !== undefined) seeds.set(planted.name, found.seed)
@@ -149,17 +149,17 @@ function* rising(first: number, count: number): IterableIterator<number> {
   for (let seed = first; seed < first + count; seed++) yield seed
 }
 
-/** What was typed; ends the process at --help and at wrong usage, having said why. */
+/** Parses the arguments. On --help and on wrong usage it prints a message and exits. */
 function typedOf(script: string): Typed {
   return new Command(`npm run ${script} --`)
-    .description('Simulates clusters under faults, and judges what came of each.')
-    .option('--seeds <n>', 'how many (default: 100, or 1 with --seed)', count)
-    .option('--seed <n>', 'the first, or the only one (default: 1)', count)
-    .option('--workers <n>', 'processes', count, os.availableParallelism())
-    .option('--floors', 'fail when too little happened')
-    .option('--selftest', 'hunt the planted breaks')
-    .option('--only <text>', 'with --selftest: those whose names hold it')
-    .option('--renew', 'with --selftest: remember which seeds found them')
+    .description('Simulates clusters under faults, and checks each run.')
+    .option('--seeds <n>', 'number of seeds (default: 100, or 1 with --seed)', count)
+    .option('--seed <n>', 'the first seed, or the only one (default: 1)', count)
+    .option('--workers <n>', 'number of worker processes', count, os.availableParallelism())
+    .option('--floors', 'fail if the minimum coverage is missed')
+    .option('--selftest', 'check that every mutation is detected')
+    .option('--only <text>', 'with --selftest: only mutations whose names contain the text')
+    .option('--renew', 'with --selftest: record the seed that detects each mutation')
     .option('--trace', 'with one seed: print every step')
     .allowExcessArguments(false)
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
@@ -177,6 +177,6 @@ function describeVerdict({ planted, found, seconds }: Verdict, seeds: number, wi
   const time = `${seconds.toFixed(1).padStart(5)} s`
   if (found === undefined) return `NOT FOUND    ${time}  ${planted.name}: ${seeds} seeds passed`
   const late =
-    witness === undefined || witness === found.seed ? '' : `; its witness ${witness} shows it no more (--renew)`
+    witness === undefined || witness === found.seed ? '' : `; its witness ${witness} no longer detects it (--renew)`
   return `found ${String(found.seed).padStart(5)}  ${time}  ${planted.name}: ${found.failure.invariant}${late}`
 }

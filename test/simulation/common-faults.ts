@@ -1,9 +1,9 @@
-/** The faults that mean the same in every simulator: ways that are cut, bad weather, processes that stand still, slow disks. */
+/** The faults that both simulators share: partitions, a degraded network, paused processes and slow disks. */
 import type { Random } from '../support/random.ts'
 import type { Undo, Victim, Ways } from './fault-target.ts'
 import type { Trace } from './trace.ts'
 
-/** The part of a realm that these faults use. */
+/** The part of a fault target that these faults use. */
 interface Realm<Weather> {
   readonly network: Ways<Weather>
   readonly nodes: readonly Victim[]
@@ -22,7 +22,7 @@ export class CommonFaults<Weather> {
     this.#counts = counts
   }
 
-  /** Cuts a group off from the other nodes: what leaves it, what enters it, or both. */
+  /** Isolates a group from the other nodes: its inbound links, its outbound links, or both. */
   isolate(group: readonly Victim[], way: 'in' | 'out' | 'both'): Undo {
     const { network, nodes, trace } = this.#realm
     this.#counts.partitions++
@@ -49,10 +49,10 @@ export class CommonFaults<Weather> {
     return this.mending(undos)
   }
 
-  /** Undoes several cuts as one. */
+  /** Returns one function that undoes all these cuts. */
   mending(undos: readonly Undo[]): Undo {
     return () => {
-      this.#realm.trace.note('mend', '')
+      this.#realm.trace.note('heal', '')
       for (const undo of undos) undo()
     }
   }

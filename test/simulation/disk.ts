@@ -1,7 +1,6 @@
 /**
- * One node's disk through all lives of its process: simulated files with a pace that faults can change.
- *
- * Never: a decision about what a crash keeps; simulated-files.ts throws those dice.
+ * One node's disk, across all restarts of its process: simulated files with a latency that faults can change.
+ * simulated-files.ts decides which data survives a crash.
  */
 import type { Random } from '../support/random.ts'
 import type { Scheduler } from './scheduler.ts'
@@ -18,10 +17,10 @@ export const fastDisk: DiskPace = { syncMs: [0.1, 0.4], stallChance: 0, stallMs:
 
 export class NodeDisk {
   pace: DiskPace = fastDisk
-  /** Longer by this, while a fault slows the disk down. */
+  /** Extra latency while a fault slows the disk down. */
   slownessMs = 0
   bytesLost = 0
-  /** A write was made to fail, or is about to be. A crash ends that: whoever comes back finds a disk that works. */
+  /** True once a write failure is injected. A crash clears it: the restarted process finds a working disk. */
   isFailing = false
   protected readonly random: Random
   readonly #scheduler: Scheduler
@@ -40,7 +39,7 @@ export class NodeDisk {
     return this.#files
   }
 
-  /** The bytes of writes under way that did not survive. */
+  /** Simulates a power failure. Returns the number of bytes of writes in flight that were lost. */
   crash(): number {
     const { counts } = this.#files
     const before = counts.bytesLost
@@ -52,19 +51,19 @@ export class NodeDisk {
     return lost
   }
 
-  /** The next write of a file fails, part of it perhaps written. */
+  /** Makes the next write of a file fail, perhaps after a partial write. */
   failNextWrite(code: 'EIO' | 'ENOSPC'): void {
     this.isFailing = true
     this.#files.failNext('write', code)
   }
 
-  /** Everything is gone, as on a new machine. */
+  /** Deletes all data, as on a new machine. */
   wipe(): void {
     this.isFailing = false
     this.#files = new SimulatedFiles(this.space())
   }
 
-  /** Empty space at the pace of this disk. */
+  /** A new backing device with the latency of this disk. */
   protected space(): SimulatedDisk {
     return {
       schedule: (_, callback) => {

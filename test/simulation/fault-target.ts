@@ -1,6 +1,6 @@
 /**
- * What a nemesis has power over, and when it uses that power: the drawn faults begin at random times, and each ends after a
- * while, or when all faults end.
+ * The nodes and the network into which a nemesis injects faults, and the schedule of these faults: each begins at a
+ * random time, and ends after a random duration or at the end of the fault phase.
  */
 import type { Random } from '../support/random.ts'
 import type { DiskPace, NodeDisk } from './disk.ts'
@@ -11,29 +11,29 @@ import type { Trace } from './trace.ts'
 /** Undoes a fault. */
 export type Undo = () => void
 
-/** Begins a fault. What it returns is called when the fault's time is over; undefined: nothing is left to undo. */
+/** Begins a fault. Returns the function that ends it, or undefined if there is nothing to undo. */
 export type Begin = () => Undo | undefined
 
-/** A simulated node, as far as faults need it. */
+/** What faults need from a simulated node. */
 export interface Victim {
   readonly id: string
   readonly isUp: boolean
   readonly isPaused: boolean
-  /** A leader in its own eyes, which may be out of date. */
+  /** Whether the node believes that it leads. It may have been deposed already. */
   readonly claimsToLead: boolean
   readonly disk: NodeDisk
   pause(): void
   resume(): void
 }
 
-/** A simulated network, as far as faults need it. */
+/** What faults need from a simulated network. */
 export interface Ways<Weather> {
   weather: Weather
   /** Cuts one direction between two nodes. */
   cut(from: string, to: string): Undo
 }
 
-/** What was drawn for a run, as far as faults need it. */
+/** What faults need from the parameters of a run. */
 export interface Plan<Kind extends string, Weather> {
   readonly weather: Weather
   readonly disk: DiskPace
@@ -47,7 +47,7 @@ export interface RealmParts<Node extends Victim, Weather, Network extends Ways<W
   readonly trace: Trace
   readonly random: Random
   readonly nodes: readonly Node[]
-  /** Something broke that must not. */
+  /** Fails the run with an unexpected error. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -65,7 +65,7 @@ export class Realm<
   readonly random: Random
   readonly nodes: readonly Node[]
   readonly onFailure: (error: unknown) => void
-  /** Faults under way. */
+  /** The undo functions of the active faults. */
   readonly #undos = new Set<Undo>()
   #isActive = false
 
@@ -79,17 +79,17 @@ export class Realm<
     this.onFailure = parts.onFailure
   }
 
-  /** Faults may begin. */
+  /** True during the fault phase. */
   get isActive(): boolean {
     return this.#isActive
   }
 
-  /** A fault is under way. */
+  /** True while at least one fault is active. */
   get isTroubled(): boolean {
     return this.#undos.size > 0
   }
 
-  /** From now on the weather, the disks and the faults are those that were drawn. */
+  /** Starts the fault phase, with the network conditions, disk latency and faults that were drawn. */
   start(begin: Readonly<Record<Kind, Begin>>): void {
     this.#isActive = true
     this.network.weather = this.swarm.weather
@@ -106,7 +106,7 @@ export class Realm<
     this.scheduler.after(ms, once)
   }
 
-  /** Ends all faults. Crashed nodes are started by whoever called. */
+  /** Ends all faults. The caller restarts crashed nodes. */
   endAll(): void {
     this.#isActive = false
     for (const undo of [...this.#undos]) undo()
@@ -116,7 +116,7 @@ export class Realm<
     return this.random.pick(this.nodes)
   }
 
-  /** One that claims to lead, if there is any. */
+  /** A node that claims to lead; any node if there is none. */
   anyLeader(): Node {
     const leaders = this.nodes.filter((node) => node.claimsToLead)
     return leaders.length === 0 ? this.anyNode() : this.random.pick(leaders)

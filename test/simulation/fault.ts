@@ -1,21 +1,21 @@
 /** Faults of a run: which kinds there are, how often each begins, and how long it lasts. */
 import type { Random } from '../support/random.ts'
 
-/** Most of what can go wrong goes wrong around elections, and those begin with a leader in trouble. */
+/** Most bugs show during elections, and these faults cause elections. */
 const leaderFaults = ['isolateLeader', 'crashLeader', 'pauseLeader'] as const
 
 export interface Fault<Kind extends string> {
   readonly kind: Kind
-  /** Mean pause between two such faults. */
+  /** Mean interval between two such faults. */
   readonly everyMs: number
-  /** Mean time that one lasts. */
+  /** Mean duration of one fault. */
   readonly lastsMs: number
 }
 
 export interface Rates {
-  /** The most kinds of one run, beside one that troubles leaders. */
+  /** The most kinds of fault in one run, not counting one leader fault. */
   readonly most: number
-  /** Chance that leaders are troubled even if other faults were drawn. */
+  /** Chance that a leader fault is added to the other faults. */
   readonly leaderChance: number
   readonly everyMs: readonly number[]
 }
@@ -31,7 +31,7 @@ export function drawFaults<Kind extends string>(
   if (wanted === 0 || random.chance(leaderChance)) drawn.add(random.pick(leaderFaults))
   return [...drawn].map((kind) => {
     const pauseMs = random.pick(everyMs)
-    // Never so long that one follows upon the other all the time: a cluster that never works has nothing to lose.
+    // Shorter than the interval, so that the cluster makes progress between faults and has data to lose.
     return { kind, everyMs: pauseMs, lastsMs: pauseMs * random.pick([0.02, 0.2, 0.5, 0.8]) }
   })
 }

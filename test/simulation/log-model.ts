@@ -1,8 +1,9 @@
 /**
- * What one node's log must hold, told from outside: every append that the driver hands to storage passes here, so the model
- * knows what is held, what of it is synced, and what a crash may therefore leave.
+ * A model of one node's log. Every append that the driver submits to storage passes here, so the model knows which
+ * entries the log holds, which of them are synced, and so which states a crash may leave.
  *
- * Never: looks into the storage. It believes the port's own promise, that a resolved append is durable, and holds recovery to it.
+ * It never inspects the storage. It relies on the port's contract, that a resolved append is durable, and checks
+ * recovery against it.
  */
 import type { Entry, HardState, LogIndex, LogStorage, NodeId, RecoveredLog, Term } from '../../raft/index.ts'
 import { Violation } from './violation.ts'
@@ -13,7 +14,7 @@ type Batch = Parameters<LogStorage['append']>[0]
 interface Write {
   readonly batch: Batch
   readonly hashes: readonly number[]
-  /** What the log was reset to before: all that is committed up to its base, as a checkpoint reflects it. */
+  /** For a reset: the committed entries up to the new base, which a checkpoint reflects. */
   readonly prefix?: Prefix
 }
 
@@ -48,7 +49,7 @@ export class LogView {
     return index === 0 ? 0 : this.terms[index - 1]
   }
 
-  /** The log goes on behind a checkpoint: what that reflects counts as held, whatever was here. */
+  /** Continues the log after a checkpoint. The entries that it reflects count as held, and replace all others. */
   reset({ terms, hashes }: Prefix): void {
     this.terms.splice(0, this.terms.length, ...terms)
     this.hashes.splice(0, this.hashes.length, ...hashes)
@@ -66,7 +67,7 @@ export class LogView {
     if (lastIndex !== this.lastIndex || this.termAt(firstIndex - 1) !== baseTerm) return false
     const { term, vote, commit } = this.hardState
     if (hardState.term !== term || hardState.vote !== vote) return false
-    // The log writes down what a checkpoint tells of the commit index, too; whether that is true, the oracle asks elsewhere.
+    // The log also records the commit index that a checkpoint implies. The oracle checks that value elsewhere.
     if (hardState.commit < Math.min(commit, lastIndex) || hardState.commit > lastIndex) return false
     return termRuns.every((run, at) => {
       const end = (termRuns[at + 1]?.firstIndex ?? lastIndex + 1) - 1
@@ -79,17 +80,17 @@ export class LogModel {
   readonly id: NodeId
   /** Everything that was appended, synced or not. */
   held = new LogView()
-  /** What storage has said is synced. */
+  /** The part that storage has confirmed as synced. */
   synced = new LogView()
-  /** What was synced by the incarnation before a wipe. Its promises may still be under way, and hold: nobody replaced it. */
+  /** The synced log before a wipe. Its acknowledgements may still be in flight, and count: it was never replaced. */
   former = new LogView()
   /** Every vote that is synced, by term. */
   readonly syncedVotes = new Map<Term, NodeId>()
-  /** The directory was emptied: whoever has it now is not the member that the model was of. */
+  /** True after a wipe: the node is a new incarnation, and no longer the original member. */
   isReplaced = false
-  /** Entries that crashes took, all of them unsynced. */
+  /** Entries lost in crashes, all of them unsynced. */
   entriesLost = 0
-  /** How often entries were cut off. */
+  /** How often the log was truncated. */
   cuts = 0
   readonly #unsynced: Write[] = []
 
@@ -108,7 +109,7 @@ export class LogModel {
     })
   }
 
-  /** Of entries that replace others the log does not tell yet, in the same write, that they are committed. */
+  /** The batch as the log writes it: a write that replaces entries does not record the new ones as committed. */
   #asWritten(batch: Batch): Batch {
     const { hardState, entries } = batch
     const first = entries[0]
@@ -116,7 +117,7 @@ export class LogModel {
     return { ...batch, hardState: { ...hardState, commit: Math.min(hardState.commit, first.index - 1) } }
   }
 
-  /** The log is emptied and goes on behind `prefix`. */
+  /** Empties the log, which continues after `prefix`. */
   reset(prefix: Prefix): void {
     this.#unsynced.push({ batch: { entries: [] }, hashes: [], prefix })
     this.held.reset(prefix)
@@ -134,8 +135,8 @@ export class LogModel {
   }
 
   /**
-   * The process came back and found this. It must be what was synced, followed by a prefix of the records that were not:
-   * anything less was promised and lost, anything else was never written.
+   * Checks the log that a restarted process has recovered. It must be the synced records, followed by a prefix of the
+   * unsynced ones: less means that durable data was lost, and anything else was never written.
    */
   recovered(found: RecoveredLog): void {
     if (!this.#matchPrefix(found)) {
@@ -153,16 +154,16 @@ export class LogModel {
     this.held.hashes.splice(0, this.held.hashes.length, ...this.synced.hashes)
   }
 
-  /** The log was closed in an orderly way. */
+  /** Checks that a graceful close left no append unsynced. */
   closed(): void {
     if (this.#unsynced.length === 0) return
     throw new Violation(
-      'an orderly end loses nothing',
-      `${this.id} closed its log with ${this.#unsynced.length} appends open`,
+      'a graceful stop loses nothing',
+      `${this.id} closed its log with ${this.#unsynced.length} appends pending`,
     )
   }
 
-  /** The directory was emptied: whoever comes back is somebody else. */
+  /** The directory was wiped: the next process is a new incarnation. */
   wiped(): void {
     this.#unsynced.length = 0
     this.syncedVotes.clear()

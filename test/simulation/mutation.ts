@@ -1,16 +1,16 @@
-/** A bug to plant in the sources that a simulator runs, as edits of their text. */
+/** A mutation: a deliberate bug that a simulator must detect, as edits of the source text. */
 
 export interface Edit {
-  /** From the repository's root. */
+  /** The path from the repository's root. */
   readonly file: string
-  /** Must stand there exactly once. */
+  /** Must occur in the file exactly once. */
   readonly find: string
   readonly replace: string
 }
 
 export interface PlantedBreak {
   readonly name: string
-  /** Which rule is broken, and who wrote it down. */
+  /** The rule that the mutation breaks, and its source. */
   readonly rule: string
   readonly edits: readonly Edit[]
 }

@@ -1,9 +1,9 @@
 /**
- * One process's clock: the production `Clock` port on simulated time, for one life of one node.
+ * The clock of one process: the production `Clock` port on simulated time, from one start of a node to its exit.
  *
- * A paused process (a stalled event loop, a stopped virtual machine) runs nothing, and what came due in the meantime
- * runs at once when it goes on; a dead one never runs anything again. Each clock has its own zero and its own speed, so
- * that nothing can work only because all clocks agree.
+ * A paused process (a stalled event loop, a stopped virtual machine) runs no callbacks, and those that came due run at
+ * once when it resumes. A dead process never runs again. Each clock has its own offset and its own speed, so that no
+ * code can depend on synchronized clocks.
  */
 import type { Clock } from '../../raft/base/ports.ts'
 import type { Scheduler } from './scheduler.ts'
@@ -14,7 +14,7 @@ export class NodeClock implements Clock {
   readonly #speed: number
   #state: 'running' | 'paused' | 'dead' = 'running'
   #waiting: (() => void)[] = []
-  /** How often the process got to run. */
+  /** The number of callbacks that the process has run. */
   turns = 0
 
   /** `zero`: what the clock shows at simulated time 0; `speed`: its milliseconds per simulated millisecond. */
@@ -49,7 +49,7 @@ export class NodeClock implements Clock {
     this.#scheduler.after(0, () => this.run(callback))
   }
 
-  /** Runs what reached the process from outside: now, when a pause ends, or never. */
+  /** Runs a callback in the process: now, when a pause ends, or never if the process is dead. */
   run(callback: () => void): void {
     if (this.#state === 'running') {
       this.turns++

@@ -1,7 +1,7 @@
 /**
- * Runs many seeds in processes of their own, one per core, and hands every result on as it comes.
+ * Runs many seeds in worker processes, one per core, and reports each result as it arrives.
  *
- * Never: trusts a worker that goes silent. One that dies or hangs is a failure of the seeds it had.
+ * A worker that dies or hangs is a failure of the seeds that were assigned to it.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Answer, Assignment } from './serve.ts'
@@ -11,16 +11,16 @@ export interface PoolOptions<R> {
   readonly workers: number
   /** A bundle that serves seeds (bundle.ts). */
   readonly file: string
-  /** Called for each result, in no order; false ends the whole. */
+  /** Called for each result, in any order. Returning false stops all workers. */
   readonly onResult: (result: R) => boolean
 }
 
-/** Seeds handed out at once: enough to hide the round trip, few enough that no worker idles at the end. */
+/** Seeds per assignment: enough to hide the round trip, few enough that no worker idles at the end. */
 const seedsAtOnce = 10
-/** A run takes a tenth of a second, on a busy machine some seconds; whoever says nothing for so long is caught in a loop. */
+/** A run takes 0.1 s, or some seconds on a busy machine. A worker without a result for this long hangs. */
 const silenceMsMax = 180_000
 
-/** Resolves when all seeds have run, or when `onResult` has had enough. Rejects when a worker dies or hangs. */
+/** Resolves when all seeds have run, or when `onResult` returns false. Rejects when a worker dies or hangs. */
 export function runPool<R>(options: PoolOptions<R>): Promise<void> {
   const { seeds, workers } = options
   let isOver = false
@@ -56,7 +56,7 @@ function runWorker<R>(options: PoolOptions<R>, take: () => Assignment, stop: () 
     }
     const watch = () => {
       clearTimeout(alarm)
-      alarm = setTimeout(() => fail(`said nothing for ${silenceMsMax} ms`), silenceMsMax)
+      alarm = setTimeout(() => fail(`sent no result for ${silenceMsMax} ms`), silenceMsMax)
     }
     const assign = () => {
       assignment = take()

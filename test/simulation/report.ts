@@ -1,8 +1,6 @@
 /**
- * What many runs amount to, as text. Each simulator has floors below which its runs prove nothing, since a simulator whose
- * faults have gone silent passes every check.
- *
- * Never: runs anything.
+ * The summary of many runs, as text. Each simulator has a minimum coverage, since a simulator whose faults no longer
+ * occur passes every check.
  */
 import type { RunResult } from './result.ts'
 
@@ -31,11 +29,11 @@ export class Report<R extends RunResult<object>> {
     return ((this.#sums.get(name) ?? 0) * 1000) / Math.max(1, this.runs)
   }
 
-  /** Every floor that was missed, as one line each. */
+  /** One line for each count that is below its minimum. */
   missedFloors(): string[] {
     return (Object.entries(this.#floors) as [keyof R['counts'] & string, number][])
       .filter(([name, floor]) => this.perThousand(name) < floor)
-      .map(([name, floor]) => `${name}: ${Math.round(this.perThousand(name))} per 1,000 seeds, the floor is ${floor}`)
+      .map(([name, floor]) => `${name}: ${Math.round(this.perThousand(name))} per 1,000 seeds, the minimum is ${floor}`)
   }
 
   lines(seconds: number): string[] {
@@ -49,7 +47,7 @@ export class Report<R extends RunResult<object>> {
   }
 }
 
-/** What to read when a seed fails, and how to see it again. */
+/** The description of a failed seed, with the command that replays it. */
 export function describeFailure(
   { seed, failure }: Pick<RunResult<object>, 'seed' | 'failure'>,
   script = 'sim',

@@ -1,4 +1,4 @@
-/** What a run of a simulator takes and gives. */
+/** The options and the result of one run of a simulator. */
 import type { Trace } from './trace.ts'
 import { Violation } from './violation.ts'
 
@@ -10,9 +10,9 @@ export interface RunOptions {
 export interface RunResult<Counts> {
   readonly seed: number
   readonly traceHash: string
-  /** What the run did, to be summed over many: a simulation in which little happens proves little. */
+  /** The events of the run, summed over many runs to measure coverage. */
   readonly counts: Counts
-  /** From the end of all faults until all was well. */
+  /** The time from the end of all faults until the cluster had recovered. */
   readonly healedMs: number
   readonly failure: Failure | undefined
 }
@@ -23,7 +23,7 @@ export interface Failure {
   readonly trace: readonly string[]
 }
 
-/** Describes what ended a run, with its last steps. */
+/** Describes the error that ended a run, with the last steps of the trace. */
 export function failureOf(error: unknown, steps: Trace, linesMax: number): Failure {
   const trace = steps.last(linesMax)
   if (error instanceof Violation) return { invariant: error.invariant, message: error.message, trace }

@@ -1,9 +1,9 @@
 /**
  * Simulated time: one heap of events, ordered by (time, order of arrival), and the loop that runs them one by one.
  *
- * Never: real time. After each event the loop lets every promise settle before the next one starts, so that a run is a
- * function of its seed: Node runs its nextTick queue only when the microtask queue is empty, so one awaited nextTick is a complete
- * drain where nothing that is simulated uses nextTick; where something does, each link of a chain of them takes one more.
+ * It never uses real time. After each event the loop lets every promise settle before the next one starts, so that a
+ * run is a function of its seed. Node runs its nextTick queue only when the microtask queue is empty, so one awaited
+ * nextTick drains everything, unless the simulated code uses nextTick itself: then each level of nesting needs one more.
  */
 
 interface Event {
@@ -53,8 +53,8 @@ export class Scheduler {
   }
 
   /**
-   * Runs events until `time` (inclusive) or until `stop` says so; `afterEach` sees the state when all promises of
-   * an event have settled.
+   * Runs events until `time` (inclusive) or until `stop` returns true. `afterEach` is called when all promises of an
+   * event have settled.
    */
   async runUntil(time: number, afterEach: () => void, stop: () => boolean = () => false): Promise<void> {
     for (;;) {

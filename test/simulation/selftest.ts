@@ -1,9 +1,9 @@
 /**
- * Shows that a simulator can fail: each planted break goes into a bundle of its worker, and seeds run until one of them objects. The seed that
- * objected when it was last looked up, the break's witness, runs first: as long as nothing changes what seeds mean, that is all there is to
- * do; when it does, the search goes on from the first seed.
+ * Mutation testing for a simulator: each mutation is applied to a bundle of its worker, and seeds run until one fails.
+ * The mutation's *witness*, the seed that detected it last, runs first. That one run is enough unless the random draws
+ * have changed; then the search continues from seed 1.
  *
- * Never: touches the sources themselves, or passes a break whose text is no longer there.
+ * The sources themselves are never changed. A mutation whose text is missing is an error.
  */
 
 import { bundle } from './bundle.ts'
@@ -13,25 +13,25 @@ import type { Failure, RunResult } from './result.ts'
 
 export interface Verdict {
   readonly planted: PlantedBreak
-  /** The first seed that failed, and how. Undefined: the break went unnoticed. */
+  /** The first seed that failed, and its failure. Undefined: the mutation went undetected. */
   readonly found: { readonly seed: number; readonly failure: Failure } | undefined
   readonly seconds: number
 }
 
 export interface Hunt {
-  /** Seeds that may pass before the break counts as unnoticed. */
+  /** The number of seeds that may pass before the mutation counts as undetected. */
   readonly seeds: number
-  /** Serves seeds of the simulator that hunts. */
+  /** The entry point of the simulator's worker processes. */
   readonly worker: string
-  /** Runs before all others. */
+  /** The seed that runs first. */
   readonly witness?: number | undefined
 }
 
-/** Runs seeds against the break, until one fails. */
+/** Runs seeds against the mutation until one fails. */
 export async function hunt(planted: PlantedBreak, { seeds, worker, witness }: Hunt): Promise<Verdict> {
   const began = performance.now()
   const { file, remove } = await bundle(worker, planted.edits).catch((error: unknown) => {
-    throw new Error(`break '${planted.name}' cannot be planted`, { cause: error })
+    throw new Error(`mutation '${planted.name}' cannot be applied`, { cause: error })
   })
   let found: Verdict['found']
   try {

@@ -1,8 +1,4 @@
-/**
- * The worker's side of the pool: runs seeds on demand. Each message from the parent names some, each answer is one result.
- *
- * Never: a decision about what to run next; pool.ts hands out the work.
- */
+/** The worker's side of pool.ts. Each message from the parent assigns some seeds, and each reply is one result. */
 import process from 'node:process'
 
 /** Seeds to run, in this order. */
@@ -10,7 +6,7 @@ export type Assignment = readonly number[]
 
 export type Answer<R> = { readonly result: R } | { readonly done: true }
 
-/** Runs what the parent asks for until the process is ended. */
+/** Runs the seeds that the parent assigns, until the process is killed. */
 export function serve<R>(runSeed: (seed: number) => Promise<R>): void {
   const tell = (answer: Answer<R>): void => {
     process.send?.(answer)

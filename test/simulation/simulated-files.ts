@@ -1,12 +1,12 @@
 /**
- * The file port in memory, with the failures of a disk: latency, crashes that tear, directory entries that vanish, a full disk,
- * writes that fail, bytes that rot.
+ * The file port in memory, with the failures of a disk: latency, torn writes, lost directory entries, a full disk,
+ * failed writes and corruption.
  *
- * It keeps two promises of a real disk and no more. What a resolved `writeDurable` or `syncDirectory` made durable survives every
- * crash. Of everything else a crash may keep any part: each sector of a write under way is old, new, or torn in the middle; each
- * directory operation that was not synced happened or not.
+ * It gives only the two guarantees of a real disk: data that a resolved `writeDurable` or `syncDirectory` made durable
+ * survives every crash. Of everything else a crash may keep any part: each sector of a write in flight is old, new, or
+ * torn in the middle, and each unsynced directory operation is kept or lost.
  *
- * All times and all dice come from outside, so that one seed gives one history.
+ * Time and randomness are passed in, so that one seed gives one history.
  */
 import { basename, dirname } from 'node:path'
 import type { File, Files } from '../../node/storage/files/files.ts'
@@ -18,7 +18,7 @@ export interface SimulatedDisk {
   /** Calls back after that many milliseconds of simulated time. */
   readonly schedule: (delayMs: number, callback: () => void) => void
   readonly random: Random
-  /** How long one operation takes: evenly between the two, drawn for each. */
+  /** The latency of one operation, drawn uniformly from this range each time. */
   readonly latencyMs?: readonly [low: number, high: number]
 }
 
@@ -28,7 +28,7 @@ export type Operation = 'write' | 'read' | 'open' | 'syncDirectory'
 export interface DiskCounts {
   writes: number
   bytesWritten: number
-  /** Bytes of writes under way that a crash did not keep. */
+  /** Bytes of writes in flight that a crash lost. */
   bytesLost: number
   /** Directory operations that a crash undid. */
   entriesLost: number
@@ -62,18 +62,18 @@ class SimulatedError extends Error {
 }
 
 export class SimulatedFiles implements Files {
-  /** What `freeBytes` tells; writes do not change it. */
+  /** The result of `freeBytes`. Writes do not change it. */
   free = 1e12
   readonly counts: DiskCounts = { writes: 0, bytesWritten: 0, bytesLost: 0, entriesLost: 0, crashes: 0 }
   readonly #disk: SimulatedDisk
   readonly #directories = new Set<string>(['/'])
-  /** What a running process sees, and what a crash would leave: they differ by `#unsynced`. */
+  /** The files that a running process sees, and those that a crash would leave. They differ by `#unsynced`. */
   #visible = new Map<string, Content>()
   #durable = new Map<string, Content>()
-  /** In order. */
+  /** The directory operations that are not synced yet, in order. */
   #unsynced: EntryChange[] = []
   readonly #underWay = new Set<Write>()
-  /** Rises at a crash: whoever asked before it gets no answer any more. */
+  /** Increases at a crash. Operations from an earlier epoch never complete. */
   #life = 0
   readonly #failures = new Map<Operation, string[]>()
 
@@ -127,7 +127,7 @@ export class SimulatedFiles implements Files {
     return this.#perform(undefined, path, () => this.free)
   }
 
-  /** The power goes: operations under way never answer, and the disk keeps of them what the dice say. */
+  /** Simulates a power failure: operations in flight never complete, and a random part of their effects survives. */
   crash(): void {
     this.#life++
     this.counts.crashes++
@@ -148,7 +148,7 @@ export class SimulatedFiles implements Files {
     this.#failures.set(operation, codes)
   }
 
-  /** What was to fail works again. */
+  /** Cancels all injected failures. */
   forgetFailures(): void {
     this.#failures.clear()
   }
@@ -158,7 +158,7 @@ export class SimulatedFiles implements Files {
     return [...this.#visible.keys()].filter((path) => dirname(path) === directory).sort()
   }
 
-  /** The bytes of a file, to look at or to change: what changes is changed on the disk. */
+  /** A view of the bytes of a file. Changing it changes the file on disk. */
   contents(path: string): Uint8Array {
     const content = this.#visible.get(path)
     if (content === undefined) throw new SimulatedError('ENOENT', path)
@@ -173,9 +173,9 @@ export class SimulatedFiles implements Files {
   }
 
   /**
-   * Synced bytes of the file change, as media do in the long run: one bit, or a run of sectors that reads as zeros or as something
-   * else. Told: where. undefined when the file holds nothing but zeros, so that nothing is there to be lost. The last bytes that are
-   * not zero never become so: that cannot be told from a write that never came.
+   * Corrupts synced bytes of the file, as aging media do: one bit, or a run of sectors that reads as zeros or as random
+   * data. Returns the range, or undefined if the file holds only zeros. The last non-zero bytes are never zeroed, since
+   * that cannot be distinguished from a write that never happened.
    */
   rot(path: string): { readonly offset: number; readonly bytes: number } | undefined {
     const { random } = this.#disk
@@ -194,7 +194,7 @@ export class SimulatedFiles implements Files {
     return { offset, bytes }
   }
 
-  /** The file is gone for good, as after a repair of the file system. */
+  /** Deletes the file durably, as a repair of the file system may. */
   lose(path: string): void {
     this.#visible.delete(path)
     this.#durable.delete(path)
@@ -236,10 +236,10 @@ export class SimulatedFiles implements Files {
     })
   }
 
-  /** What a write that never finished leaves behind. */
+  /** Applies a random part of a write that never completed. */
   #tear({ content, data, position }: Write): void {
     const { random } = this.#disk
-    // Some crashes keep all or nothing, which sector-wise dice would hardly ever do.
+    // Some crashes keep all or nothing, which independent draws per sector would hardly ever do.
     const odds = random.pick([0, 0.5, 0.9, 1])
     const end = position + data.length
     for (let at = position; at < end; ) {
@@ -268,7 +268,7 @@ export class SimulatedFiles implements Files {
     this.#unsynced.push(change)
   }
 
-  /** Runs `effect` when the operation's time has come, unless the power went before. */
+  /** Runs `effect` after the operation's latency, unless a crash comes first. */
   #perform<T>(operation: Operation | undefined, path: string, effect: () => T, onFailure?: () => void): Promise<T> {
     const life = this.#life
     const [low, high] = this.#disk.latencyMs ?? [0.05, 0.5]

@@ -1,10 +1,11 @@
 /**
- * The store port in memory, with the failures of a disk: latency, crashes, values that rot, the loss of the whole, writes that fail.
+ * The store port in memory, with the failures of a disk: latency, crashes, corrupt values, the loss of the whole store,
+ * and failed writes.
  *
- * It keeps the port's promise and no more: a change that resolved survives every crash; of one that was under way a crash keeps all or
- * nothing.
+ * It gives only the port's guarantee: a change that resolved survives every crash, and a change in flight survives
+ * completely or not at all.
  *
- * All times and all dice come from outside, so that one seed gives one history.
+ * Time and randomness are passed in, so that one seed gives one history.
  */
 import { IdentityError, StorageFailedError } from '../../node/storage/errors.ts'
 import { DamagedValueError, type Store, type StoreChange } from '../../node/storage/store/store.ts'
@@ -23,13 +24,13 @@ export interface StoreErrors {
 
 const presentErrors: StoreErrors = { DamagedValueError, IdentityError, StorageFailedError }
 
-/** The disk under a store, as it outlives processes. */
+/** The disk under a store. It outlives the processes that open it. */
 export class SimulatedStore {
   readonly #disk: SimulatedDisk
   #values = new Map<string, Uint8Array>()
   readonly #rotten = new Set<string>()
   readonly #underWay = new Set<Write>()
-  /** Rises at a crash: whoever asked before it gets no answer any more. */
+  /** Increases at a crash. Operations from an earlier epoch never complete. */
   #life = 0
   #isOpen = false
   #isFailing = false
@@ -37,14 +38,14 @@ export class SimulatedStore {
   #cannotOpen = false
   #last: Promise<unknown> = Promise.resolve()
   #errors = presentErrors
-  /** Changes that were made. */
+  /** The number of changes that were applied. */
   writes = 0
 
   constructor(disk: SimulatedDisk) {
     this.#disk = disk
   }
 
-  /** As `LevelStore.open`: one at a time. */
+  /** Like `LevelStore.open`, this fails while the store is open. */
   open(errors = presentErrors): Promise<Store> {
     return this.#perform(() => {
       if (this.#isOpen) throw new errors.IdentityError('DirectoryInUse', 'the simulated store is open')
@@ -56,13 +57,13 @@ export class SimulatedStore {
     })
   }
 
-  /** The power goes. */
+  /** Simulates a power failure. */
   crash(): void {
     this.#life++
     this.#isOpen = false
     this.#failNext = false
     this.#last = Promise.resolve()
-    // Changes are made in order: of those under way the first few survive.
+    // Changes are applied in order, so a prefix of those in flight survives.
     for (const write of this.#underWay) {
       if (this.#disk.random.chance(0.5)) break
       this.#apply(write.change)
@@ -70,25 +71,25 @@ export class SimulatedStore {
     this.#underWay.clear()
   }
 
-  /** The value is not what was written, until it is overwritten. */
+  /** Corrupts the value of a key, until it is overwritten. */
   rot(key: string): void {
-    if (!this.#values.has(key)) throw new Error(`there is no value of '${key}' to rot`)
+    if (!this.#values.has(key)) throw new Error(`there is no value of '${key}' to corrupt`)
     this.#rotten.add(key)
   }
 
-  /** The whole store is gone for good. */
+  /** Deletes the whole store. */
   lose(): void {
     this.#values.clear()
     this.#rotten.clear()
     this.#cannotOpen = false
   }
 
-  /** It cannot be opened any more. */
+  /** Makes every later `open` fail. */
   damage(): void {
     this.#cannotOpen = true
   }
 
-  /** The next write fails, made or not, and every later one of that process. */
+  /** Makes the next write fail, applied or not, and every later one of that process. */
   failNextWrite(): void {
     this.#failNext = true
   }
@@ -137,7 +138,7 @@ export class SimulatedStore {
   }
 
   #write(change: StoreChange): Promise<void> {
-    // A copy at once: what the caller changes later is not written.
+    // A copy at once, so that later changes by the caller are not written.
     const write = {
       change: { ...change, puts: (change.puts ?? []).map(([key, value]) => [key, value.slice()] as const) },
     }
@@ -169,7 +170,7 @@ export class SimulatedStore {
     throw new this.#errors.StorageFailedError('simulated: the store failed or is closed')
   }
 
-  /** In the order of the calls: each waits for the one before it, as in production. */
+  /** Runs operations in the order of the calls, one at a time, as in production. */
   #perform<T>(effect: () => T): Promise<T> {
     const life = this.#life
     const [low, high] = this.#disk.latencyMs ?? [0.05, 0.5]

@@ -1,7 +1,7 @@
 /**
- * What happened in a run: the last steps for a reader, and a hash over all of them that tells whether two runs were the same.
+ * The trace of a run: its last steps for failure reports, and a hash over all steps to compare two runs.
  *
- * Never: text before someone asks for it. A note is five values in a ring, since a run makes hundreds of thousands.
+ * A run has hundreds of thousands of steps, so each is kept as plain values in a ring buffer and formatted on demand.
  */
 import type { Message } from '../../raft/base/message.ts'
 
@@ -17,7 +17,7 @@ export class Trace {
   #lines = 0
   #state = 0x811c9dc5
 
-  /** `print` gets every line at once, for a replay that wants to see it all. */
+  /** `print` gets every line at once, for a replay with a full trace. */
   constructor(now: () => number, print?: (line: string) => void) {
     this.#now = now
     this.#print = print

@@ -1,6 +1,6 @@
-/** A broken promise of Raft, of the log or of the cluster, found by a checker: ends the run that it happened in. */
+/** A violated guarantee of Raft, of the log or of the cluster, found by a checker. It ends the run. */
 export class Violation extends Error {
-  /** The checker's name for what was broken; the same word for the same rule, so that reports can be compared. */
+  /** The name of the violated rule. A rule always has the same name, so that reports can be compared. */
   readonly invariant: string
 
   constructor(invariant: string, detail: string) {

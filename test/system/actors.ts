@@ -1,8 +1,8 @@
 /**
- * What the clients of a run do: publish, consume, listen, ask, answer, administer. Each actor is a role that one process after the
- * other plays.
+ * The behavior of the clients of a run: they publish, consume, subscribe, send requests, respond and administer. Each
+ * actor runs in one client process; after a crash a new process takes over its role.
  *
- * Never: a wait for real time; an actor lives on its client's clock.
+ * An actor uses only its client's simulated clock, never real time.
  */
 import { type Client, type ConnectOptions, MeshError, type Message } from '../../client/index.ts'
 import { Violation } from '../simulation/violation.ts'
@@ -20,33 +20,33 @@ export interface Scene {
   readonly servers: readonly string[]
   readonly ledger: Ledger
   readonly pending: Pending
-  /** What a right wall clock shows. */
+  /** The correct wall-clock time. */
   readonly wallMs: () => number
-  /** Returns true if all nodes follow the newest rules. */
+  /** Returns true if all nodes run the newest machine version. */
   readonly isUpgraded: () => boolean
-  /** Publishers publish, requesters ask. */
+  /** While true, publishers publish and requesters send requests. */
   isBusy: boolean
-  /** Consumers keep nothing back, and settle what they get after `holdMs`. */
+  /** While true, consumers neither nack nor reject, and ack each message after `holdMs`. */
   isCalm: boolean
   holdMs: number
-  /** Chance that a consumer rejects a message while it is not calm. */
+  /** Chance that a consumer rejects a message while `isCalm` is false. */
   rejectChance: number
-  /** Runs what follows upon a promise; what it throws ends the run. */
+  /** Runs the continuation of a promise. An exception fails the run. */
   readonly guard: (action: () => void) => void
 }
 
-/** Queues that an administrator plays with. */
+/** The queues on which the administrator runs random commands. */
 export const spareQueues = ['t1', 't2', 't3'] as const
 
 export const requestTimeoutMs = 2_000
 const connectTimeoutMs = 10_000
 
-/** One process in its role. */
+/** The behavior of one client process. */
 export abstract class Actor {
   readonly process: SimulatedClient
   protected readonly scene: Scene
   protected readonly random: Random
-  /** Nodes that it connects to. */
+  /** The nodes that the client connects to. */
   protected get servers(): readonly string[] {
     return this.scene.servers
   }
@@ -57,7 +57,7 @@ export abstract class Actor {
     this.random = random
   }
 
-  /** Connects, and does its work until its process dies. */
+  /** Connects, and works until the process dies. */
   start(): void {
     this.#connect()
   }
@@ -72,7 +72,7 @@ export abstract class Actor {
     return this.scene.pending.watch(this.process, what, ms, promise)
   }
 
-  /** Follows a promise that may fail for good reasons; a failure that is no MeshError has none. */
+  /** Handles the outcome of a promise. A MeshError is an expected failure; any other error fails the run. */
   protected follow<T>(
     promise: Promise<T>,
     done: (value: T) => void,
@@ -117,12 +117,12 @@ export class Publisher extends Actor {
     next()
   }
 
-  /** Of the next message. */
+  /** The body size of the next message. */
   protected bodyBytes(): number {
     return this.random.chance(0.2) ? this.random.below(this.scene.work.bodyBytesMax) : 8
   }
 
-  /** Of the next message, if the cluster follows the newest rules. */
+  /** The options of the next message. Used only if the cluster runs the newest machine version. */
   protected options(): { readonly ttlMs?: number; readonly deliverAt?: number } {
     const { features, wallMs } = this.scene
     const { deliverAtChance, ttlChance } = features
@@ -149,11 +149,11 @@ export class Publisher extends Actor {
   }
 }
 
-/** How somebody publishes while the others rest. */
+/** The settings of a `SteadyPublisher`, which publishes while the other publishers are idle. */
 export interface Beat {
   readonly everyMs: number
   readonly bodyBytes: number
-  /** If the cluster follows the newest rules. */
+  /** Used only if the cluster runs the newest machine version. */
   readonly ttlMs?: number
   /** The only nodes that it connects to; undefined: any. */
   readonly servers?: readonly string[]
@@ -235,7 +235,7 @@ export class Requester extends Actor {
   }
 }
 
-/** Declares, binds, asks and deletes queues that nobody else relies on. */
+/** Declares, binds, queries and deletes queues that no other client uses. */
 export class Administrator extends Actor {
   protected work(client: Client): void {
     const next = (): void => {
@@ -263,10 +263,10 @@ export class Administrator extends Actor {
   }
 }
 
-/** A client that waits for newer rules asks every half second, and gives up when the next question would come after the deadline. */
+/** A client that waits for a newer machine version polls every 500 ms, and gives up if the next poll would be too late. */
 const versionPauseMs = 600
 
-/** Sets the visibility timeouts of queues. This needs the newer rules: until they are in force a call waits, and fails at its deadline. */
+/** Sets the visibility timeouts of queues. Until the machine version supports that, a call waits until its deadline. */
 export class Tuner extends Actor {
   #n = 0
 
@@ -296,16 +296,16 @@ export class Tuner extends Actor {
       ({ code, outcome, message }) => {
         ledger.tuned(queue, visibilityTimeoutMs, outcome)
         if (code === 'Unsupported' && wasUpgraded)
-          throw new Violation('a call needs no rules but those in force', `${name}: ${message}`)
+          throw new Violation('a call needs only the machine version in effect', `${name}: ${message}`)
         if (clock.now() - begunMs < work.publishTimeoutMs - versionPauseMs && code !== 'Closed')
-          throw new Violation('a call waits for newer rules until its deadline', `${name}: ${message}`)
+          throw new Violation('a call waits for a newer machine version until its deadline', `${name}: ${message}`)
         next()
       },
     )
   }
 }
 
-/** Declares the queues that live through the whole run. */
+/** Declares the queues that exist throughout the run. */
 export class Founder extends Actor {
   readonly #onDone: () => void
 

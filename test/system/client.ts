@@ -1,6 +1,6 @@
 /**
- * A simulated client process: the production SDK on simulated sockets and its own clock. It may die at any moment, and another one
- * takes its place.
+ * A simulated client process: the production SDK on simulated sockets and its own clock. It may die at any moment, and
+ * is then replaced.
  */
 
 import type { Clock } from '../../client/base/clock.ts'
@@ -13,7 +13,7 @@ import type { Random } from '../support/random.ts'
 import type { Network } from './network.ts'
 import type { Host, SimulatedSocket } from './socket.ts'
 
-/** As a TCP stack would, roughly: who dials into nothing is told after this. */
+/** The timeout of a dial that gets no response, roughly as in a TCP stack. */
 const DIAL_MS = 10_000
 
 function returnsMessages(frame: Uint8Array): boolean {
@@ -29,7 +29,7 @@ export class SimulatedClient {
   readonly name: string
   readonly host: Host
   readonly clock: Clock
-  /** Is called when the client gives messages back that no handler has had. */
+  /** Called when the client releases messages that no handler has received. */
   onReturn = () => {}
   readonly #network: Network
 

@@ -1,6 +1,4 @@
-/**
- * Clients that take messages: those that subscribe to a queue, those that ask it now and then, and those that have a queue of their own.
- */
+/** The clients that consume: those that subscribe to a queue, those that poll it, and those with an exclusive queue. */
 import type { Client, Message } from '../../client/index.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
@@ -8,12 +6,12 @@ import { Actor, type Scene } from './actors.ts'
 import type { SimulatedClient } from './client.ts'
 import type { Work } from './swarm.ts'
 
-/** Who takes messages from a queue that lives through the whole run, and settles them in its own time. */
+/** A client that consumes from a queue which exists throughout the run, and settles each message after a random delay. */
 export abstract class Taker extends Actor {
   protected readonly queue: string
-  /** Of each publisher the greatest number that came as a first attempt. */
+  /** For each publisher, the highest number that arrived as a first attempt. */
   readonly #last = new Map<string, number>()
-  /** Messages that it has got and not settled. */
+  /** The number of messages that were received and are not settled. */
   #holds = 0
 
   constructor(process: SimulatedClient, scene: Scene, random: Random, queue: string) {
@@ -21,14 +19,14 @@ export abstract class Taker extends Actor {
     this.queue = queue
   }
 
-  /** `done` is called once it has said what becomes of the message. */
+  /** Handles a message. `done` is called once its ack, nack or reject is issued. */
   protected take(message: Message, done: () => void = () => {}): void {
     const { ledger, work } = this.scene
     ledger.received(this.queue, message, this.#last)
     this.#holds++
-    // What a lost session left behind counts as well, so only somebody who had nothing before can be asked.
+    // Messages of a lost session count as well, so the check runs only in phases that begin with none unsettled.
     if (this.scene.holdMs > 0 && this.#holds > work.prefetch) {
-      throw new Violation('nobody gets more than it has room for', `${this.process.name} holds ${this.#holds}`)
+      throw new Violation('no consumer gets more than its prefetch', `${this.process.name} holds ${this.#holds}`)
     }
     const { isCalm, holdMs } = this.scene
     let ms = isCalm ? holdMs : this.random.below(work.handleMsMax + 1)
@@ -57,7 +55,7 @@ export abstract class Taker extends Actor {
   }
 }
 
-/** A consumer that is late must lose the message. If a client sets the timeouts of queues, consumers give none of their own. */
+/** A late consumer must lose its message. If a Tuner sets the queues' timeouts, consumers set none of their own. */
 function leaseOf({ hasTuner, visibilityTimeoutMs, lateChance }: Work) {
   if (hasTuner && lateChance === 0) return {}
   return lateChance > 0 ? { visibilityTimeoutMs, autoExtend: false as const } : { visibilityTimeoutMs }
@@ -83,7 +81,7 @@ export class Consumer extends Taker {
   }
 }
 
-/** Asks for some messages, and for more when it is done with those. */
+/** Polls for a batch of messages, and for the next batch when all are settled. */
 export class Receiver extends Taker {
   protected work(client: Client): void {
     const { isCalm, work } = this.scene
@@ -93,7 +91,7 @@ export class Receiver extends Taker {
     const receiving = client.queue(this.queue).receive({ max, waitMs, ...leaseOf(work) })
     const took = (messages: readonly Message[]) => {
       if (messages.length > max)
-        throw new Violation('a receive gets what it asked for', `${messages.length} for ${max}`)
+        throw new Violation('a receive gets at most its maximum', `${messages.length} for ${max}`)
       let left = messages.length
       if (left === 0) next()
       const done = () => {
@@ -105,7 +103,7 @@ export class Receiver extends Taker {
   }
 }
 
-/** Has a queue of its own, as long as its session lives. */
+/** Subscribes with an exclusive queue, which lives as long as its session. */
 export class ExclusiveSubscriber extends Actor {
   readonly #last = new Map<string, number>()
 
@@ -114,7 +112,7 @@ export class ExclusiveSubscriber extends Actor {
       this.scene.guard(() => this.scene.ledger.received(undefined, message, this.#last))
     }
     const again = () => this.after(300, () => this.work(client))
-    // A claim is four commands, one after the other.
+    // Setting up the consumer takes four commands in sequence.
     const claimMs = 4 * this.scene.work.publishTimeoutMs
     this.follow(
       this.watch('subscribe', claimMs, client.subscribe('#', handler)),

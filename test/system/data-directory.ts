@@ -1,8 +1,8 @@
 /**
- * One node's data directory through all lives of its process: simulated files and a simulated store on one disk, opened by
- * the production code.
+ * One node's data directory, across all restarts of its process: simulated files and a simulated store on one disk,
+ * opened by the production code.
  *
- * Never: a decision about what a crash keeps; simulated-files.ts and simulated-store.ts throw those dice.
+ * simulated-files.ts and simulated-store.ts decide which data survives a crash.
  */
 import { GROUP } from '../../node/core/core.ts'
 import type { NodeStorage } from '../../node/storage/open-storage.ts'
@@ -28,7 +28,7 @@ export class DataDirectory extends NodeDisk {
   readonly #node: string
   #store: SimulatedStore
   #incarnations = 0
-  /** Bytes of the log have changed under a process that runs, and no later one has looked through it. */
+  /** True if the log was corrupted under a running process, and no later process has run recovery on it. */
   isRotten = false
 
   constructor(node: string, scheduler: Scheduler, random: Random, run: (callback: () => void) => void) {
@@ -66,12 +66,12 @@ export class DataDirectory extends NodeDisk {
     else this.#store.failNextWrite()
   }
 
-  /** Some bytes of what was written to the log change, under the eyes of the process that has it open. */
+  /** Corrupts some bytes of the log while a process has it open. */
   rotLive(): void {
     for (let left = 10; left > 0; left--) this.isRotten = this.rotLog() || this.isRotten
   }
 
-  /** A byte of what was written to the log changes. False: there is none to change. */
+  /** Corrupts one written byte of the log. Returns false if none was found. */
   rotLog(): boolean {
     const bytes = this.files.contents(this.random.pick(this.#segments()))
     for (let tries = 0; tries < 20; tries++) {
@@ -83,22 +83,22 @@ export class DataDirectory extends NodeDisk {
     return false
   }
 
-  /** A segment of the log is gone. */
+  /** Deletes a segment of the log. */
   loseSegment(): void {
     this.files.lose(this.random.pick(this.#segments()))
   }
 
-  /** A value of the store changes. */
+  /** Corrupts a value of the store. */
   rotStore(): void {
     this.#store.rot(this.random.pick([...this.#store.image().keys()]))
   }
 
-  /** The store is gone, and the log is not. */
+  /** Deletes the store, but not the log. */
   loseStore(): void {
     this.#store.lose()
   }
 
-  /** No room is left; or there is again. */
+  /** Makes the disk report no free space, or plenty again. */
   fill(isFull: boolean): void {
     this.files.free = isFull ? 0 : 1e12
   }

@@ -1,22 +1,21 @@
 /**
- * What a run uses of the newest rules, beside what its swarm has drawn (swarm.ts).
- *
- * Never: used before all nodes follow these rules.
+ * The features of the newest machine version that a run uses, in addition to the parameters of swarm.ts. They are used
+ * only once all nodes run that version.
  */
 import type { Random } from '../support/random.ts'
 
-/** What is tried on the healed cluster, before the finale. */
+/** The trials that can run on the healed cluster, before the final check. */
 export const trialKinds = ['clocks', 'redrive', 'rejections'] as const
 export type TrialKind = (typeof trialKinds)[number]
 
 export interface Features {
-  /** Chance that a message expires, though long after the run. */
+  /** Chance that a message has a TTL. It expires only long after the run. */
   readonly ttlChance: number
-  /** Chance that a message is published for a time of the wall clock. */
+  /** Chance that a message is published with `deliverAt`. */
   readonly deliverAtChance: number
   /** One client limits the lengths of queues. */
   readonly hasLimits: boolean
-  /** Undefined: nothing. */
+  /** Undefined: no trial. */
   readonly trial: TrialKind | undefined
 }
 

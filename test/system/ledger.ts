@@ -1,8 +1,8 @@
 /**
- * The books of a run: what was published and with what result on one side, what came out of each queue and how it was settled on
- * the other, and what must hold between the two.
+ * The clients' record of a run: each publish with its outcome, and each delivery with its settlement. It checks the
+ * guarantees that relate the two.
  *
- * Never: believes the cluster. What it enters is what clients sent, were told, and got.
+ * It never trusts the cluster's state: it records only what clients sent and received.
  */
 
 import type { DeadLetterCount, MeshError, Message, PublishOptions } from '../../client/index.ts'
@@ -10,7 +10,7 @@ import type { QueueStats } from '../../node/machine/index.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { Violation } from '../simulation/violation.ts'
 
-/** The body of every published message begins so. */
+/** The fields that identify a published message in its body. */
 export interface Value {
   readonly publisher: string
   /** Counts from 1 for each publisher. */
@@ -21,7 +21,7 @@ interface Sent {
   readonly value: Value
   readonly topic: string
   readonly options: PublishOptions
-  /** Undefined: open, or its publisher died with it. */
+  /** Undefined: pending, or the publisher died before the outcome. */
   outcome: 'acked' | 'unknown' | 'refused' | undefined
   id: string | undefined
 }
@@ -34,15 +34,15 @@ interface Tuning {
   readonly unclear: Set<number>
 }
 
-/** What came out of one queue that lives through the whole run. */
+/** The deliveries of one queue that exists throughout the run. */
 class QueueBook {
   readonly name: string
   readonly patterns: readonly string[]
-  /** Value → how it was seen. */
+  /** Value → the id and the attempts with which it was delivered. */
   readonly received = new Map<string, { readonly id: string; readonly attempts: Set<number> }>()
-  /** Message ids whose settle was confirmed as the last one. */
+  /** Ids of messages whose ack or reject was confirmed. */
   readonly settled = new Set<string>()
-  /** Ids of messages that somebody rejected, whatever came of it. */
+  /** Ids of messages that a consumer rejected, whether or not that was confirmed. */
   readonly rejected = new Set<string>()
   readonly tuning: Tuning = { confirmed: undefined, unclear: new Set() }
   redeliveries = 0
@@ -59,17 +59,17 @@ class QueueBook {
 
 const key = ({ publisher, n }: Value): string => `${publisher}:${n}`
 
-/** How far the clock of the cluster may be ahead though no clock is wrong: nodes compare their clocks over a slow network. */
+/** How far the cluster's clock may be ahead although no clock is wrong: nodes compare clocks over a slow network. */
 const CLOCK_ERROR_MS = 1_000
 
 export class Ledger {
-  /** What a right wall clock shows. Undefined: the clocks of nodes may be wrong. */
+  /** The correct wall-clock time. Undefined if the clocks of nodes may be wrong. */
   readonly #wallMs: (() => number) | undefined
   readonly #sent = new Map<string, Sent>()
   readonly #queues = new Map<string, QueueBook>()
   /** Message id → value, of everything that was acknowledged or received. */
   readonly #ids = new Map<string, string>()
-  /** Messages that a client may have given back before a handler had them. They are delivered again as first attempts. */
+  /** Messages that a client may have released before a handler got them. They are redelivered as first attempts. */
   readonly #mayHaveReturned = new Set<string>()
   acked = 0
   unknown = 0
@@ -136,7 +136,7 @@ export class Ledger {
 
   // ---- consumers
 
-  /** `last`: the greatest number of each publisher that came as a first attempt on this claim so far. */
+  /** `last`: for each publisher, the highest number that this consumer has received as a first attempt. */
   received(queue: string | undefined, message: Message, last: Map<string, number>): void {
     this.deliveries++
     const value = message.body as Value
@@ -156,17 +156,17 @@ export class Ledger {
     const { deliverAt } = sent.options
     if (deliverAt !== undefined && this.#wallMs !== undefined && this.#wallMs() < Number(deliverAt) - CLOCK_ERROR_MS) {
       throw new Violation(
-        'a message comes at its time',
+        'a message is not delivered before its time',
         `${name} in ${where}, ${Number(deliverAt) - this.#wallMs()} ms early`,
       )
     }
-    // Messages with options come later, or wait in the client until it knows that the cluster has the newest rules.
+    // Messages with options may be delayed, or wait in the client until it knows the cluster's machine version.
     const isPlain = Object.keys(sent.options).length === 0
     if (message.attempt === 1 && isPlain && !this.#mayHaveReturned.has(name)) this.#checkOrder(where, value, last)
     if (queue !== undefined) this.#enter(this.#queues.get(queue)!, sent, message)
   }
 
-  /** A client gives its buffer back. It can hold only messages that were published before. */
+  /** A client releases its buffered messages. These can be any of the messages published so far. */
   returned(): void {
     for (const name of this.#sent.keys()) this.#mayHaveReturned.add(name)
   }
@@ -175,21 +175,21 @@ export class Ledger {
     this.#queues.get(queue)!.rejected.add(id)
   }
 
-  /** A settle that ends a message was confirmed. */
+  /** An ack or a reject was confirmed. */
   settled(queue: string, id: string): void {
     const { settled } = this.#queues.get(queue)!
     if (settled.has(id)) throw new Violation('a message is settled once', `${id} in ${queue}`)
     settled.add(id)
   }
 
-  // ---- the end
+  // ---- checks at the end of a run
 
-  /** All queues are empty: whatever was published and is not in the books will never be. */
+  /** Checks every publish. All queues are empty, so a message that was not delivered yet never will be. */
   judge(): void {
     for (const sent of this.#sent.values()) this.#judgeSent(sent)
   }
 
-  /** What a queue of the cluster must say of itself, now that it is empty. */
+  /** Checks the stats of an empty queue against the clients' records. */
   judgeStats(queue: string, counted: Pick<QueueStats, 'published' | 'settled' | 'visibilityTimeoutMs'>): void {
     const { received, tuning } = this.#queues.get(queue)!
     const { visibilityTimeoutMs } = counted
@@ -204,13 +204,13 @@ export class Ledger {
     }
   }
 
-  /** The dead letters that wait, by the queue that they came from. */
+  /** Checks the stored dead letters, counted by their queue of origin. */
   judgeDeadLetters(counts: readonly DeadLetterCount[]): void {
     for (const { queue, reason, messages } of counts) {
       const { rejected } = this.#queues.get(queue) ?? {}
       if (rejected === undefined || (reason === 'rejected' && messages <= rejected.size)) continue
       const what = `${messages} messages of ${queue} were ${reason}, and consumers rejected ${rejected.size}`
-      throw new Violation('a message dies once, and for a reason', what)
+      throw new Violation('a message is dead-lettered once, and for a reason', what)
     }
   }
 
@@ -238,7 +238,7 @@ export class Ledger {
     else {
       queue.redeliveries++
       if (known.attempts.has(attempt)) {
-        throw new Violation('an attempt is handed out once', `${name} in ${queue.name}, attempt ${attempt}`)
+        throw new Violation('an attempt is delivered once', `${name} in ${queue.name}, attempt ${attempt}`)
       }
       known.attempts.add(attempt)
     }

@@ -1,4 +1,4 @@
-/** `npm run system`: the whole-system simulator (test/sim/command-line.ts tells the arguments). */
+/** `npm run system`: the whole-system simulator. See test/simulation/command-line.ts for the arguments. */
 import { runCommandLine } from '../simulation/command-line.ts'
 import { floorsPerThousand } from './minimum-coverage.ts'
 import { breaks, systemWorker } from './mutations.ts'

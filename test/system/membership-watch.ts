@@ -1,8 +1,8 @@
 /**
- * Checks the memberships that leaders write to the log. A leader may raise the machine version only while it is linked to a
- * process of each member that may follow the new rules. It may add a member only if that member's program knows the rules in
- * force. The check asks the simulated network which process is at the other end of a link, so that it does not depend on the
- * leader's own opinion.
+ * Checks the memberships that leaders write to the log. A leader may raise the machine version only while it is linked
+ * to a process of each member that allows the new version. It may add a member only if that member's program supports
+ * the current version. The check looks up the process at the other end of a link in the simulated network, so that it
+ * does not depend on the leader's own view.
  */
 import { isAmong, type Member, type Membership } from '../../raft/base/membership.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -27,16 +27,16 @@ export class MembershipWatch {
     this.machineVersion = Math.max(this.machineVersion, versionOf(membership))
   }
 
-  /** A leader has written `now` to its log. `before` is undefined when the leader founds the cluster. */
+  /** A leader has written `now` to its log. `before` is undefined when the leader bootstraps the cluster. */
   writes(leader: Host, before: Membership | undefined, now: Membership): void {
     const version = versionOf(now)
-    // Every program knows the first rules.
+    // Every program supports the first version.
     if (version === FIRST_MACHINE_VERSION) return
     const isRaise = version > versionOf(before)
     for (const member of [...now.voters, ...now.learners]) {
       const isNew = before === undefined || !isAmong([...before.voters, ...before.learners], member)
       if (isRaise) this.#check(leader, member, version, allowedBy, 'a raise leaves no member behind')
-      else if (isNew) this.#check(leader, member, version, knownTo, 'who becomes a member knows the rules in force')
+      else if (isNew) this.#check(leader, member, version, knownTo, 'a new member supports the machine version in effect')
     }
     if (isRaise && before !== undefined) this.#onRaise(leader.name)
   }
@@ -45,7 +45,7 @@ export class MembershipWatch {
     const processes = id === leader.name ? [leader] : this.#network.linked(leader, id)
     const versions = processes.map(({ installation }) => (installation === undefined ? 0 : newest(installation)))
     if (versions.some((known) => known >= version)) return
-    const who = versions.length === 0 ? `has no link to ${id}` : `is linked to ${id}, which follows ${versions}`
+    const who = versions.length === 0 ? `has no link to ${id}` : `is linked to ${id}, which supports ${versions}`
     throw new Violation(rule, `${leader.name} writes version ${version} to the log and ${who}`)
   }
 }

@@ -1,7 +1,7 @@
-/** Below what a thousand seeds prove nothing. */
+/** The minimum coverage of the whole-system simulator. Runs that stay below it prove too little. */
 import type { RunCounts } from './run.ts'
 
-/** Least that a thousand seeds must have done: about half of what they do. */
+/** Minimum counts per 1,000 seeds: about half of the usual values. */
 export const floorsPerThousand: Partial<Record<keyof RunCounts, number>> = {
   elections: 2_400,
   entries: 125_000,

@@ -1,9 +1,10 @@
 /**
- * Simulated TCP between simulated processes: dials, sockets, and what faults do to them. A socket carries whole frames, in
- * order, or breaks; never does a frame vanish from a socket that lives on. While a way is cut, frames wait for it as TCP's own
- * repeats would, and a dial goes unanswered. A dead process refuses a dial, and its sockets close, as far as that can be heard.
+ * Simulated TCP between simulated processes: dials, sockets, and their faults. A socket delivers whole frames in order,
+ * or breaks; an open socket never loses a frame. While a direction is cut, its frames wait as TCP's retransmissions
+ * would, and a dial gets no response. A dead process refuses dials, and its sockets close if the link lets the peer
+ * know.
  *
- * Never: a look into a frame.
+ * The network never reads the content of a frame.
  */
 import type { Scheduler } from '../simulation/scheduler.ts'
 import type { Trace } from '../simulation/trace.ts'
@@ -12,7 +13,7 @@ import { type Host, SimulatedSocket, type Wires } from './socket.ts'
 
 export interface Weather {
   readonly delayMs: readonly [low: number, high: number]
-  /** Chance that a frame takes up to `spikeMs` longer; those behind it wait. */
+  /** Chance that a frame takes up to `spikeMs` longer. Later frames wait for it. */
   readonly spikeChance: number
   readonly spikeMs: number
 }
@@ -30,7 +31,7 @@ export interface NetworkCounts {
   refused: number
   frames: number
   bytes: number
-  /** Bytes under way when their socket broke. */
+  /** Bytes in flight when their socket broke. */
   bytesLost: number
   broken: number
 }
@@ -40,10 +41,10 @@ interface Listening {
   readonly accept: (socket: SimulatedSocket, from: string) => void
 }
 
-/** A leader decides on members a moment before it writes them to the log. A link that ended in this time counts, milliseconds. */
+/** A leader decides on a membership shortly before it writes it to the log. A link that closed this recently counts. */
 const ENDED_MS = 50
 
-/** A dial that nobody answers is repeated after so long (TCP's first repeat comes after a second). */
+/** A dial without a response is retried after this time (TCP's first retransmission comes after a second). */
 const SYN_MS = [200, 1000] as const
 
 export class Network implements Wires {
@@ -52,7 +53,7 @@ export class Network implements Wires {
   readonly scheduler: Scheduler
   readonly random: Random
   readonly trace: Trace
-  /** By name and door, as in `n1/peer`. */
+  /** By host name and listener, as in `n1/peer`. */
   readonly #listening = new Map<string, Listening>()
   readonly #cuts = new Map<string, number>()
   readonly #sockets = new Set<SimulatedSocket>()
@@ -65,7 +66,7 @@ export class Network implements Wires {
     this.trace = trace
   }
 
-  /** How long one frame is under way, milliseconds. */
+  /** Draws the latency of one frame, in milliseconds. */
   delay(): number {
     const { delayMs, spikeChance, spikeMs } = this.weather
     const usual = this.random.between(delayMs[0], delayMs[1])
@@ -76,12 +77,12 @@ export class Network implements Wires {
     this.#listening.set(`${host.name}/${door}`, { host, accept })
   }
 
-  /** From now on whoever dials the host is refused. */
+  /** Closes the host's listeners, so that dials to it are refused. */
   deafen(host: Host): void {
     for (const [door, listening] of this.#listening) if (listening.host === host) this.#listening.delete(door)
   }
 
-  /** The process is gone: nobody listens, and its sockets close. `silent`: its machine went with it, and says nothing. */
+  /** Closes the listeners and sockets of a dead process. `silent`: its machine died too, and sends no reset. */
   died(host: Host, silent: boolean): void {
     host.alive = false
     this.deafen(host)
@@ -133,7 +134,7 @@ export class Network implements Wires {
     return cuts !== undefined && cuts > 0
   }
 
-  /** Every socket between two machines breaks: what is under way is lost, and each end learns of it in its own time. */
+  /** Breaks every socket between two machines. Frames in flight are lost, and each end notices after its own delay. */
   break(one: string, other: string): void {
     for (const socket of [...this.#sockets]) {
       if (socket.host.name !== one || socket.peer.host.name !== other) continue
@@ -174,7 +175,7 @@ export class Network implements Wires {
     this.#sockets.add(accepted)
     dialed.onClose(() => handlers.onClose())
     const openMs = this.delay()
-    // What the acceptor says at once arrives after the dialer knows that the socket is open.
+    // Frames that the acceptor sends at once must arrive after the dialer's `onOpen`.
     accepted.notBefore(this.scheduler.now() + openMs)
     this.scheduler.after(openMs, () => {
       from.clock.run(() => {

@@ -1,8 +1,8 @@
 /**
- * One simulated node: the production core, mesh, log and codecs, for as many lives as its process has, on a clock, a
- * network and a disk that are not real.
+ * One simulated node: the production core, mesh, log and codecs, across all restarts of its process, on a simulated
+ * clock, network and disk.
  *
- * Never: a shortcut past the ports, or a question to the code under test whose answer is not checked against others'.
+ * The simulator drives the node only through its ports, and checks every state that it reads against the other nodes.
  */
 
 import type { NodeConfig } from '../../node/config/config.ts'
@@ -26,7 +26,7 @@ import type { Installations } from './programs.ts'
 import type { Host } from './socket.ts'
 import type { Release, Swarm } from './swarm.ts'
 
-/** What the world around a node is made of; the same for all nodes of a run. */
+/** The environment that all nodes of a run share. */
 export interface World {
   /** The ids of all nodes. The id of a new node is added before the node starts. */
   readonly ids: readonly string[]
@@ -37,23 +37,23 @@ export interface World {
   readonly oracle: Oracle
   readonly members: MembershipWatch
   readonly trace: Trace
-  /** A node does something delicate: the nemesis may strike at once. */
+  /** Called when a node is at a critical moment. The nemesis may inject a fault at once. */
   readonly onMoment: (node: SimulatedNode, moment: Moment) => void
-  /** The process is about to end itself, because its disk failed. */
+  /** The process is about to exit because its disk failed. */
   readonly onDiskFailure: (node: SimulatedNode) => void
-  /** The process has ended itself, because its program does not know the rules that its cluster follows. */
+  /** The process has exited because its program does not support the cluster's machine version. */
   readonly onOutdated: (node: SimulatedNode) => void
-  /** Something broke that is nobody's fault but the code's. */
+  /** An error that no injected fault explains. It fails the run. */
   readonly onFailure: (error: unknown) => void
 }
 
 export type Moment = 'toldVote' | 'writing' | 'elected' | 'acknowledged' | 'raised'
 
-/** Simulated time 0 on the wall. */
+/** The wall-clock time at simulated time 0. */
 export const EPOCH_MS = 1_700_000_000_000
 const PEER_PING_MS = 2_000
 
-/** Counts of what a node's storage did beside logging. */
+/** Counts of a node's storage operations other than log appends. */
 export interface StorageWork {
   readonly checkpoints: number
   readonly installs: number
@@ -69,9 +69,9 @@ interface Life {
   storage: NodeStorage | undefined
   isStopping: boolean
   seen: Sighting
-  /** At the last look. */
+  /** The membership at the last `observe`. */
   membership: Membership | undefined
-  /** Turns of the clock at the last look. */
+  /** The clock's `turns` at the last `observe`. */
   turns: number
 }
 
@@ -82,7 +82,7 @@ export class SimulatedNode {
   readonly #random: Random
   /** The installed program. The next start runs it. */
   release: Release
-  /** The wall clock is wrong by this, milliseconds, and was so by up to that. */
+  /** The error of the wall clock in milliseconds: the current one, and the largest so far. */
   #wallOffsetMs = 0
   #wallOffsetMsMax = 0
   #isClockToBeSet = false
@@ -108,7 +108,7 @@ export class SimulatedNode {
     return this.#life?.host.clock.paused === true
   }
 
-  /** Undefined while its storage is not open, and from the moment that it is to stop. */
+  /** Undefined while the storage is not open, and once a stop has begun. */
   get core(): NodeCore | undefined {
     return this.#life?.isStopping === true ? undefined : this.#life?.core
   }
@@ -117,7 +117,7 @@ export class SimulatedNode {
     return this.#world.installations[this.release]
   }
 
-  /** The machine version in force on this node; 0 while the process is down. */
+  /** The machine version in effect on this node; 0 while the process is down. */
   get machineVersion(): number {
     const { core } = this.#life ?? {}
     // The machine of the last release has no such property.
@@ -131,7 +131,7 @@ export class SimulatedNode {
     return life.installation !== this.#installation || Object.keys(life.config.cluster).length < this.#world.ids.length
   }
 
-  /** A leader in its own eyes, which may be out of date. */
+  /** Whether the node believes that it leads. It may have been deposed already. */
   get claimsToLead(): boolean {
     return this.#life?.core?.group.role.role === 'leader'
   }
@@ -160,7 +160,7 @@ export class SimulatedNode {
     this.#open(life).catch((error: unknown) => this.#fail(life, error))
   }
 
-  /** The process dies at once. `silent`: its machine with it. The disk keeps what was synced and perhaps some of the rest. */
+  /** Kills the process; with `silent`, its machine too. The disk keeps the synced data and perhaps some of the rest. */
   crash(silent = false): void {
     const life = this.#life
     if (life === undefined) return
@@ -169,7 +169,7 @@ export class SimulatedNode {
     this.#world.trace.note('crash', this.id, silent ? 'silent' : '', bytesLost)
   }
 
-  /** The process ends in an orderly way; resolves when it is gone. */
+  /** Stops the process gracefully, and resolves when it has exited. */
   async stop(): Promise<void> {
     const life = this.#life
     if (life?.core === undefined || life.storage === undefined || life.isStopping || life.host.clock.paused) return
@@ -181,7 +181,7 @@ export class SimulatedNode {
     if (this.#life === life) this.#end(life, false)
   }
 
-  /** The wall clock jumps; not while a process without a counter of its boots reads it for the first. */
+  /** Shifts the wall clock, except while a process that has lost its boot counter derives a new one from the clock. */
   jump(ms: number): void {
     if (this.#isClockToBeSet && this.#life !== undefined) return
     this.#wallOffsetMs += ms
@@ -190,8 +190,8 @@ export class SimulatedNode {
   }
 
   /**
-   * Whoever has lost the counter of its boots must not have lost the time as well: its lives find the wall clock put right, until one of them
-   * has a counter again.
+   * A node that has lost its boot counter needs a wall clock that has not gone back. So each start sets the clock to
+   * its largest offset so far, until a process has stored a counter again.
    */
   setClock(): void {
     this.#isClockToBeSet = true
@@ -206,13 +206,13 @@ export class SimulatedNode {
     this.#world.trace.note('wipe', this.id)
   }
 
-  /** Whether it is one of them, as who it is now. False while its storage is not open. */
+  /** Whether this node's current incarnation is among the voters. False while its storage is not open. */
   isAmong(voters: readonly Member[]): boolean {
     const incarnation = this.#life?.storage?.identity.incarnation
     return voters.some((voter) => voter.id === this.id && voter.incarnation === incarnation)
   }
 
-  /** Its directory was emptied, and nobody has made the new one a voter yet. */
+  /** Whether the directory was wiped, and the new incarnation is not a voter yet. */
   isReplaced(voters: readonly Member[]): boolean {
     return this.#wipes > 0 && !this.isAmong(voters)
   }
@@ -227,7 +227,7 @@ export class SimulatedNode {
     this.#world.trace.note('resume', this.id)
   }
 
-  /** After each step: what this node believes now is held against what is known. */
+  /** Reports this node's state to the oracle. Called after each step. */
   look(): void {
     const life = this.#life
     if (life?.core === undefined || life.host.clock.turns === life.turns) return
@@ -251,12 +251,12 @@ export class SimulatedNode {
     life.membership = membership
     if (membership === undefined) return
     members.holds(membership)
-    // A node that led at the last look and still leads, or that founds the cluster, has written this membership itself.
+    // A node that led at the last step and still leads, or that bootstraps the cluster, wrote this membership itself.
     const isOwn = before === undefined || (seen.role === 'leader' && seen.term === leadsInTerm)
     if (leadsInTerm !== undefined && isOwn) members.writes(life.host, before, membership)
   }
 
-  /** What the storage of all lives did. */
+  /** The storage operations of all processes of this node. */
   get work(): StorageWork {
     const { core } = this.#life ?? {}
     return core === undefined ? this.#work : added(this.#work, core)
@@ -267,7 +267,7 @@ export class SimulatedNode {
     this.#life = undefined
     life.host.clock.kill()
     this.#world.network.died(life.host, silent)
-    // Its timers hold it in the heap of events for a while; its state need not stay with it.
+    // Its timers keep the process in the event heap for a while. This lets its state be garbage collected.
     life.core = undefined
   }
 
@@ -294,7 +294,7 @@ export class SimulatedNode {
     })
   }
 
-  /** A disk that was made to fail ends the process, as it should (trap 21); everything else fails the run. */
+  /** An injected disk failure ends the process, as it should (trap 21). Any other error fails the run. */
   #fail(life: Life, error: unknown): void {
     if (this.#life !== life) return
     const { DamagedLogError, StorageFailedError, machineVersion } = life.installation.program
@@ -342,7 +342,7 @@ export class SimulatedNode {
       mintClusterId: () => `cluster-${random.uint32()}`,
       ...(swarm.upgrade && { raiseAfterMs: swarm.upgrade.raiseAfterMs }),
       onFailed: (failure) => {
-        // As in production: it leaves at once, and its process follows.
+        // As in production: the core stops at once, and then the process exits.
         void core.stop()
         this.#fail(life, failure)
       },
@@ -380,7 +380,7 @@ export class SimulatedNode {
     if (message.type === 'voteResponse' && message.granted && !message.pre) onMoment(this, 'toldVote')
   }
 
-  /** The log as the core sees it, with the oracle listening. */
+  /** Wraps the log, and reports its writes to the oracle. */
   #watched(wal: Wal): Wal {
     const { oracle, onMoment } = this.#world
     const book = oracle.book(this.id)
@@ -404,7 +404,7 @@ export class SimulatedNode {
   }
 }
 
-/** True for the errors by which a program refuses a log or a checkpoint of newer rules. */
+/** True for the errors by which a program rejects a log or a checkpoint of a newer machine version. */
 function tellsOfNewerRules(error: unknown): boolean {
   return error instanceof Error && /^(membership: format|version) \d+ .*is unknown/.test(error.message)
 }

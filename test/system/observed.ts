@@ -1,4 +1,4 @@
-/** Gives an object with some of its methods replaced. Every other method is called on the object itself. */
+/** Returns a proxy with some methods replaced. Every other method is called on the object itself. */
 export function observed<T extends object>(target: T, methods: Partial<Record<keyof T, unknown>>): T {
   return new Proxy(target, {
     get(_, name) {

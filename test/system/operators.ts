@@ -1,8 +1,8 @@
-/** Clients that work with queues as a whole: one limits their lengths, another one sends dead letters back. */
+/** Clients that operate on whole queues: one limits their lengths, another one redrives dead letters. */
 import type { Client } from '../../client/index.ts'
 import { Actor } from './actors.ts'
 
-/** Limits the lengths of queues while others publish, and takes the limits back when they rest. */
+/** Limits the lengths of queues while other clients publish, and unsets the limits when they are idle. */
 export class Limiter extends Actor {
   protected work(client: Client): void {
     const { isBusy, isUpgraded, ledger, work } = this.scene
@@ -18,10 +18,10 @@ export class Limiter extends Actor {
 
 /** The queue whose messages `Redriver` rejects. */
 export const REDRIVEN = 'redriven'
-/** At one in a second, they keep the cluster busy for longer than other queues may wait. */
+/** At one per second, the redrive of this many dead letters lasts longer than other queues may wait. */
 const LETTERS = 20
 
-/** Makes dead letters, and sends them back to work slowly. */
+/** Creates dead letters, and redrives them slowly. */
 export class Redriver extends Actor {
   isUnderWay = false
 

@@ -1,28 +1,28 @@
 /**
- * What a cluster as a whole must never do, checked while it runs: two leaders in a term, a committed entry that changes, a term or a
- * commit index that falls, replicas that differ at an equal index.
+ * Detects safety violations of the whole cluster while it runs: two leaders in a term, a committed entry that changes,
+ * a term or a commit index that decreases, replicas that differ at the same index.
  *
- * Never: what a single log or a single vote promises; test/sim checks that, with every message and every write in sight.
+ * The guarantees of a single log or vote are checked by test/sim, which sees every message and every write.
  */
 import type { Machine } from '../../node/machine/index.ts'
 import type { Entry, LogIndex, RecoveredLog, Role, Term } from '../../raft/index.ts'
 import { contentHash } from '../simulation/log-model.ts'
 import { Violation } from '../simulation/violation.ts'
 
-/** What a node believes at one moment. */
+/** The Raft state of a node at one moment. */
 export interface Sighting {
   readonly role: Role
   readonly term: Term
   readonly commitIndex: LogIndex
   readonly appliedIndex: LogIndex
-  /** Of the log. */
+  /** The first index of the log. */
   readonly firstIndex: LogIndex
 }
 
-/** States are compared where the index is a multiple of this: a hash walks all of the state. */
+/** States are compared only at multiples of this index, since a hash reads the whole state. */
 const HASH_EVERY = 16
 
-/** What one node has written, by index. */
+/** The entries that one node has written, by index. */
 export class LogBook {
   readonly #entries = new Map<LogIndex, { readonly term: Term; readonly hash: number }>()
   #lastIndex = 0
@@ -35,7 +35,7 @@ export class LogBook {
     }
   }
 
-  /** The process came back: what a crash or a damage took is gone. */
+  /** Drops the entries that the restarted process has lost to a crash or to corruption. */
   recovered({ firstIndex, lastIndex }: Pick<RecoveredLog, 'firstIndex' | 'lastIndex'>): void {
     for (const index of this.#entries.keys()) {
       if (index < firstIndex || index > lastIndex) this.#entries.delete(index)
@@ -43,7 +43,7 @@ export class LogBook {
     this.#lastIndex = lastIndex
   }
 
-  /** The log begins anew behind `index`, or the directory was emptied. */
+  /** The log restarts after `index`, or the directory was wiped. */
   reset(index: LogIndex): void {
     this.#entries.clear()
     this.#lastIndex = index
@@ -80,17 +80,17 @@ export class Oracle {
     const fell = term < before.term || commitIndex < before.commitIndex || appliedIndex < before.appliedIndex
     if (fell || appliedIndex > commitIndex) {
       const what = `${id}: ${JSON.stringify(now)} after ${JSON.stringify(before)}`
-      throw new Violation('term, commit and applied index never fall', what)
+      throw new Violation('term, commit and applied index never decrease', what)
     }
     if (role === 'leader') this.#leads(`${id}/${life}`, term)
-    // What is committed may not have been handed to the log yet; what is applied has.
-    // What came by a checkpoint was never applied here entry by entry; the states that follow tell.
+    // A committed entry may not be submitted to the log yet, but an applied one is. Entries that a checkpoint replaced
+    // were never applied here; the comparison of later states covers them.
     for (let index = Math.max(before.appliedIndex + 1, firstIndex); index <= appliedIndex; index++)
       this.#applies(id, index)
     if (appliedIndex > before.appliedIndex && appliedIndex % HASH_EVERY === 0) this.compare(id, machine)
   }
 
-  /** Equal applied index, equal state, and nothing wrong within it. */
+  /** Checks the machine's invariants, and that replicas with the same applied index have the same state. */
   compare(id: string, machine: Machine): void {
     const { appliedIndex } = machine
     // The released program has no such check.
@@ -118,7 +118,7 @@ export class Oracle {
   #applies(id: string, index: LogIndex): void {
     const own = this.book(id).at(index)
     const known = this.#committed.get(index)
-    // A crash may undo a reset of the log: what it had before is there again, and not in the book.
+    // A crash may undo a reset of the log. The old entries are then back, but no longer recorded here.
     if (own === undefined) return
     if (known === undefined) {
       this.#committed.set(index, { ...own, by: id })

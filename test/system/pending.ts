@@ -1,13 +1,12 @@
 /**
- * Promises that must settle: each is watched from the call that made it until its deadline, with some slack.
- *
- * Never: promises of a client that has died, which nobody waits for.
+ * Checks that the promises of clients settle by their deadlines, with some slack. Promises of a client that has died
+ * are ignored.
  */
 import type { Scheduler } from '../simulation/scheduler.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { SimulatedClient } from './client.ts'
 
-/** For clocks that run slow, and for the turns that a settlement takes, milliseconds. */
+/** Slack for slow clocks, and for the event-loop turns that a promise takes to settle. */
 const SLACK_MS = 1_000
 
 interface Open {
@@ -28,7 +27,7 @@ export class Pending {
     return this.#open.size
   }
 
-  /** The same promise, which is expected to settle within `ms` of the client's time. */
+  /** Returns the same promise, and expects it to settle within `ms` of the client's time. */
   watch<T>(client: SimulatedClient, what: string, ms: number, promise: Promise<T>): Promise<T> {
     const open: Open = { what, client, deadline: this.#scheduler.now() + 1.1 * ms + SLACK_MS }
     this.#open.add(open)
@@ -37,7 +36,7 @@ export class Pending {
     return promise
   }
 
-  /** The client stood still for so long. */
+  /** Extends the client's deadlines by the time for which it was paused. */
   extend(client: SimulatedClient, ms: number): void {
     for (const open of this.#open) if (open.client === client) open.deadline += ms
   }
@@ -46,12 +45,12 @@ export class Pending {
     for (const open of this.#open) if (open.client === client) this.#open.delete(open)
   }
 
-  /** How many are open of clients of that name, in whatever life. */
+  /** The number of pending promises of all processes of the client with this name. */
   openOf(name: string): number {
     return [...this.#open].filter(({ client }) => client.name.startsWith(`${name}.`)).length
   }
 
-  /** A few of those that are open. */
+  /** Lists a few of the pending promises. */
   describe(): string {
     return [...this.#open]
       .slice(0, 10)

@@ -21,7 +21,7 @@ export interface ProgramParts {
   readonly readCheckpoint: typeof readCheckpoint
 }
 
-/** What the simulator gives a node. */
+/** The dependencies that the simulator passes to a node. */
 export interface Surroundings extends Omit<NodeCoreOptions, 'mesh'> {
   readonly links: Omit<MeshOptions, 'self'>
   /** Gets each message between Raft members, with the function that sends it. */
@@ -36,7 +36,7 @@ export interface AssembledNode {
 }
 
 export interface Program extends ProgramParts {
-  /** The newest rules of the replicated machine that it knows. */
+  /** The newest machine version that the program supports. */
   readonly machineVersion: number
   assemble(surroundings: Surroundings): AssembledNode
 }
@@ -48,12 +48,12 @@ export interface Installation {
   readonly machineVersionMax?: number
 }
 
-/** The newest rules that a node with this installation lets its cluster follow. */
+/** The newest machine version that a node with this installation allows in its cluster. */
 export function allowedBy({ program, machineVersionMax = program.machineVersion }: Installation): number {
   return Math.min(program.machineVersion, machineVersionMax)
 }
 
-/** Each program has a MeshError class of its own, so `instanceof` cannot tell. */
+/** Each program has its own MeshError class, so `instanceof` does not work. */
 export function isMeshError(error: unknown): boolean {
   return error instanceof Error && error.name === MeshError.name
 }

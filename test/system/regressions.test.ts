@@ -3,22 +3,22 @@ import { describeFailure } from '../simulation/report.ts'
 import { runSeed } from './run.ts'
 
 /**
- * Seeds that once found a bug. A seed means another run once what runs draw has changed; the test beside the fixed code tells the bug
- * itself.
+ * Seeds that once found a bug. A seed gives a different run once the random draws change, so each bug also has a
+ * direct test, which the comments name.
  */
 const found: readonly (readonly [bug: string, seed: number])[] = [
   // test/group/body-reader.test.ts
-  ['entries that were read ahead and then replaced by another leader were handed out as bodies', 570],
-  // test/raft/founding.test.ts
-  ['a cluster was never founded once a crash had torn the first write of a member', 345],
-  ['a cluster was never founded once a crash had torn the first write of a member', 949],
+  ['entries that were read ahead and then replaced by another leader were returned as bodies', 570],
+  // test/raft/bootstrap.test.ts
+  ['a cluster was never bootstrapped once a crash had torn the first write of a member', 345],
+  ['a cluster was never bootstrapped once a crash had torn the first write of a member', 949],
   // test/gateway/gateway.test.ts
-  ['what a session was given while its node jumped over its attachment was lost until its visibility ended', 302_313],
-  ['what a session was given while its node jumped over its attachment was lost until its visibility ended', 401_886],
-  ['a leader went by what a peer had said of its disk on a path that is gone, and refused publishes', 500_243],
+  ['deliveries to a session whose attach entry a checkpoint replaced were lost until their visibility timeout', 302_313],
+  ['deliveries to a session whose attach entry a checkpoint replaced were lost until their visibility timeout', 401_886],
+  ['a leader rejected publishes because of a disk report that a peer had sent over a closed link', 500_243],
   // test/client/consume/consumer-faults.test.ts
   [
-    'a subscription whose commands had yet to be sent when the session was lost got nothing, and said nothing',
+    'a subscription whose commands had yet to be sent when the session was lost got no messages and no error',
     3_001_274,
   ],
 ]

@@ -69,7 +69,7 @@ async function load(): Promise<Program> {
   }
 }
 
-/** Makes one file of the release's two hundred, because that loads much faster. */
+/** Bundles the release's 200 files into one, which loads much faster. */
 async function bundle(directory: string, file: string): Promise<void> {
   const { build } = await import('esbuild')
   const scratch = `${file}.${process.pid}.js`

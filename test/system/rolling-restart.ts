@@ -1,6 +1,6 @@
 /**
  * A graceful rolling restart in the system simulator, with no other fault. Each node stops as soon as the one before is
- * ready again, while clients publish, query, and send each other requests. Some answers outlast several restarts.
+ * ready again, while clients publish, query, and send each other requests. Some handlers outlast several restarts.
  */
 import type { Client } from '../../client/index.ts'
 import { fastDisk } from '../simulation/disk.ts'
@@ -51,7 +51,7 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
   }
   const nodes = ids.map((id) => new SimulatedNode(id, world, random.fork(), 'present'))
 
-  /** Runs `begin` as an event after `afterMs`, and then lets time pass until `isDone`. */
+  /** Runs `begin` as an event after `afterMs`, and then advances simulated time until `isDone`. */
   async function step(afterMs: number, begin: () => void, isDone: () => boolean): Promise<void> {
     const look = () => {
       for (const node of nodes) node.look()
@@ -114,7 +114,7 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
   return result
 }
 
-/** Leaves only the sizes of caches and checkpoints to chance. */
+/** Keeps only the sizes of caches and checkpoints random. */
 function calm(swarm: Swarm): Swarm {
   const patience = { nodeGraceMs: 10_000, sessionLeaseMs: 60_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
   return { ...swarm, ...patience, disk: fastDisk, clockSkew: 0, upgrade: undefined }

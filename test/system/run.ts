@@ -1,7 +1,7 @@
 /**
- * One seed, one run: a cluster and its clients are drawn, troubled, healed and judged.
+ * One run for one seed: draws a cluster and its clients, injects faults, heals the cluster and checks the result.
  *
- * Never: anything that is not a function of the seed.
+ * Everything in a run is a function of the seed.
  */
 import type { NodeCore } from '../../node/core/core.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -14,7 +14,7 @@ import { Random } from '../support/random.ts'
 import type { Beat, Scene } from './actors.ts'
 import { drawFeatures, type Features } from './features.ts'
 import { playFinale, playTrial } from './final-checks/index.ts'
-import type { Stage } from './final-checks/stage.ts'
+import type { Stage } from './final-checks/context.ts'
 import { Ledger } from './ledger.ts'
 import { MembershipWatch } from './membership-watch.ts'
 import { Nemesis, type NemesisCounts } from './nemesis/nemesis.ts'
@@ -26,7 +26,7 @@ import { type Installations, installations } from './programs.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 import { Workload } from './workload.ts'
 
-/** What a run did, to be summed over many: a simulation in which little happens proves little. */
+/** The events of a run, summed over many runs to measure coverage. */
 export interface RunCounts extends NemesisCounts {
   elections: number
   entries: number
@@ -51,17 +51,17 @@ export interface RunCounts extends NemesisCounts {
   simulatedMs: number
 }
 
-/** An undisturbed cluster is founded, and its queues declared, within this time. */
+/** A cluster without faults bootstraps, and its queues are declared, within this time. */
 const foundedWithinMs = 10_000
 /**
- * After all faults have ended, the cluster must be whole within this time, and everything delivered and settled within as much again: less
- * than it takes for a session that is gone to be forgotten.
+ * After all faults have ended, the cluster must recover within this time, and deliver and settle everything within the
+ * same time again. The sum is less than the long session lease, so no session's expiry is waited for.
  */
 const healedWithinMs = 25_000
-/** What is published to a healed cluster, and how long that may take. */
+/** The number of messages that a healed cluster must confirm, and how they are published. */
 const pulses = 3
 const pulse: Beat = { everyMs: 400, bodyBytes: 8 }
-/** A leader that had no room on its disk looks again within this time, whatever its clock. */
+/** A leader whose disk was full checks its free space again within this time, including clock skew. */
 const diskLookMs = 1_200
 const servedWithinMs = 10_000
 const traceLinesOfFailure = 80
@@ -76,7 +76,7 @@ class Run {
   readonly #seed: number
   readonly #swarm: Swarm
   readonly #features: Features
-  /** A session's flush goes through a link's: two nextTicks deep, and one for what promises begin. */
+  /** A session's flush triggers a link's flush: two nested nextTicks, and one more for the promises that they start. */
   readonly #scheduler = new Scheduler(3)
   readonly #trace: Trace
   readonly #network: Network
@@ -89,7 +89,7 @@ class Run {
   readonly #workload: Workload
   readonly #random: Random
   #healedMs = 0
-  /** The first thing that broke. */
+  /** The first error of the run. */
   #error: { readonly error: unknown } | undefined
 
   constructor(seed: number, { print }: RunOptions, installations: Installations) {
@@ -190,14 +190,14 @@ class Run {
     this.#workload.start()
     if (this.#swarm.foundedInPeace) {
       await this.#advance(foundedWithinMs, () => this.#workload.isFounded)
-      if (!this.#workload.isFounded) throw new Violation('an undisturbed cluster is founded', this.#describe())
+      if (!this.#workload.isFounded) throw new Violation('a cluster without faults bootstraps', this.#describe())
     }
     this.#nemesis.start()
     const { elections } = this.#oracle
     await this.#advance(this.#swarm.faultMs)
     const isPeaceful = this.#swarm.faults.length === 0 && this.#swarm.upgrade === undefined
     if (isPeaceful && this.#oracle.elections > elections) {
-      throw new Violation('nobody elects without need', this.#describe())
+      throw new Violation('no election happens without need', this.#describe())
     }
     await this.#heal()
     this.#judge()
@@ -217,14 +217,14 @@ class Run {
     await playFinale(this.#swarm.finale, stage)
   }
 
-  /** Lets the work at hand come to its end, and looks into the books again. */
+  /** Waits until all pending work is done, and checks the ledger again. */
   async #conclude(): Promise<void> {
     await this.#advance(servedWithinMs, () => this.#isDone())
     if (!this.#isDone()) throw new Violation('a healed cluster serves', this.#describe())
     this.#judge()
   }
 
-  /** Ends all faults. From here on the cluster must recover by itself, and bring its work to an end. */
+  /** Ends all faults. From here on the cluster must recover by itself, and finish its work. */
   async #heal(): Promise<void> {
     this.#trace.note('heal', '')
     this.#nemesis.stop()
@@ -233,7 +233,7 @@ class Run {
     this.#scene.isCalm = true
     for (const node of this.#nodes) {
       node.disk.pace = fastDisk
-      // Its process is about to end because of that; what comes back finds a disk that works.
+      // The process is about to exit because of the failure. The restarted process finds a working disk.
       if (node.disk.isFailing) node.crash()
       node.start()
     }
@@ -243,12 +243,12 @@ class Run {
     await this.#advance(healedWithinMs, () => this.#isWhole() && this.#isDone())
     this.#healedMs = this.#scheduler.now() - began
     if (!this.#isWhole() || !this.#isDone()) {
-      throw new Violation('everything comes to its end when faults do', this.#describe())
+      throw new Violation('all work finishes after the faults end', this.#describe())
     }
     await this.#servesAgain()
   }
 
-  /** Something new is published, and gets to where it belongs. */
+  /** Checks that new messages are confirmed and delivered. */
   async #servesAgain(): Promise<void> {
     await this.#advance(diskLookMs)
     const { acked, unknown, refused } = this.#ledger
@@ -262,7 +262,7 @@ class Run {
     }
   }
 
-  /** One leader that all follow, and every node a voter whose word counts. */
+  /** Whether there is a leader, and every node is a voter that is not in doubt. */
   #isWhole(): boolean {
     if (!this.#workload.isFounded || !this.#nemesis.isDone) return false
     const leader = this.#leader()
@@ -277,7 +277,7 @@ class Run {
     return this.#nodes.find(({ core }) => core?.group.role.established)?.core
   }
 
-  /** Equal states, no promise open, every queue empty. */
+  /** Whether all nodes have applied the whole log, no promise is pending, and every queue is empty. */
   #isDone(): boolean {
     const leader = this.#leader()
     if (this.#pending.size > 0 || leader === undefined) return false
@@ -309,7 +309,7 @@ class Run {
       const queues = this.#ledger.queues.map((queue) => JSON.stringify(core?.group.machine.queueStats(queue)))
       return `${id} ${status}\n  ${queues.join('\n  ')}`
     })
-    return `at ${Math.round(this.#scheduler.now())} ms, ${this.#pending.size} promises open: ${this.#pending.describe()}\n${nodes.join('\n')}`
+    return `at ${Math.round(this.#scheduler.now())} ms, ${this.#pending.size} promises pending: ${this.#pending.describe()}\n${nodes.join('\n')}`
   }
 
   async #advance(ms: number, until?: () => boolean): Promise<void> {

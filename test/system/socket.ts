@@ -1,8 +1,8 @@
 /**
- * One end of a simulated TCP connection: the production `PeerSocket` port, in both directions a queue of frames with an arrival
- * time each. Its process reads when it runs; what it has not read counts as buffered at the sender.
+ * One end of a simulated TCP connection: the production `PeerSocket` port. Each direction is a queue of frames with
+ * arrival times. A process reads only while it runs, and unread frames count as buffered at the sender.
  *
- * Never: loses a frame and lives.
+ * A socket that stays open never loses a frame.
  */
 
 import type { PeerSocket } from '../../node/peers/mesh-options.ts'
@@ -12,14 +12,14 @@ import type { Scheduler } from '../simulation/scheduler.ts'
 import type { Random } from '../support/random.ts'
 import type { Installation } from './program.ts'
 
-/** What the two kernels hold of one direction before the sender's process has to. */
+/** The bytes that the two kernels buffer in one direction before the sender's process has to. */
 const KERNEL_BYTES = 64 * 1024
-/** Who does not answer a close in this time is let go, as in node/net/frame-socket.ts. */
+/** A socket whose peer does not confirm a close in this time is terminated, as in node/net/frame-socket.ts. */
 const CLOSE_MS = 1_000
 /** How long a broken connection may take to be noticed. */
 const BREAK_MS = [0, 20] as const
 
-/** One life of a process, at an address that it may share with lives before and after it. */
+/** One process. Earlier and later processes of the same node or client may have the same address. */
 export interface Host {
   readonly name: string
   readonly clock: NodeClock
@@ -28,24 +28,24 @@ export interface Host {
   alive: boolean
 }
 
-/** What a socket needs of the network. */
+/** What a socket needs from the network. */
 export interface Wires {
   readonly scheduler: Scheduler
   readonly random: Random
   readonly counts: { frames: number; bytes: number; bytesLost: number }
-  /** How long one frame is under way, milliseconds. */
+  /** Draws the latency of one frame, in milliseconds. */
   delay(): number
   isCut(from: string, to: string): boolean
-  /** Both ends are closed. */
+  /** Called when both ends are closed. */
   forget(socket: SimulatedSocket): void
 }
 
-/** A frame, or a word of the connection itself. */
+/** A data frame, or a control message of the connection. */
 type Item = Uint8Array | 'close' | 'reset' | 'ping' | 'pong'
 
 export class SimulatedSocket implements PeerSocket {
   readonly host: Host
-  /** The other end; set by `pair` before anybody sees either. */
+  /** The other end. `pair` sets it before either end is used. */
   peer: SimulatedSocket = this
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
@@ -53,15 +53,15 @@ export class SimulatedSocket implements PeerSocket {
   #state: 'open' | 'closing' | 'closed' = 'open'
   #paused = false
   #heard = false
-  /** On the way from here to the peer, in order. */
+  /** In flight from this end to the peer, in order. */
   #underWay: { readonly item: Item; readonly arrival: number }[] = []
   #lastArrival = 0
-  /** The way was cut when something should have arrived. */
+  /** True if the direction was cut when an item was due to arrive. */
   #stalled = false
   #broken = false
-  /** Arrived here and not read. */
+  /** Items that have arrived at this end and are not read yet. */
   #inbox: Item[] = []
-  /** Sent from here and not read there. */
+  /** Bytes that this end has sent and the peer has not read. */
   #unreadBytes = 0
   readonly #onClose: (() => void)[] = []
   readonly #onDrain: (() => void)[] = []
@@ -153,19 +153,19 @@ export class SimulatedSocket implements PeerSocket {
       if (this.#state === 'open') this.#post('ping')
       arm()
     }
-    // As in production: after a stall what has arrived is read before the look.
+    // As in production: after a stall, the frames that have arrived are read before the check.
     const arm = () => clock.setTimer(intervalMs, () => clock.defer(look))
     arm()
   }
 
-  // ---- what the network does to it
+  // ---- called by the network
 
-  /** Nothing sent from here arrives earlier. */
+  /** Makes every item from this end arrive at `time` or later. */
   notBefore(time: number): void {
     this.#lastArrival = Math.max(this.#lastArrival, time)
   }
 
-  /** The process at this end is gone. Its kernel sends what it holds and says so to the other end; a `silent` one is gone too. */
+  /** This end's process has died. Its kernel sends the buffered frames and a reset; with `silent`, the frames are lost. */
   orphan(silent: boolean): void {
     if (silent) this.#loseAll()
     if (this.#state !== 'closed') {
@@ -175,7 +175,7 @@ export class SimulatedSocket implements PeerSocket {
     this.#forget()
   }
 
-  /** The connection is dead; this end learns of it soon. What is under way from here is lost. */
+  /** Breaks the connection. This end notices soon, and its frames in flight are lost. */
   break(): void {
     this.#broken = true
     this.#loseAll()
@@ -183,7 +183,7 @@ export class SimulatedSocket implements PeerSocket {
     scheduler.after(random.between(BREAK_MS[0], BREAK_MS[1]), () => this.host.clock.run(() => this.#drop()))
   }
 
-  /** The way from here to the peer is open again. */
+  /** The direction from this end to the peer is no longer cut. */
   mended(): void {
     if (!this.#stalled) return
     this.#stalled = false
@@ -191,7 +191,7 @@ export class SimulatedSocket implements PeerSocket {
     scheduler.after(random.between(0, 200), () => this.#arrive())
   }
 
-  // ---- the way to the peer
+  // ---- sending
 
   #post(item: Item): void {
     if (this.#broken) return this.#lose(item)
@@ -202,7 +202,7 @@ export class SimulatedSocket implements PeerSocket {
     scheduler.after(arrival - scheduler.now(), () => this.#arrive())
   }
 
-  /** Hands over everything whose time has come, unless the way is cut. */
+  /** Delivers all items that are due, unless the direction is cut. */
   #arrive(): void {
     const { host, peer } = this
     if (this.#stalled) return
@@ -224,14 +224,14 @@ export class SimulatedSocket implements PeerSocket {
     if (typeof item !== 'string') this.#network.counts.bytesLost += item.length
   }
 
-  /** The network keeps both ends until both are closed: the word of one's end may still be waiting for a way. */
+  /** The network keeps both ends until both are closed, since a close or a reset may still wait for a cut link. */
   #forget(): void {
     if (this.#state !== 'closed' || this.peer.#state !== 'closed') return
     this.#network.forget(this)
     this.#network.forget(this.peer)
   }
 
-  // ---- this end, in its process
+  // ---- receiving
 
   #take(item: Item): void {
     if (!this.host.alive) return
@@ -256,7 +256,7 @@ export class SimulatedSocket implements PeerSocket {
     } else {
       this.#heard = true
       this.peer.#wasRead(item.length)
-      // A socket that is closing reads on until the other end has closed, but nobody listens.
+      // A closing socket reads until the other end has closed, but discards the frames.
       if (this.#state === 'open') this.#hand(item)
     }
   }

@@ -1,8 +1,8 @@
 /**
- * What kind of run a seed is: each draws its own few faults with their own rates, and its own mix of work (swarm testing; see
- * test/sim/swarm.ts).
+ * The parameters that a seed draws for its run: a few kinds of fault with rates of their own, and a workload (swarm
+ * testing; see test/sim/swarm.ts).
  *
- * Never: anything drawn later than here, other than when and whom something strikes.
+ * Later draws decide only when a fault occurs and which process it hits.
  */
 import { type DiskPace, fastDisk } from '../simulation/disk.ts'
 import { drawFaults, type Fault } from '../simulation/fault.ts'
@@ -41,7 +41,7 @@ export const faultKinds = [
 ] as const
 export type FaultKind = (typeof faultKinds)[number]
 
-/** Chances that a node is struck at its most delicate moments. */
+/** Chances that a node is crashed or isolated at each critical moment. */
 export interface Ambush {
   readonly toldVote: number
   readonly writing: number
@@ -51,7 +51,7 @@ export interface Ambush {
   readonly raised: number
 }
 
-/** The program of a node: the present one, the present one that holds the cluster back to the first rules, or the last release. */
+/** The program of a node: the present one, the present one limited to the first machine version, or the last release. */
 export const releases = ['present', 'heldBack', 'released'] as const
 export type Release = (typeof releases)[number]
 
@@ -61,9 +61,9 @@ export interface Upgrade {
   readonly first: readonly Release[]
   /** How long operators hold the cluster back, so that they can return to the old release. */
   readonly heldMs: number
-  /** Mean pause between two changes of a node's program during that time. */
+  /** Mean interval between two changes of a node's program during that time. */
   readonly changeEveryMs: number
-  /** Mean pause between two mistakes later on, each of which installs an old release. */
+  /** Mean interval between two mistakes later on, each of which installs an old release. */
   readonly mistakeEveryMs: number
   /** When a new node joins; undefined: no node joins. */
   readonly joinsAfterMs: number | undefined
@@ -72,18 +72,18 @@ export interface Upgrade {
   readonly raiseAfterMs: number
 }
 
-/** What is looked at in the quiet after the faults. */
+/** The checks that can follow the fault phase (final-checks/). */
 export const finaleKinds = ['calm', 'rejoin', 'deadLeader', 'abandon', 'reconnect', 'bereave', 'leapfrog'] as const
 export type FinaleKind = (typeof finaleKinds)[number]
 
 export interface Work {
   readonly publishers: number
   readonly publishesPerSecond: number
-  /** Publishes of one moment. */
+  /** The most publishes in one burst. */
   readonly burstMax: number
   readonly bodyBytesMax: number
   readonly publishTimeoutMs: number
-  /** Patterns of each queue that lives through the whole run. */
+  /** The patterns of each queue that exists throughout the run. */
   readonly queues: readonly (readonly string[])[]
   readonly consumersPerQueue: number
   readonly prefetch: number
@@ -92,13 +92,13 @@ export interface Work {
   readonly nackChance: number
   readonly nackDelayMsMax: number
   readonly rejectChance: number
-  /** Chance that a consumer settles too late: the message has gone back when its visibility was over. */
+  /** Chance that a consumer settles a message only after its visibility timeout has requeued it. */
   readonly lateChance: number
   readonly exclusives: number
   readonly requesters: number
   readonly requestsPerSecond: number
   readonly admins: number
-  /** Clients that ask a queue for messages now and then. */
+  /** Clients that poll a queue for messages. */
   readonly receiversPerQueue: number
   /** One client sets the visibility timeouts of queues, and consumers use these timeouts. */
   readonly hasTuner: boolean
@@ -106,7 +106,7 @@ export interface Work {
 
 export interface Swarm {
   readonly nodes: number
-  /** In some runs already the founding and the declarations are troubled. */
+  /** False: faults begin while the cluster bootstraps and the queues are declared. */
   readonly foundedInPeace: boolean
   readonly faultMs: number
   readonly weather: Weather
@@ -133,10 +133,10 @@ export interface Swarm {
 /** Topics of all publishers. */
 export const topics = ['a.x', 'a.y', 'b.x', 'c'] as const
 
-/** The part of all runs in which the cluster is upgraded. */
+/** The fraction of runs in which the cluster is upgraded. */
 const upgradeChance = 0.4
 
-/** Without these a finale would take long, or show nothing. */
+/** The parameters that each final check needs. Without them it would take long, or prove nothing. */
 const finaleNeeds: Readonly<Record<FinaleKind, (swarm: Omit<Swarm, 'upgrade'>) => Partial<Omit<Swarm, 'upgrade'>>>> = {
   calm: () => ({}),
   rejoin: () => ({}),
@@ -181,7 +181,7 @@ function drawUpgrade(random: Random, { nodes, faultMs }: Pick<Swarm, 'nodes' | '
 function drawAny(random: Random): Omit<Swarm, 'upgrade'> {
   const work = drawWork(random)
   const nodes = random.chance(0.03) ? 1 : random.pick([3, 3, 3, 5])
-  // Now and then nothing happens at all: then nothing may happen to the leader either.
+  // Some runs have no faults at all. The leader must then never change.
   const isPeaceful = random.chance(0.04)
   const noAmbush: Ambush = { toldVote: 0, writing: 0, elected: 0, acknowledged: 0, raised: 0 }
   return {

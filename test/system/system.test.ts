@@ -4,24 +4,24 @@ import type { RunResult } from '../simulation/result.ts'
 import { floorsPerThousand } from './minimum-coverage.ts'
 import { type RunCounts, runSeed } from './run.ts'
 
-/** Others than those that CI runs by the thousand, which begin at 1. */
+/** Distinct from the seeds of `npm run system`, which begin at 1. */
 const firstSeed = 2_000_001
 const seeds = 20
 
 describe('a simulated cluster with its clients', () => {
-  it(`keeps every promise and brings all work to its end, whatever ${seeds} seeds bring`, {
+  it(`keeps every guarantee and finishes all work, for ${seeds} seeds`, {
     timeout: 180_000,
   }, async () => {
     const report = new Report<RunResult<RunCounts>>(floorsPerThousand)
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) report.add(await runSeed(seed))
     expect(report.failures.map((result) => describeFailure(result, 'system'))).toEqual([])
-    // The floors proper hold for a thousand seeds. So few seeds only have to show that something happened.
+    // The minimum coverage applies to 1,000 seeds. So few seeds only have to show some activity.
     for (const name of ['elections', 'acked', 'redeliveries', 'replies', 'crashes', 'statesCompared'] as const) {
       expect(report.perThousand(name), name).toBeGreaterThan(300)
     }
   })
 
-  it('does the same in the same order when it is run again, and something else for another seed', async () => {
+  it('is deterministic: the same seed gives the same trace, and another seed a different one', async () => {
     const hashes = new Set<string>()
     for (const seed of [1, 2, 3, 4, 5]) {
       const first = await linesOf(seed)

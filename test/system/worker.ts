@@ -1,4 +1,4 @@
-/** A process that runs seeds of the whole-system simulator. */
+/** A worker process that runs seeds of the whole-system simulator. */
 import { serve } from '../simulation/serve.ts'
 import { runSeed } from './run.ts'
 

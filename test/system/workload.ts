@@ -1,8 +1,4 @@
-/**
- * The cast of a run: who plays which role, who dies and is replaced, and when the play is over.
- *
- * Never: what a role does (actors.ts).
- */
+/** The client processes of a run: starts one for each role, and replaces those that crash. actors.ts has the roles. */
 import type { Random } from '../support/random.ts'
 import {
   type Actor,
@@ -49,10 +45,10 @@ export class Workload {
     for (const [i, patterns] of work.queues.entries()) ledger.addQueue(queueName(i), patterns)
   }
 
-  /** Declares the queues; everybody else comes when they are there. */
+  /** Declares the queues, and then starts all other clients. */
   start(): void {
     const { scene } = this.#options
-    const founder = this.#add('founder', (process, random) => {
+    const founder = this.#add('setup', (process, random) => {
       return new Founder(process, scene, random, () => {
         this.isFounded = true
         this.#castAll()
@@ -67,7 +63,7 @@ export class Workload {
     if (role !== undefined) this.#crash(role, downMs)
   }
 
-  /** Everybody who takes messages from queues dies; others take their roles after `downMs`. */
+  /** Kills all consumers of shared queues. New processes take their roles after `downMs`. */
   crashTakers(downMs: number): void {
     for (const role of this.#roles) if (role.actor instanceof Taker) this.#crash(role, downMs)
   }
@@ -83,7 +79,7 @@ export class Workload {
     network.scheduler.after(downMs, () => this.#play(role))
   }
 
-  /** A process stands still; the returned function lets it go on. */
+  /** Pauses a process. The returned function resumes it. */
   pauseOne(): (() => void) | undefined {
     const { network, scene } = this.#options
     const process = this.#anyRole()?.actor?.process
@@ -99,12 +95,12 @@ export class Workload {
     }
   }
 
-  /** The name of some client's machine. */
+  /** The name of a random client's machine. */
   anyMachine(): string | undefined {
     return this.#anyRole()?.actor?.process.name
   }
 
-  /** One more publisher, who goes on while the others rest; the returned function stops it. `name` is new. */
+  /** Starts a publisher that runs while the others are idle, under a new `name`. The returned function stops it. */
   startPulse(name: string, beat: Beat): () => void {
     const { scene } = this.#options
     let pulse: Pulse | undefined
@@ -117,7 +113,7 @@ export class Workload {
     return () => pulse?.stop()
   }
 
-  /** Somebody makes dead letters and sends them back slowly. */
+  /** Starts a client that creates dead letters and redrives them slowly. */
   startRedriver(): Redriver {
     const { scene } = this.#options
     const role = this.#add('redriver', (process, random) => new Redriver(process, scene, random))
@@ -130,7 +126,7 @@ export class Workload {
     return this.#roles.flatMap(({ actor }) => (actor === undefined ? [] : [actor.process.name]))
   }
 
-  /** All processes die, and nobody takes their roles. */
+  /** Kills all processes without replacing them. */
   killAll(): void {
     const { scene } = this.#options
     for (const role of this.#roles) {
@@ -150,7 +146,7 @@ export class Workload {
     add('p', work.publishers, (process, random) => new Publisher(process, scene, random))
     for (const [i, patterns] of work.queues.entries()) {
       const queue = queueName(i)
-      // A subscription takes what its pattern says, so each pattern has its own.
+      // A subscription receives only the messages that match its pattern, so each pattern has its own.
       for (const [k, pattern] of patterns.entries()) {
         add(`${queue}${k === 0 ? 'c' : 'd'}`, work.consumersPerQueue, (process, random) => {
           return new Consumer(process, scene, random, queue, pattern)
@@ -182,7 +178,7 @@ export class Workload {
     role.actor.start()
   }
 
-  /** Not the founder, whom nobody would replace. */
+  /** A random running role, except the first one, which declares the queues and is never replaced. */
   #anyRole(): Role | undefined {
     const others = this.#roles.slice(1).filter(({ actor }) => actor !== undefined)
     return others.length === 0 ? undefined : this.#options.random.pick(others)

@@ -1,14 +1,14 @@
 /**
- * A cluster of pure cores, with disks and a network, that a test commands step by step. There is no clock and no
+ * A cluster of pure cores, with disks and a network, that a test drives step by step. There is no clock and no
  * promise: the test decides what happens, and in which order.
  *
- * The network can be cut in each direction, and a filter can drop single messages. At every step judge.ts checks what
- * must hold at all times.
+ * The network can be cut in each direction, and a filter can drop single messages. At every step safety-checker.ts
+ * checks Raft's safety properties.
  */
 import type { Entry, EntryType, HardState, LogIndex, Message, NodeId, RaftOptions } from '../../../raft/index.ts'
 import { Random } from '../../support/random.ts'
 import { NO_HARD_STATE, readLog } from './entries.ts'
-import { Judge } from './judge.ts'
+import { Judge } from './safety-checker.ts'
 import { putReady, TestNode } from './test-node.ts'
 
 export interface ClusterOptions {
@@ -89,7 +89,7 @@ export class Cluster {
     this.node(id).restart()
   }
 
-  /** Every other member sees that the port of `id` refuses. */
+  /** Reports to every other member that the port of `id` refuses connections. */
   tellDown(id: NodeId): void {
     for (const node of this.nodes.values()) if (node.id !== id && node.isUp) node.core.peerDown(id)
   }
@@ -104,7 +104,7 @@ export class Cluster {
     }
   }
 
-  /** Ticks one member alone, without carrying anything out. */
+  /** Ticks one member alone, without processing its Readies. */
   tickAlone(id: NodeId, count: number): void {
     for (let i = 0; i < count; i++) this.node(id).tick()
   }
@@ -118,7 +118,7 @@ export class Cluster {
     throw new Error(`not within ${ticksMax} ticks: ${what}`)
   }
 
-  /** Carries out all readies, syncs all disks that are not held, delivers all messages, until nothing is left to do. */
+  /** Processes all Readies, syncs all disks that are not held and delivers all messages, until the cluster is idle. */
   settle(): void {
     for (let rounds = 0; rounds < 10_000; rounds++) {
       let isBusy = false
@@ -130,7 +130,7 @@ export class Cluster {
       isBusy = this.deliver() || isBusy
       if (!isBusy) return
     }
-    throw new Error('the cluster does not come to rest')
+    throw new Error('the cluster never becomes idle')
   }
 
   /** Takes one Ready, and does everything but the sync. */
@@ -182,7 +182,7 @@ export class Cluster {
     this.network.push(...messages)
   }
 
-  /** Delivers all messages that are under way now. */
+  /** Delivers all messages that are in flight now. */
   deliver(): boolean {
     const messages = this.network.splice(0)
     for (const message of messages) this.deliverOne(message)
@@ -220,12 +220,12 @@ export class Cluster {
     return true
   }
 
-  /** The core forgets the log up to `index`. The disk keeps it until compactDisk(). */
+  /** Compacts the core's log up to `index`. The disk keeps the entries until compactDisk(). */
   compact(id: NodeId, index: LogIndex): void {
     this.node(id).core.compact(index)
   }
 
-  /** Drops from the disk what the core has forgotten, up to `index` at most. */
+  /** Deletes the entries that the core has compacted from the disk, up to `index` at most. */
   compactDisk(id: NodeId, index: LogIndex): void {
     const node = this.node(id)
     // A reset is waiting, and will empty the whole log.
@@ -233,7 +233,7 @@ export class Cluster {
     const through = Math.min(index, node.status.firstIndex - 1)
     if (through <= node.base.index) return
     const term = node.durableTermAt(through)
-    // A checkpoint was installed, and storage has not been told yet.
+    // A checkpoint was installed, and the reset has not reached storage yet.
     if (term === undefined) return
     node.log.splice(0, through - node.base.index)
     node.base = { index: through, term }
@@ -252,7 +252,7 @@ export class Cluster {
     return true
   }
 
-  /** Tells the core of the checkpoint that was fetched. Returns true if it was installed. */
+  /** Installs the fetched checkpoint in the core. Returns true if the core accepted it. */
   install(id: NodeId): boolean {
     const node = this.node(id)
     if (node.checkpoint === undefined || !node.core.installed(node.checkpoint.mark)) return false
@@ -261,7 +261,7 @@ export class Cluster {
     return true
   }
 
-  // ---- what tests ask for
+  // ---- helpers for tests
 
   /** Log matching (§5.3): logs that agree at an index agree at every earlier index that both still hold. */
   checkLogs(): void {
@@ -290,7 +290,7 @@ export class Cluster {
     return this.leader!
   }
 
-  /** Makes this member campaign, by letting time pass for it alone. Then carries everything out. */
+  /** Makes this member campaign, by ticking it alone. Then settles the cluster. */
   campaign(id: NodeId): void {
     const before = this.node(id).status.role
     this.tickAlone(id, before === 'leader' ? 0 : 200)

@@ -41,7 +41,7 @@ export function recoveredLog(hardState: HardState, entries: readonly Entry[], ba
 export function appendCutting(log: Entry[], entries: readonly Entry[], base = NO_BASE): void {
   for (const entry of entries) {
     if (entry.index <= base.index)
-      throw new Error(`storage got entry ${entry.index}, its log begins behind ${base.index}`)
+      throw new Error(`storage got entry ${entry.index}, its log begins after ${base.index}`)
     const at = entry.index - base.index - 1
     if (at < log.length) log.length = at
     if (at !== log.length) throw new Error(`storage got entry ${entry.index} after ${base.index + log.length}`)

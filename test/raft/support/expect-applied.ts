@@ -1,4 +1,4 @@
-/** The checks at the end of stories. */
+/** The checks at the end of scenarios. */
 import { expect } from 'vitest'
 import type { Cluster } from './cluster.ts'
 

@@ -1,9 +1,9 @@
 /**
- * Random changes of the members and of what their disks remember: members come, are promoted and removed, leadership is
- * handed over, directories are emptied and come back under another incarnation, and disks lose the ends of their logs.
+ * Random membership changes and data loss: members are added, promoted and removed, leadership is transferred,
+ * directories are wiped and come back under another incarnation, and disks lose the ends of their logs.
  *
- * The nemesis stays within what Raft promises to survive: in every membership that any member holds, a majority of each
- * list has forgotten nothing. At the end mend() replaces the emptied members, as a host does.
+ * The nemesis stays within what Raft tolerates: in every membership that any member holds, a majority of each list has
+ * lost nothing. At the end replaceWiped() replaces the wiped members, as a host does.
  */
 import type { Member, Membership } from '../../../raft/index.ts'
 import type { Random } from '../../support/random.ts'
@@ -87,8 +87,8 @@ export class MembershipNemesis {
   }
 
   /**
-   * Makes a node forget at the worst moment. It has just voted for a member that does not lead yet, and is back at once
-   * without knowing of its vote.
+   * Makes a node lose its vote at the worst moment: it has just voted for a member that does not lead yet, and restarts
+   * at once.
    */
   #breakWord(node: TestNode): void {
     const { vote } = node.hardState
@@ -100,7 +100,7 @@ export class MembershipNemesis {
     this.moves.brokeWord++
   }
 
-  /** Whether, in every list that any member counts by, a majority would still have forgotten nothing. */
+  /** Whether, in every list of voters that any member uses, a majority would still have lost nothing. */
   #mayForget(victim: TestNode): boolean {
     for (const { status } of this.#cluster.nodes.values()) {
       const { membership } = status

@@ -1,7 +1,6 @@
 /**
- * The driver's ports in memory, each commanded by the test: a clock that stands still until it is told to move, a log
- * whose appends complete when they are told to, and a transport that hands messages to the other drivers of the same
- * mesh.
+ * The driver's ports in memory, each controlled by the test: a clock that advances only on request, a log whose appends
+ * can be held and released, and a transport that delivers messages to the other drivers of the same mesh.
  */
 import type {
   Clock,
@@ -60,7 +59,7 @@ export class ManualClock implements Clock {
     }
   }
 
-  /** One turn: calls the callbacks that were deferred up to now, and lets the promises settle that follow from them. */
+  /** One event-loop turn: calls the deferred callbacks, and lets the promises settle that follow from them. */
   async turn(): Promise<boolean> {
     const deferred = this.#deferred
     this.#deferred = []
@@ -70,10 +69,10 @@ export class ManualClock implements Clock {
     return deferred.length > 0 || this.#deferred.length > 0
   }
 
-  /** Takes turns until nothing is deferred any more. */
+  /** Runs event-loop turns until nothing is deferred any more. */
   async rest(): Promise<void> {
     for (let turns = 0; turns < 10_000; turns++) if (!(await this.turn())) return
-    throw new Error('the drivers do not come to rest')
+    throw new Error('the drivers never become idle')
   }
 
   /** Lets time pass, 10 ms at a time. */
@@ -123,7 +122,7 @@ export class MemoryStorage implements LogStorage {
     return this.#synced()
   }
 
-  /** Drops the entries that the driver has forgotten. */
+  /** Drops the entries that the driver has compacted. */
   compact(index: LogIndex): void {
     const entry = this.log[index - this.base.index - 1]!
     this.log.splice(0, index - this.base.index)
@@ -144,7 +143,7 @@ export class MemoryStorage implements LogStorage {
     for (const { resolve } of this.#waiting.splice(0, count)) resolve()
   }
 
-  /** Fails all appends that are under way. */
+  /** Fails all appends that are in flight. */
   failWaiting(error: Error): void {
     for (const { reject } of this.#waiting.splice(0)) reject(error)
   }

@@ -9,7 +9,7 @@ import { appendCutting, type Base, NO_BASE, recoveredLog, textEntry } from './en
 export const TRIO = ['n1', 'n2', 'n3'] as const
 
 /**
- * A log whose entry 1 founds the cluster of `ids`, all with the incarnation `id.1`. The other entries are commands of
+ * A log whose entry 1 bootstraps the cluster of `ids`, all with the incarnation `id.1`. The other entries are commands of
  * these terms.
  */
 export function foundedLog(ids: readonly NodeId[], terms: readonly Term[]): Entry[] {
@@ -22,7 +22,7 @@ export function foundedLog(ids: readonly NodeId[], terms: readonly Term[]): Entr
   })
 }
 
-/** The same founded log for each of `ids`, with a hard state of its last term. */
+/** The same bootstrapped log for each of `ids`, with a hard state of its last term. */
 export function logsOf(terms: readonly number[], ids: readonly string[] = TRIO) {
   const hardState = { term: terms.at(-1) ?? 0, vote: '', commit: 0 }
   return Object.fromEntries(ids.map((id) => [id, { log: foundedLog(ids, terms), hardState }]))
@@ -49,9 +49,9 @@ export function sentBy(from: NodeId, to: NodeId, body: Unsent): Message {
 export interface SoloOptions {
   readonly id?: NodeId
   readonly ids?: readonly NodeId[]
-  /** Terms of the log; empty for a member of a cluster that is not founded. */
+  /** Terms of the log; empty for a member of a cluster that is not bootstrapped. */
   readonly terms?: readonly Term[]
-  /** The log has forgotten the entries up to this one, and the checkpoint reflects them. */
+  /** The log is compacted up to this entry, which the checkpoint reflects. */
   readonly base?: LogIndex
   /** The last entry that the state machine's checkpoint reflects. Default: the base. */
   readonly checkpoint?: LogIndex
@@ -59,7 +59,7 @@ export interface SoloOptions {
   readonly founded?: boolean
   readonly hardState?: Partial<HardState>
   readonly tuning?: RaftOptions['tuning']
-  /** The number that the dice always give. */
+  /** The number that every random draw returns. */
   readonly random?: number
 }
 
@@ -136,7 +136,7 @@ export class Solo {
     }
   }
 
-  /** Delivers a message of the member `from` and syncs. Returns all answers, whether they waited for the sync or not. */
+  /** Delivers a message of the member `from` and syncs. Returns all responses, whether they waited for the sync or not. */
   hears(from: NodeId, body: Unsent): Message[] {
     this.take()
     this.core.step(sentBy(from, this.id, body))
@@ -184,7 +184,7 @@ export class Solo {
     return this.core.propose(new TextEncoder().encode(text))
   }
 
-  /** The peer says that it holds everything up to `index`. */
+  /** Delivers the peer's acknowledgement of everything up to `index`. */
   accepts(from: NodeId, index: LogIndex): Message[] {
     const { term } = this.status
     return this.hears(from, { type: 'appendResponse', term, success: true, index, hintIndex: 0, hintTerm: 0 })

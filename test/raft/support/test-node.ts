@@ -1,5 +1,5 @@
 /**
- * One member, as a test commands it: a core, its disk, and the entries that it has applied since its start. The disk
+ * One member, as a test controls it: a core, its disk, and the entries that it has applied since its start. The disk
  * keeps synced data apart from data that was only written, so a crash loses exactly the unsynced data.
  *
  * The state machine is the list of applied entries. So a checkpoint is a copy of this list, and an install can be
@@ -30,7 +30,7 @@ export interface TestCheckpoint {
   readonly state: readonly Entry[]
 }
 
-/** Numbers of doubts rise, like boot ids. */
+/** Doubt numbers increase, like boot ids. */
 let doubtsSoFar = 0
 
 export class TestNode {
@@ -44,9 +44,9 @@ export class TestNode {
   readonly log: Entry[] = []
   /** Everything that was ever synced, under any incarnation, whether the disk still has it or not. */
   readonly everSynced = new Set<string>()
-  /** Not 0 if the disk has forgotten something, and the cluster has not said yet that this no longer matters. */
+  /** Not 0 if the disk has lost synced data, and the leader has not ended the doubt yet. */
   doubt = 0
-  /** How often the core got proof that it had forgotten something. */
+  /** How often the core got proof of a data loss. */
   admissions = 0
   /** Whether the directory has belonged to a cluster. This is kept in a store of its own. */
   isFounded = false
@@ -172,7 +172,7 @@ export class TestNode {
     }
   }
 
-  /** The core got proof that it has forgotten something. The mark of the doubt is durable at once. */
+  /** The core got proof of a data loss. The new doubt is durable at once. */
   admitDoubt(): void {
     this.admissions++
     this.doubt = ++doubtsSoFar

@@ -1,13 +1,11 @@
-/**
- * One thing happens to the clients of a healed cluster, or to the node that serves one of them, and they must notice only what they have to.
- */
+/** Final checks with one fault that hits the clients of a healed cluster, or the node that serves one of them. */
 import { Violation } from '../../simulation/violation.ts'
 import { spareQueues } from '../actors.ts'
 import { REDRIVEN } from '../operators.ts'
 import { isMeshError } from '../program.ts'
-import { anyFollower, cutOff, type Finale, type Stage } from './stage.ts'
+import { anyFollower, cutOff, type Finale, type Stage } from './context.ts'
 
-/** All clients die at once, then leadership moves: what they had must end with their leases, though nobody asks for anything any more. */
+/** All clients die at once, then leadership moves. Their sessions and exclusive queues must expire without any traffic. */
 export const leavesNobody: Finale = async (stage) => {
   const { leader, run, trace, workload } = stage
   const attached = () => attachedSessions(stage)
@@ -27,17 +25,17 @@ export const leavesNobody: Finale = async (stage) => {
   if (queues.length > 0) throw new Violation('an exclusive queue ends with its session', queues.join(' '))
 }
 
-/** Of a detached session, which here is three seconds long, and a leader may have to be elected. */
+/** The lease of a detached session, which is three seconds here, plus time for an election. */
 const forgottenWithinMs = 8_000
 const detachedWithinMs = 3_000
 
-/** Sessions that the leader believes to be attached somewhere. */
+/** The sessions that are attached to any node, according to the leader. */
 function attachedSessions({ leader, nodes }: Stage): number[] {
   const { machine } = leader()?.group ?? {}
   return nodes.flatMap(({ id }) => [...(machine?.sessionsOf(id) ?? [])].map(({ session }) => session))
 }
 
-/** Queues that nobody has declared as durable. */
+/** The queues that no client has declared as durable. */
 function exclusiveQueues({ leader, scene }: Stage): readonly string[] {
   const durable = [...scene.ledger.queues, ...spareQueues, REDRIVEN, 'meshmq.dead-letters']
   return (leader()?.group.machine.queueNames() ?? []).filter((name) => !durable.includes(name))
@@ -57,7 +55,7 @@ async function handOver({ leader, run }: Stage): Promise<void> {
   await run(3_000, () => isOver && leader() !== undefined)
 }
 
-/** All sockets of clients break while consumers hold messages: within the grace of detached sessions nothing is handed out again. */
+/** All client sockets break while consumers hold messages. Within the detach grace period nothing is redelivered. */
 export const breaksSockets: Finale = async (stage) => {
   const { conclude, network, run, scene, trace, workload } = stage
   const { redeliveries, unknown, refused } = scene.ledger
@@ -71,17 +69,17 @@ export const breaksSockets: Finale = async (stage) => {
   scene.holdMs = 0
   await conclude()
   const again = scene.ledger.redeliveries - redeliveries
-  if (again > 0) throw new Violation('what is still held is not handed out again', `${again} messages`)
+  if (again > 0) throw new Violation('a message in flight is not redelivered after a reconnect', `${again} messages`)
   const failed = scene.ledger.unknown + scene.ledger.refused - unknown - refused
   if (failed > 0) throw new Violation('a broken socket fails no publish', `${failed} of them`)
 }
 
-/** Whoever holds messages dies, and others come in their place: they are given those messages when the grace is over, long before any other time. */
+/** Consumers die with unsettled messages. Their replacements get them after the grace period, before any other timeout. */
 export const killsTakers: Finale = async ({ conclude, run, scene, trace, workload }) => {
   scene.holdMs = 400
-  const stop = workload.startPulse('bereaving', { everyMs: 60, bodyBytes: 8 })
+  const stop = workload.startPulse('orphaned', { everyMs: 60, bodyBytes: 8 })
   await run(700)
-  trace.note('crash', 'takers')
+  trace.note('crash', 'consumers')
   workload.crashTakers(50)
   stop()
   scene.holdMs = 0
@@ -89,8 +87,8 @@ export const killsTakers: Finale = async ({ conclude, run, scene, trace, workloa
 }
 
 /**
- * A follower hears nothing for so long that it must be given a checkpoint, with a client attached whose publishes got through: what was
- * judged meanwhile will never be applied there, and the client is to be told all the same.
+ * A follower receives nothing for so long that it needs a checkpoint, while publishes of an attached client were
+ * committed. The follower never applies those entries, and the client must get its confirms all the same.
  */
 export const leapsOver: Finale = async (stage) => {
   const { conclude, leader, network, run, scene, trace, workload } = stage
@@ -102,23 +100,23 @@ export const leapsOver: Finale = async (stage) => {
   await run(80)
   stopPinned()
   await run(80)
-  // Whatever waits for the way back is lost; nobody can connect until it is mended.
+  // Drops the frames that wait for the cut link. No new connection succeeds until the link is healed.
   for (const { id } of stage.nodes) if (id !== follower.id) network.break(id, follower.id)
   const known = follower.core?.group.driver.status().lastIndex ?? 0
   const stopBulk = workload.startPulse('bulk', { everyMs: 15, bodyBytes: 1_000 })
   await run(2_500, () => (leader()?.group.driver.status().firstIndex ?? 0) > known + 1)
   stopBulk()
-  trace.note('leap', follower.id, known)
+  trace.note('install', follower.id, known)
   mend()
   const target = leader()?.group.driver.status().commitIndex ?? 0
   await run(servedWithinMs, () => (follower.core?.group.driver.status().appliedIndex ?? 0) >= target)
   await run(answeredWithinMs, () => scene.pending.openOf('pinned') === 0)
   if (scene.pending.openOf('pinned') > 0) {
-    throw new Violation('an install silences nobody', `${follower.id}: ${scene.pending.describe()}`)
+    throw new Violation('an install leaves no client without its responses', `${follower.id}: ${scene.pending.describe()}`)
   }
   await conclude()
 }
 
 const servedWithinMs = 10_000
-/** From the moment that the node has caught up until its client has every answer. */
+/** The time from when the node has caught up until its client has every response. */
 const answeredWithinMs = 2_000

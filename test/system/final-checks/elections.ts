@@ -1,13 +1,11 @@
-/**
- * The healed cluster is left alone, or one thing happens to a node, and it must not elect without need, nor late.
- */
+/** Final checks for elections: with no fault or one fault, the healed cluster must elect neither needlessly nor late. */
 import { Violation } from '../../simulation/violation.ts'
-import { anyFollower, cutOff, type Finale, type Stage } from './stage.ts'
+import { anyFollower, cutOff, type Finale, type Stage } from './context.ts'
 
 const calmMs = 2_500
-/** Long enough for several election timeouts of whoever is cut off. */
+/** Long enough for several election timeouts of the isolated node. */
 const isolationMs = 2_500
-/** The followers see a closed socket and a refused redial, and elect at once; if their votes are split, one timeout later. */
+/** Followers elect at once after a closed socket and a refused redial; after a split vote, one timeout later. */
 const electionWithinMs = 2_000
 
 export const staysCalm: Finale = (stage) => electsNobody(stage, () => stage.run(calmMs))
@@ -27,12 +25,12 @@ export const killsLeader: Finale = async (stage) => {
   if (leader() === undefined) throw new Violation('a dead leader is replaced soon', terms(stage))
 }
 
-/** Nobody's term rises while `happening` goes on (PreVote and the lease: dissertation §9.6, §4.2.3). */
+/** Checks that no node's term increases during `scenario` (PreVote and the lease: dissertation §9.6, §4.2.3). */
 async function electsNobody(stage: Stage, happening: () => Promise<void>): Promise<void> {
   const before = terms(stage)
   await happening()
   const after = terms(stage)
-  if (before !== after) throw new Violation('nobody elects without need', `${before}, then ${after}`)
+  if (before !== after) throw new Violation('no election happens without need', `${before}, then ${after}`)
 }
 
 function terms({ nodes }: Stage): string {

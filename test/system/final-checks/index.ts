@@ -1,9 +1,9 @@
-/** How runs may end. */
+/** The final checks, one of which ends each run. */
 import type { TrialKind } from '../features.ts'
 import type { FinaleKind } from '../swarm.ts'
 import { breaksSockets, killsTakers, leapsOver, leavesNobody } from './clients.ts'
 import { cutsFollowerOff, killsLeader, staysCalm } from './elections.ts'
-import type { Finale, Stage } from './stage.ts'
+import type { Finale, Stage } from './context.ts'
 import { trials } from './trials.ts'
 
 const finales: Readonly<Record<FinaleKind, Finale>> = {
@@ -24,7 +24,7 @@ export async function playTrial(kind: TrialKind, stage: Stage): Promise<void> {
 }
 
 export async function playFinale(kind: FinaleKind, stage: Stage): Promise<void> {
-  stage.trace.note('finale', '', kind)
+  stage.trace.note('finalCheck', '', kind)
   await stage.run(settlingMs)
   await finales[kind](stage)
 }

@@ -1,14 +1,14 @@
-/** Something that a healed cluster must bear, if it follows the newest rules. */
+/** Trials: scenarios that a healed cluster must pass if it runs the newest machine version. */
 import { Violation } from '../../simulation/violation.ts'
 import type { TrialKind } from '../features.ts'
-import type { Finale } from './stage.ts'
+import type { Finale } from './context.ts'
 
 const DAY_MS = 24 * 60 * 60 * 1000
 /** Nodes compare their clocks every two seconds. */
 const clocksSeenMs = 5_000
 const begunWithinMs = 10_000
 
-/** All wall clocks jump ahead while messages wait that may wait for minutes: none of them expires. */
+/** All wall clocks jump a day ahead while messages with a TTL of minutes are queued. None of them may expire. */
 const clocksJump: Finale = async ({ conclude, nodes, run, scene, workload }) => {
   scene.holdMs = 3_000
   const stop = workload.startPulse('lasting', { everyMs: 60, bodyBytes: 8, ttlMs: 600_000 })
@@ -20,7 +20,7 @@ const clocksJump: Finale = async ({ conclude, nodes, run, scene, workload }) => 
   await conclude()
 }
 
-/** Dead letters go back to work, one in a second: meanwhile other queues get what is theirs. */
+/** Dead letters are redriven at one per second. Other queues must deliver their messages meanwhile. */
 const redrivesSlowly: Finale = async ({ conclude, run, workload }) => {
   const redriver = workload.startRedriver()
   await run(begunWithinMs, () => redriver.isUnderWay)
@@ -31,7 +31,7 @@ const redrivesSlowly: Finale = async ({ conclude, run, workload }) => {
   await conclude()
 }
 
-/** Answers to clients get lost while consumers reject messages, so that the rejections are sent again. */
+/** Responses to clients are lost while consumers reject messages, so that the rejections are resent. */
 const rejectsAgain: Finale = async ({ conclude, network, run, scene, workload }) => {
   const { rejectChance } = scene
   scene.isCalm = false

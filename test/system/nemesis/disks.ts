@@ -1,9 +1,9 @@
-/** Faults of disks: failing, full, emptied, rotten. */
+/** Disk faults: failed writes, full disks, wiped directories and corruption. */
 import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
-import type { Bearable } from './bearable.ts'
+import type { Bearable } from './fault-budget.ts'
 import type { Processes } from './processes.ts'
-import type { Realm } from './realm.ts'
+import type { Realm } from './fault-target.ts'
 
 export class Disks {
   readonly #realm: Realm
@@ -23,7 +23,7 @@ export class Disks {
     node.disk.failSomeWrite()
   }
 
-  /** Room runs out on some disks, or on all: replicas fill theirs together. */
+  /** Fills one disk, or all of them, since replicas tend to run out of space together. */
   fillDisk(): Undo {
     const { nodes, random, trace } = this.#realm
     const full = random.chance(0.5) ? nodes : [this.#realm.anyNode()]
@@ -31,12 +31,12 @@ export class Disks {
     trace.note('fill', full.map(({ id }) => id).join(' '))
     for (const { disk } of full) disk.fill(true)
     return () => {
-      trace.note('room', full.map(({ id }) => id).join(' '))
+      trace.note('freeSpace', full.map(({ id }) => id).join(' '))
       for (const { disk } of full) disk.fill(false)
     }
   }
 
-  /** A new machine under an old name. */
+  /** Restarts the node with an empty directory under its old id. */
   wipe(node: SimulatedNode): undefined {
     if (!this.#bearable.mayLose(node)) return
     this.#realm.counts.wipes++
@@ -45,7 +45,7 @@ export class Disks {
     this.#processes.restartLater(node)
   }
 
-  /** Synced bytes change or vanish while the process is down. */
+  /** Corrupts or deletes synced data while the process is down. */
   damage(node: SimulatedNode): undefined {
     const { random, trace } = this.#realm
     if (!this.#bearable.mayLose(node)) return
@@ -59,11 +59,11 @@ export class Disks {
     this.#processes.restartLater(node)
   }
 
-  /** Synced bytes change under a process that runs: it may read them, or not. */
+  /** Corrupts synced bytes under a running process, which may or may not read them. */
   rot(node: SimulatedNode): undefined {
     if (!this.#bearable.mayLose(node)) return
     this.#realm.counts.damages++
-    this.#realm.trace.note('rot', node.id)
+    this.#realm.trace.note('corrupt', node.id)
     node.disk.rotLive()
   }
 }

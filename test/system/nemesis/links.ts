@@ -1,9 +1,9 @@
-/** Faults of the network: ways that are cut, sockets that break, bad weather. */
+/** Network faults: partitions, broken sockets and high latency. */
 import type { CommonFaults } from '../../simulation/common-faults.ts'
 import type { Undo } from '../../simulation/fault-target.ts'
 import type { Weather } from '../network.ts'
 import type { SimulatedNode } from '../node.ts'
-import type { Realm } from './realm.ts'
+import type { Realm } from './fault-target.ts'
 
 const stormWeather: Weather = { delayMs: [5, 80], spikeChance: 0.1, spikeMs: 800 }
 
@@ -16,7 +16,7 @@ export class Links {
     this.#common = common
   }
 
-  /** Cuts nodes off from the other nodes, sometimes in one direction alone. Clients still reach all. */
+  /** Isolates nodes from the other nodes, sometimes in one direction only. Clients still reach all nodes. */
   isolate(group: readonly SimulatedNode[]): Undo {
     return this.#common.isolate(group, this.#realm.random.pick(['both', 'both', 'in', 'out']))
   }
@@ -37,7 +37,7 @@ export class Links {
     for (const node of network.partners(machine)) network.break(machine, node)
   }
 
-  /** A client and a node that it is connected to, or a client and everybody, hear nothing of each other. */
+  /** Partitions a client from the nodes that it is connected to, or from all nodes. */
   cutClient(): Undo | undefined {
     const { network, nodes, random, trace, workload } = this.#realm
     const machine = workload.anyMachine()

@@ -1,23 +1,23 @@
 /**
- * Brings trouble: begins the faults that a swarm has drawn, and strikes nodes at their most delicate moments. When it is told
- * to stop it undoes everything.
+ * Injects the faults that were drawn for a run, and crashes or isolates nodes at critical moments. `stop` undoes all
+ * faults.
  *
- * Never: damages what the cluster does not promise to survive (bearable.ts).
+ * It stays within what the cluster guarantees to survive (fault-budget.ts).
  */
 import { CommonFaults } from '../../simulation/common-faults.ts'
 import type { Begin } from '../../simulation/fault-target.ts'
 import type { Weather } from '../network.ts'
 import type { Moment, SimulatedNode } from '../node.ts'
 import type { FaultKind } from '../swarm.ts'
-import { Bearable } from './bearable.ts'
+import { Bearable } from './fault-budget.ts'
 import { Disks } from './disks.ts'
 import { Links } from './links.ts'
 import { Operators } from './operators.ts'
 import { Processes } from './processes.ts'
-import { type NemesisCounts, type Parts, Realm } from './realm.ts'
+import { type NemesisCounts, type Parts, Realm } from './fault-target.ts'
 import { Rollout } from './rollout.ts'
 
-export type { NemesisCounts } from './realm.ts'
+export type { NemesisCounts } from './fault-target.ts'
 
 export class Nemesis {
   readonly #realm: Realm
@@ -59,12 +59,12 @@ export class Nemesis {
     if (swarm.upgrade !== undefined) this.#rollout.start(swarm.upgrade)
   }
 
-  /** Ends all faults. Crashed nodes are started by whoever called. */
+  /** Ends all faults. The caller restarts crashed nodes. */
   stop(): void {
     this.#realm.endAll()
   }
 
-  /** A node is at a delicate moment. */
+  /** Called when a node is at a critical moment. May isolate or crash the node. */
   strike(node: SimulatedNode, moment: Moment): void {
     if (!this.#realm.isActive) return
     const { random, scheduler, swarm } = this.#realm
@@ -74,14 +74,14 @@ export class Nemesis {
       this.#realm.endAfter(random.exponential(1_000), this.#links.isolate([node]))
       return
     }
-    // Not within the caller's own step, which must end as the process would have ended it.
+    // In a later event, since the caller's synchronous step must run to its end first.
     const silent = random.chance(0.5)
     scheduler.after(random.pick([0, 0.05, 0.5]), () => {
       if (this.#realm.isActive) this.#processes.crashAndRestart(node, silent)
     })
   }
 
-  /** The process of a node has ended itself, because its disk failed or its release is too old. */
+  /** Restarts a node whose process has exited, because its disk failed or its release is too old. */
   replace(node: SimulatedNode, why: 'disk' | 'release'): void {
     // Not within the step in which the failure was reported.
     this.#realm.scheduler.after(0, () => {

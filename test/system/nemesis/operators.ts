@@ -1,13 +1,13 @@
-/** Operators who take members out, add them, and hand leadership over. */
+/** Simulated operators, who remove and add members and transfer leadership. */
 import type { NodeCore } from '../../../node/core/core.ts'
 import type { MembershipOperation } from '../../../node/members/membership-operations.ts'
 import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
 import { isMeshError } from '../program.ts'
-import type { Bearable } from './bearable.ts'
-import type { Realm } from './realm.ts'
+import type { Bearable } from './fault-budget.ts'
+import type { Realm } from './fault-target.ts'
 
-/** Between two calls of an operator, milliseconds. */
+/** The interval between two calls of an operator. */
 const operatorPauseMs = 500
 
 export class Operators {
@@ -19,7 +19,7 @@ export class Operators {
     this.#bearable = bearable
   }
 
-  /** Takes a member out of the cluster; the returned function brings it back. */
+  /** Removes a member from the cluster. The returned function adds it again. */
   remove(node: SimulatedNode): Undo | undefined {
     const { nodes, trace } = this.#realm
     const leader = this.#realm.leader()
@@ -42,14 +42,14 @@ export class Operators {
     }
   }
 
-  /** Asks whoever leads until the node is a voter. */
+  /** Adds the node through the current leader, and retries until it is a voter. */
   add(node: SimulatedNode): void {
     const { nodes, scheduler } = this.#realm
     const leader = this.#realm.leader()
     const status = leader?.group.driver.status()
     const { voters, votersOutgoing } = status?.membership ?? { voters: [], votersOutgoing: [] }
-    // A removal that nobody has heard the end of may still be on its way through the log.
-    // And a leader that was replaced while it stood still does not know that yet: all must be in its term.
+    // A removal with an unknown outcome may still be uncommitted. And a leader that was replaced during a pause does not
+    // know that yet, so all nodes must be in its term.
     const isCertain =
       status?.commitIndex === status?.lastIndex &&
       votersOutgoing.length === 0 &&
@@ -68,7 +68,7 @@ export class Operators {
     this.operate(leader, { what: 'transfer', to: undefined, timeoutMs: 2_000 }, () => {})
   }
 
-  /** What the operator is told is not believed; a node that dies meanwhile tells nothing. */
+  /** Runs an operation and ignores its result. `done` is called after a timeout too, since the node may die meanwhile. */
   operate(leader: NodeCore, operation: MembershipOperation, done: () => void): void {
     let isOver = false
     const once = () => {

@@ -1,8 +1,8 @@
-/** Faults of processes and machines: they crash, stop, and come back. */
+/** Faults of processes and machines: crashes, graceful stops and restarts. */
 import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
-import type { Bearable } from './bearable.ts'
-import type { Realm } from './realm.ts'
+import type { Bearable } from './fault-budget.ts'
+import type { Realm } from './fault-target.ts'
 
 export class Processes {
   readonly #realm: Realm
@@ -17,7 +17,7 @@ export class Processes {
     if (!node.isUp || !this.#bearable.mayCrash(node)) return
     node.crash(silent)
     this.#realm.counts.crashes++
-    // A machine without power answers nobody; when it is back, it knows nothing of its sockets.
+    // A machine without power does not respond at all, and has lost its sockets when it is back.
     if (silent) this.restartLater(node, this.#goDark(node))
     else this.restartLater(node)
   }
@@ -37,7 +37,7 @@ export class Processes {
       undo()
       node.start()
     }
-    // Everybody else was started when the faults ended.
+    // The fault phase is over and all other nodes were started then, so this one starts at once.
     if (!this.#realm.isActive) return start()
     this.#realm.endAfter(random.between(swarm.downMs[0], swarm.downMs[1]), start)
   }
@@ -50,7 +50,7 @@ export class Processes {
     }, this.#realm.onFailure)
   }
 
-  /** One after the other, each back before the next goes. */
+  /** Restarts the nodes one at a time. Each is back before the next one stops. */
   rollingRestart(): undefined {
     const { nodes, scheduler, swarm } = this.#realm
     const next = (i: number): void => {

@@ -1,17 +1,17 @@
 /**
- * Plays operators who upgrade a cluster as docs/OPERATIONS.md describes it. At first they hold the cluster back, and install
- * the new release or the old one node by node. Then they install the new release everywhere, and the cluster goes over to the
- * newer rules. Meanwhile a new node may join, and somebody may install an old release by mistake. Nodes restart one after the
- * other, whatever else happens.
+ * Simulates operators who upgrade a cluster as docs/OPERATIONS.md describes it. At first they keep the cluster at the
+ * old machine version, and install the new release or the old one node by node. Then they install the new release
+ * everywhere, and the cluster raises its machine version. Meanwhile a new node may join, and an old release may be
+ * installed by mistake. Nodes restart one at a time, regardless of other faults.
  */
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { Release, Upgrade } from '../swarm.ts'
 import type { Operators } from './operators.ts'
 import type { Processes } from './processes.ts'
-import type { Realm } from './realm.ts'
+import type { Realm } from './fault-target.ts'
 
-/** Pause between two steps of an operator, milliseconds. */
+/** The interval between two steps of an operator. */
 const lookMs = [100, 600] as const
 
 export class Rollout {
@@ -28,7 +28,7 @@ export class Rollout {
     this.#operators = operators
   }
 
-  /** True if every node runs the program that is installed there, and follows the rules that the operators want. */
+  /** True if every node runs its installed program, at the machine version that the operators want. */
   get isDone(): boolean {
     const { nodes, swarm } = this.#realm
     if (swarm.upgrade === undefined) return true
@@ -45,7 +45,7 @@ export class Rollout {
     this.#look()
   }
 
-  /** Counts a raise that a leader has written to its log. The raise is troubled if a fault is under way before all nodes follow the new rules. */
+  /** Counts a raise that a leader has written to its log, and whether a fault is active before all nodes apply it. */
   raised(): void {
     const { counts, scheduler } = this.#realm
     counts.raises++
@@ -67,7 +67,7 @@ export class Rollout {
     })
   }
 
-  /** Installs something else on a node. At least one other node always holds the cluster back. */
+  /** Changes the installation of a node. At least one node always holds the machine version back. */
   #change(): void {
     const { nodes, random } = this.#realm
     if (this.#isDecided) return
@@ -82,7 +82,7 @@ export class Rollout {
     for (const node of this.#realm.nodes) this.#install(node, 'present')
   }
 
-  /** Somebody installs an old release although the cluster may have gone over to newer rules, and notices after a while. */
+  /** Installs an old release by mistake, perhaps after the raise, and corrects the mistake after a while. */
   #mistake(): void {
     const { random, nodes } = this.#realm
     if (!this.#isDecided || nodes.some((node) => node.release !== 'present')) return
@@ -101,7 +101,7 @@ export class Rollout {
     node.release = release
   }
 
-  /** All others restart with the address of the new node. */
+  /** Adds a new node. All others restart with its address. */
   #join(): void {
     const { nodes, random } = this.#realm
     const isFounded = nodes.some(({ core }) => core?.group.driver.status().membership !== undefined)
@@ -114,7 +114,7 @@ export class Rollout {
     this.#operators.add(node)
   }
 
-  /** Does the next step of the upgrade. Goes on after the faults have ended, until nothing is left to do. */
+  /** Does the next step of the upgrade. Continues after the faults have ended, until nothing is left to do. */
   #look(): void {
     const { counts, nodes, random, scheduler, swarm } = this.#realm
     const running = nodes.filter((node) => node.isUp && !node.isOutdated)

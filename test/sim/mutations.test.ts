@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { breaks as systemBreaks } from '../system/mutations.ts'
 import { breaks } from './mutations.ts'
 
-describe('a planted break', () => {
+describe('a mutation', () => {
   it.each([
     ['test/sim/witnesses.json', breaks],
     ['test/system/witnesses.json', systemBreaks],
@@ -12,7 +12,7 @@ describe('a planted break', () => {
     expect(named.toSorted()).toEqual(planted.map(({ name }) => name).toSorted())
   })
 
-  it.each([...breaks, ...systemBreaks])('can still be planted: $name', ({ edits }) => {
+  it.each([...breaks, ...systemBreaks])('still applies: $name', ({ edits }) => {
     for (const { file, find } of edits) expect(readFileSync(file, 'utf8').split(find), file).toHaveLength(2)
   })
 })

@@ -1,8 +1,6 @@
 /**
- * What a simulated process holds in memory from its start to its death. Whoever comes back with a `Life` that is not the present one
- * speaks for the dead.
- *
- * Never: survives a crash.
+ * The memory of one simulated process, from its start to its exit. Nothing in it survives a crash. A callback whose
+ * `ProcessState` is not the node's current one belongs to a dead process, and is ignored.
  */
 import type { Wal } from '../../node/storage/wal.ts'
 import type { LogIndex, RaftDriver, RoleChange, Term } from '../../raft/index.ts'
@@ -20,9 +18,9 @@ export interface Life {
   stateHash: number
   /** The last term in which this node was the first to know of a commit. */
   committedInTerm: Term
-  /** What `checkProgress` saw last. */
+  /** The values at the last call of `checkProgress`. */
   seen: { readonly turns: number; readonly term: Term; readonly commitIndex: LogIndex }
-  /** Own proposals by log index, until something is applied there. */
+  /** This process's proposals by log index, until an entry is applied at that index. */
   readonly proposals: Map<LogIndex, { readonly term: number; readonly command: number }>
 }
 

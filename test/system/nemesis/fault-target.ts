@@ -1,4 +1,4 @@
-/** What the nemesis has power over, and what it has done so far. */
+/** The fault target of the whole-system simulator, and the counts of the faults injected so far. */
 import type { NodeCore } from '../../../node/core/core.ts'
 import { Realm as CommonRealm, type RealmParts } from '../../simulation/fault-target.ts'
 import type { Network, Weather } from '../network.ts'
@@ -23,11 +23,11 @@ export interface NemesisCounts {
   installations: number
   /** Runs in which nodes of two releases formed a cluster. */
   mixedRuns: number
-  /** Runs in which operators held the cluster back to the end. */
+  /** Runs in which operators kept the cluster at the first machine version to the end. */
   heldRuns: number
   /** Raises of the machine version that a leader wrote to its log. */
   raises: number
-  /** Raises during which another fault was under way. */
+  /** Raises during which another fault was active. */
   troubledRaises: number
   transfers: number
   clientCrashes: number
@@ -36,7 +36,7 @@ export interface NemesisCounts {
 
 export interface Parts extends RealmParts<SimulatedNode, Weather, Network, Swarm> {
   readonly workload: Workload
-  /** Makes one more node, which has an address and no data. */
+  /** Creates one more node, which has an address and no data. */
   readonly enlist: () => SimulatedNode
 }
 
@@ -72,7 +72,7 @@ export class Realm extends CommonRealm<FaultKind, SimulatedNode, Weather, Networ
     this.enlist = parts.enlist
   }
 
-  /** The leader that would answer an operator. */
+  /** The leader that would serve an operator's request. */
   leader(): NodeCore | undefined {
     return this.nodes.find((node) => node.core?.group.role.established === true && !node.isPaused)?.core
   }

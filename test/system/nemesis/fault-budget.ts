@@ -1,9 +1,7 @@
-/**
- * What the cluster can bear: it promises to survive only so much at a time, and the nemesis keeps to that.
- */
+/** The fault budget: the cluster tolerates only so many faults at a time, and the nemesis stays within that. */
 import type { Member, RaftStatus } from '../../../raft/index.ts'
 import type { SimulatedNode } from '../node.ts'
-import type { Realm } from './realm.ts'
+import type { Realm } from './fault-target.ts'
 
 export class Bearable {
   readonly #realm: Realm
@@ -21,15 +19,15 @@ export class Bearable {
     return this.#realm.nodes.some(({ core }) => core?.group.driver.status().membership !== undefined)
   }
 
-  /** A minority may lose what it had synced: with this node, and with those that are down and may have a torn end as well. */
+  /** Whether this node may lose synced data. Only a minority may, including down nodes, whose logs may be torn. */
   mayLose(node: SimulatedNode): boolean {
     const others = this.#realm.nodes.filter((other) => other !== node && !this.isWhole(other))
     return this.#isFounded && this.isWhole(node) && others.length < this.#bearable
   }
 
   /**
-   * A crash may tear the log's end, and a node in doubt votes only if all voters answer; one whose directory was emptied never
-   * will. So while there is one of those, the others go down only as far as a majority remains that needs nobody's word.
+   * A crash may tear the log's end, and the vote of a node in doubt counts only if all voters respond. A wiped voter
+   * never will. So while there is one, other nodes may crash only as long as a majority remains that is not in doubt.
    */
   mayCrash(node: SimulatedNode): boolean {
     const { nodes } = this.#realm
@@ -38,7 +36,7 @@ export class Bearable {
     return others.length < this.#bearable
   }
 
-  /** It is up and about to stay so, its word counts, and it is the member that the cluster knows. */
+  /** Whether the node is up, has a sound disk, is not in doubt, and is a voter under its current incarnation. */
   isWhole(node: SimulatedNode): boolean {
     const status = node.core?.group.driver.status()
     const { isFailing, isRotten } = node.disk
@@ -46,8 +44,8 @@ export class Bearable {
   }
 
   /**
-   * Voters by the word of whoever has applied most; none while anybody has begun a change: of fewer voters, which are to be, a minority may
-   * be nobody.
+   * The voters according to the node that has applied most. None during a joint change, since the new, smaller set of
+   * voters may tolerate no fault at all.
    */
   #voters(): readonly Member[] {
     const statuses = this.#realm.nodes.flatMap(({ core }) => core?.group.driver.status() ?? [])

@@ -53,7 +53,7 @@ export class Judge {
     for (let index = one.base.index + one.log.length; index >= first; index--) {
       const term = one.durableTermAt(index)
       if (term === undefined || term !== other.durableTermAt(index)) {
-        if (isEqual) throw new Error(`${one.id} and ${other.id} differ at ${index}, but agree behind it`)
+        if (isEqual) throw new Error(`${one.id} and ${other.id} differ at ${index}, but agree after it`)
       } else isEqual = true
     }
   }
@@ -73,7 +73,7 @@ export class Judge {
   }
 
   /**
-   * Whether a majority of each list has synced the entry. The membership that counts is the one in force at the entry,
+   * Whether a majority of each list has synced the entry. The membership that counts is the one in effect at the entry,
    * or a later one under which the entry was counted.
    */
   #isOnQuorum(node: TestNode, entry: Entry): boolean {

@@ -1,6 +1,6 @@
 /**
- * How a cluster begins, and that it begins only once: the unanimous first election, entry 1, and emptied directories
- * under a known id, which may do nothing afterwards.
+ * How a cluster is bootstrapped, and that this happens only once: the unanimous first election, entry 1, and wiped
+ * directories under a known id, which may do nothing afterwards.
  */
 import { describe, expect, test } from 'vitest'
 import { EntryType } from '../../raft/index.ts'
@@ -9,7 +9,7 @@ import { expectApplied } from './support/expect-applied.ts'
 import { logsOf, ofType, Solo, TRIO } from './support/solo.ts'
 
 describe('the first election', () => {
-  test('founds the cluster: entry 1 names all members with their incarnations', () => {
+  test('bootstraps the cluster: entry 1 names all members with their incarnations', () => {
     const cluster = new Cluster(TRIO)
     const leader = cluster.elect()
     const { membership } = leader.status
@@ -54,7 +54,7 @@ describe('the first election', () => {
     cluster.elect()
   })
 
-  test('a single member founds its cluster alone, with its first tick', () => {
+  test('a single member bootstraps its cluster alone, with its first tick', () => {
     const cluster = new Cluster(['n1'])
     cluster.tick(1)
     expect(cluster.leader?.status).toMatchObject({ established: true, term: 1 })
@@ -78,7 +78,7 @@ describe('the first election', () => {
     expect(cluster.node('n1').status.membership).toEqual(cluster.node('n3').status.membership)
   })
 
-  test('an entry 1 that nobody synced is forgotten, and the next election founds the cluster again', () => {
+  test('an entry 1 that no member synced is lost, and the next election bootstraps the cluster again', () => {
     const cluster = new Cluster(TRIO)
     cluster.drop = (message) => message.type === 'appendRequest'
     cluster.tickUntil(
@@ -94,7 +94,7 @@ describe('the first election', () => {
     expect(new Set([...cluster.nodes.values()].map((node) => node.status.membership?.clusterId)).size).toBe(1)
   })
 
-  test('is refused by a member whose log is not empty, whatever log the candidate claims to have', () => {
+  test('is rejected by a member whose log is not empty, whatever log the candidate claims to have', () => {
     const cluster = new Cluster(TRIO, { logs: logsOf([1]) })
     const incarnations = { fromIncarnation: 'n1.1', toIncarnation: '' }
     const end = { lastIndex: 9, lastTerm: 9, bootstrap: TRIO, doubt: 0 }
@@ -134,8 +134,8 @@ describe('the first election', () => {
   })
 })
 
-describe('an emptied directory (trap 19)', () => {
-  test('under a known id neither votes, nor counts, nor campaigns, and the others go on', () => {
+describe('a wiped directory (trap 19)', () => {
+  test('under a known id neither votes, nor counts, nor campaigns, and the others continue', () => {
     const cluster = new Cluster(TRIO)
     const leader = cluster.elect()
     const [wiped, other] = cluster.followers()
@@ -146,7 +146,7 @@ describe('an emptied directory (trap 19)', () => {
     cluster.propose('a')
     cluster.settle()
     expect(leader.appliedTexts).toEqual(['a'])
-    // Without the third member there is no majority, unless the answers of the wiped one count.
+    // Without the third member there is no majority, unless the responses of the wiped one count.
     cluster.crash(other!.id)
     cluster.propose('b')
     cluster.tick(500)
@@ -173,7 +173,7 @@ describe('an emptied directory (trap 19)', () => {
     expect(cluster.leader!.id).toBe(leader.id)
   })
 
-  test('on most members does not found a second cluster beside the member that is left', () => {
+  test('on most members does not bootstrap a second cluster beside the member that is left', () => {
     const cluster = new Cluster(TRIO)
     cluster.elect()
     for (const id of ['n2', 'n3']) {
@@ -184,7 +184,7 @@ describe('an emptied directory (trap 19)', () => {
     for (const id of ['n2', 'n3']) expect(cluster.node(id).status.lastIndex).toBe(0)
   })
 
-  test('that was taken in again under its new incarnation may lead, though a slow member lists the old one', () => {
+  test('that was added again under its new incarnation may lead, though a slow member lists the old one', () => {
     const solo = new Solo({ terms: [1] })
     const envelope = { from: 'n2', to: 'n1', fromIncarnation: 'n2.2', toIncarnation: 'n1.1', term: 7 }
     solo.core.step({ ...envelope, type: 'heartbeat', commit: 0, round: 0, trusted: 0 })

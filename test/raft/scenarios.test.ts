@@ -1,6 +1,6 @@
 /**
- * Stories of whole clusters, step by step. The commanded cluster checks at every step that a term has one leader, that
- * all members apply the same entry at an index, and that a majority has synced what is applied.
+ * Scenarios with whole clusters, step by step. The test cluster checks at every step that a term has one leader, that
+ * all members apply the same entry at an index, and that a majority has synced every applied entry.
  */
 import { describe, expect, test } from 'vitest'
 import type { Entry, Message } from '../../raft/index.ts'
@@ -87,7 +87,7 @@ describe('crashes', () => {
 })
 
 describe('partitions', () => {
-  test('a leader alone commits nothing and gives up, the majority goes on, and the heal replaces the leader’s last entries', () => {
+  test('a leader alone commits nothing and gives up, the majority continues, and the heal replaces the leader’s last entries', () => {
     const cluster = new Cluster(TRIO)
     const old = cluster.elect()
     cluster.isolate(old.id)
@@ -134,7 +134,7 @@ describe('partitions', () => {
     expect(cluster.leader!.id).not.toBe('n3')
   })
 
-  test('a leader that can send but not hear steps down, and the others elect another', () => {
+  test('a leader that can send but not receive steps down, and the others elect another', () => {
     const cluster = new Cluster(TRIO)
     const deaf = cluster.elect()
     for (const follower of cluster.followers()) cluster.cutOneWay(follower.id, deaf.id)
@@ -143,7 +143,7 @@ describe('partitions', () => {
     cluster.tickUntil('another leads', () => cluster.leader !== undefined && cluster.leader.id !== deaf.id)
   })
 
-  test('if two members do not hear each other and both hear the third, one leader stays and terms do not race (trap 8)', () => {
+  test('if two members cannot reach each other and both reach the third, one leader stays and terms do not race (trap 8)', () => {
     const cluster = new Cluster(TRIO)
     const leader = cluster.elect()
     const [cut] = cluster.followers()
@@ -181,7 +181,7 @@ describe('partitions', () => {
 describe('replication under loss', () => {
   const tuning = { inflightBytesMax: 1000, appendBytesMax: 400 }
 
-  test('a window that is lost as a whole is sent again after the answer to the next heartbeat (trap 14)', () => {
+  test('a window that is lost as a whole is sent again after the response to the next heartbeat (trap 14)', () => {
     const cluster = new Cluster(TRIO, { tuning })
     const leader = cluster.elect()
     const [victim] = cluster.followers()
@@ -292,7 +292,7 @@ describe('replication under loss', () => {
     leader.accepts('n2', 5)
     const loads = () => leader.readies.flatMap((ready) => ready.loads)
     expect(loads()).toMatchObject([{ peer: { id: 'n2' }, from: 6 }])
-    // A late answer to an earlier append.
+    // A late response to an earlier append.
     leader.accepts('n2', 8)
     leader.core.loaded(loads()[0]!, leader.log.slice(5, 7))
     leader.carryOut()
@@ -348,7 +348,7 @@ describe('replication under loss', () => {
     expect(withLarge.map(({ entries }) => entries.length)).toEqual([1, 1])
   })
 
-  test('a leader refuses proposals when it has too many uncommitted bytes (trap 44)', () => {
+  test('a leader rejects proposals when it has too many uncommitted bytes (trap 44)', () => {
     const cluster = new Cluster(TRIO, { tuning: { uncommittedBytesMax: 1000 } })
     const leader = cluster.elect()
     cluster.isolate(leader.id)
@@ -360,7 +360,7 @@ describe('replication under loss', () => {
     expect(cluster.propose('x'.repeat(900))).toBeDefined()
   })
 
-  test('a leader whose own disk hangs refuses proposals when unsynced entries fill the memory', () => {
+  test('a leader whose own disk hangs rejects proposals when unsynced entries fill the memory', () => {
     const cluster = new Cluster(TRIO, { tuning: { uncommittedBytesMax: 1000, cacheBytesMax: 1000 } })
     const leader = cluster.elect()
     leader.isDiskHeld = true
@@ -454,7 +454,7 @@ describe('fast failover', () => {
     }
   })
 
-  test('after a power cut a leader is elected in a fraction of the timeout once the last voter that is needed is back', () => {
+  test('after a power failure a leader is elected in a fraction of the timeout once the last voter that is needed is back', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const cluster = new Cluster(TRIO, { seed, logs: logsOf([1]) })
       cluster.elect()
@@ -474,7 +474,7 @@ describe('fast failover', () => {
     }
   })
 
-  test('after a power cut a candidate waits for votes that slow disks hold back', () => {
+  test('after a power failure a candidate waits for votes that slow disks hold back', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const cluster = new Cluster(TRIO, { seed, logs: logsOf([1]) })
       cluster.elect()
@@ -537,7 +537,7 @@ describe('fast failover', () => {
     expectApplied(cluster, ['a'])
   })
 
-  test('after some vain attempts a misled follower waits as long as for any other election', () => {
+  test('after some failed attempts a misled follower waits as long as for any other election', () => {
     const cluster = new Cluster(TRIO, { logs: logsOf([1]) })
     const leader = cluster.elect()
     const [misled] = cluster.followers()
@@ -566,7 +566,7 @@ describe('reads', () => {
     expect(old.reads).toEqual([{ requestId: 1, index: -1 }])
   })
 
-  test('a follower reads what was committed before it asked', () => {
+  test('a follower reads what was committed before its request', () => {
     const cluster = new Cluster(TRIO)
     cluster.elect()
     const committed = cluster.propose('a')!
@@ -591,7 +591,7 @@ describe('reads', () => {
 })
 
 describe('recovery', () => {
-  test('a log whose hard state is older than its entries is refused: the term was lost (trap 2)', () => {
+  test('a log whose hard state is older than its entries is rejected: the term was lost (trap 2)', () => {
     const log: Entry[] = foundedLog(TRIO, [1, 5])
     const logs = { n1: { log, hardState: { term: 3, vote: '', commit: 0 } } }
     expect(() => new Cluster(TRIO, { logs })).toThrow('trap 2')
@@ -603,7 +603,7 @@ describe('recovery', () => {
   })
 })
 
-test('every message names both incarnations once the cluster is founded', () => {
+test('every message names both incarnations once the cluster is bootstrapped', () => {
   const cluster = new Cluster(TRIO)
   cluster.elect()
   cluster.sent.length = 0

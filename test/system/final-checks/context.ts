@@ -1,4 +1,4 @@
-/** What the end of a run plays on: a cluster that has healed, with nothing left to do. */
+/** The context of a final check: a healed, idle cluster. */
 import type { NodeCore } from '../../../node/core/core.ts'
 import type { Trace } from '../../simulation/trace.ts'
 import type { Random } from '../../support/random.ts'
@@ -15,15 +15,15 @@ export interface Stage {
   readonly scene: Scene
   readonly workload: Workload
   readonly leader: () => NodeCore | undefined
-  /** Lets time pass; ends early when `until` holds. */
+  /** Advances simulated time; ends early when `until` holds. */
   readonly run: (ms: number, until?: () => boolean) => Promise<void>
-  /** Lets all work at hand come to its end, and looks into the books. */
+  /** Waits until all pending work is done, and checks the ledger. */
   readonly conclude: () => Promise<void>
 }
 
 export type Finale = (stage: Stage) => Promise<void>
 
-/** Cuts ways between `one` and all other nodes; the returned function mends them. */
+/** Cuts the links between `one` and all other nodes. The returned function heals them. */
 export function cutOff({ network, nodes }: Stage, one: SimulatedNode, ways: 'both' | 'in'): () => void {
   const mends = nodes.flatMap(({ id }) => {
     if (id === one.id) return []
@@ -34,7 +34,7 @@ export function cutOff({ network, nodes }: Stage, one: SimulatedNode, ways: 'bot
   }
 }
 
-/** One that does not lead. */
+/** A random node that does not lead. */
 export function anyFollower({ nodes, random }: Stage): SimulatedNode {
   return random.pick(nodes.filter((node) => !node.claimsToLead))
 }
