@@ -13,7 +13,7 @@ import { RAFT_DEFAULTS, type RaftOptions } from './base/options.ts'
 import type { Clock, LogStorage, SnapshotMark, StateMachine, Transport } from './base/ports.ts'
 import type { LoadRequest, PersistToken, Ready } from './base/ready.ts'
 import type { Entry, LogIndex, NodeId } from './base/types.ts'
-import { Readers, ReadUnavailable } from './pending-reads.ts'
+import { PendingReads, ReadUnavailable } from './pending-reads.ts'
 import { type Proposed, Raft } from './raft.ts'
 import type { ChangeRefusal, MembershipChange } from './roles/membership-change.ts'
 import type { RaftStatus } from './status.ts'
@@ -25,7 +25,7 @@ const TICK_MS = 10
  * The longest timer, as a fraction of the shortest election timeout. A stall of the process counts as one timer at
  * most, so after any stall the rest of the timeout is left for a live leader's heartbeat to arrive (trap 46).
  */
-const SLEEP_SHARE = 1 / 3
+const TIMER_FRACTION = 1 / 3
 
 /** The most data applied in one event-loop turn, so that other work is not starved. */
 const APPLY_BYTES_MAX = 1024 * 1024
@@ -64,9 +64,9 @@ export class RaftDriver {
   readonly #machine: StateMachine
   readonly #onFatal: (error: unknown) => void
   readonly #applyBytesMax: number
-  readonly #readers: Readers
+  readonly #pendingReads: PendingReads
   readonly #ticker: Ticker
-  readonly #sleepTicksMax: number
+  readonly #timerTicksMax: number
   /** The writes in flight, in the order in which storage will confirm them. */
   readonly #writes: Write[] = []
   /** The last committed index that a Ready has reported. A checkpoint that was installed since may be ahead of it. */
@@ -91,10 +91,10 @@ export class RaftDriver {
     this.#machine = options.machine
     this.#onFatal = options.onFatal
     this.#applyBytesMax = options.applyBytesMax ?? APPLY_BYTES_MAX
-    this.#readers = new Readers(Math.floor(options.random() * 2 ** 48))
+    this.#pendingReads = new PendingReads(Math.floor(options.random() * 2 ** 48))
     const tickMs = options.tickMs ?? TICK_MS
     const { electionTicks } = { ...RAFT_DEFAULTS, ...options.tuning }
-    this.#sleepTicksMax = Math.max(1, Math.floor(electionTicks * SLEEP_SHARE))
+    this.#timerTicksMax = Math.max(1, Math.floor(electionTicks * TIMER_FRACTION))
     this.#ticker = new Ticker(options.clock, tickMs, (ticks) => this.#tick(ticks))
   }
 
@@ -108,7 +108,7 @@ export class RaftDriver {
   stop(): void {
     this.#isStopped = true
     this.#ticker.stop()
-    this.#readers.abandon('the node has stopped')
+    this.#pendingReads.rejectAll('the node has stopped')
   }
 
   // ---- input
@@ -124,7 +124,7 @@ export class RaftDriver {
 
   /** See Raft.canPropose. */
   takes(bytes: number): boolean {
-    return !this.#isStopped && this.#core.takes(bytes)
+    return !this.#isStopped && this.#core.canPropose(bytes)
   }
 
   /** See Raft.changeMembership. */
@@ -138,8 +138,8 @@ export class RaftDriver {
   }
 
   /** See Raft.reportDataLoss. */
-  forget(why: string): void {
-    this.#run(() => this.#core.forget(why))
+  forget(reason: string): void {
+    this.#run(() => this.#core.reportDataLoss(reason))
   }
 
   /** Call this when the doubt that `onDataLoss` requested is recorded durably. */
@@ -150,7 +150,7 @@ export class RaftDriver {
   /** See Raft.expediteCommit. To be called from within apply(). */
   awaited(id: NodeId): void {
     this.#isAwaited = true
-    this.#core.awaited(id)
+    this.#core.expediteCommit(id)
   }
 
   peerDown(id: NodeId): void {
@@ -168,7 +168,7 @@ export class RaftDriver {
   readIndex(timeoutMs: number): Promise<LogIndex> {
     if (this.#isStopped) return Promise.reject(new ReadUnavailable('the node has stopped'))
     return new Promise((resolve, reject) => {
-      this.#run(() => this.#readers.add({ resolve, reject, deadlineMs: this.#clock.now() + timeoutMs }))
+      this.#run(() => this.#pendingReads.add({ resolve, reject, deadlineMs: this.#clock.now() + timeoutMs }))
     })
   }
 
@@ -275,18 +275,18 @@ export class RaftDriver {
     this.#isFlushDue = false
     if (this.#isStopped) return
     try {
-      const requestId = this.#readers.takeRequest()
+      const requestId = this.#pendingReads.takeRequest()
       if (requestId !== undefined) this.#core.readIndex(requestId)
-      this.#carryOut(this.#core.ready())
+      this.#process(this.#core.ready())
       this.#apply()
       if (this.#isAwaited) {
         // The clients of other members should not wait for the next event-loop turn.
         this.#isAwaited = false
-        this.#carryOut(this.#core.ready())
+        this.#process(this.#core.ready())
       }
       if (this.#core.hasReady()) this.#markDirty()
-      const dueTicks = this.#readers.isWaiting ? 1 : this.#core.dueTicks
-      if (dueTicks < Number.POSITIVE_INFINITY) this.#ticker.wakeIn(Math.min(dueTicks, this.#sleepTicksMax))
+      const dueTicks = this.#pendingReads.isWaiting ? 1 : this.#core.dueTicks
+      if (dueTicks < Number.POSITIVE_INFINITY) this.#ticker.wakeIn(Math.min(dueTicks, this.#timerTicksMax))
     } catch (error) {
       this.#fail(error)
     }
@@ -295,20 +295,20 @@ export class RaftDriver {
   #tick(ticks: number): void {
     this.#run(() => {
       this.#core.tick(ticks)
-      this.#readers.tick(this.#clock.now())
+      this.#pendingReads.tick(this.#clock.now())
     })
   }
 
-  #carryOut(ready: Ready): void {
+  #process(ready: Ready): void {
     for (const message of ready.messages) this.#transport.send(message)
     this.#write(ready)
     for (const load of ready.loads) this.#load(load)
-    for (const result of ready.reads) this.#readers.answered(result)
+    for (const result of ready.reads) this.#pendingReads.handleResult(result)
     if (ready.committed !== undefined) this.#committedIndex = ready.committed.last
     if (ready.leadership !== undefined) this.#machine.onRoleChange(ready.leadership)
     if (ready.install !== undefined) this.#machine.onInstall(ready.install)
     if (ready.trusted > 0) this.#machine.onTrusted(ready.trusted)
-    if (ready.forgotten !== undefined) this.#machine.onForgotten(ready.forgotten)
+    if (ready.dataLoss !== undefined) this.#machine.onForgotten(ready.dataLoss)
   }
 
   // ---- storage
@@ -363,7 +363,7 @@ export class RaftDriver {
       this.#applyEntry(entry)
       bytes += entry.data.length
     }
-    this.#readers.applied(this.#core.appliedIndex)
+    this.#pendingReads.applied(this.#core.appliedIndex)
   }
 
   #applyEntry(entry: Entry): void {

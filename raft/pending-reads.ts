@@ -29,15 +29,15 @@ interface Confirmed {
 const READERS_MAX = 10_000
 
 /** A request without a response for this many ticks counts as lost, and is retried. */
-const ASK_AGAIN_TICKS = 20
+const RETRY_TICKS = 20
 
 /** Invariant: each pending reader is in exactly one of the four collections below, and #count is their number. */
-export class Readers {
+export class PendingReads {
   /** Readers for which a request is sent in this event-loop turn. */
-  #gathered: Reader[] = []
+  #batched: Reader[] = []
   /** Readers whose request was rejected. The next tick retries it. */
-  #resting: Reader[] = []
-  readonly #asked = new Map<number, { readonly readers: Reader[]; readonly tick: number }>()
+  #toRetry: Reader[] = []
+  readonly #requested = new Map<number, { readonly readers: Reader[]; readonly tick: number }>()
   #confirmed: Confirmed[] = []
   #count = 0
   #tick = 0
@@ -62,24 +62,24 @@ export class Readers {
       return
     }
     this.#count++
-    this.#gathered.push(reader)
+    this.#batched.push(reader)
   }
 
   /** Returns a new request id for all batched readers; undefined if there are none. */
   takeRequest(): number | undefined {
-    if (this.#gathered.length === 0) return undefined
+    if (this.#batched.length === 0) return undefined
     this.#lastRequestId++
-    this.#asked.set(this.#lastRequestId, { readers: this.#gathered, tick: this.#tick })
-    this.#gathered = []
+    this.#requested.set(this.#lastRequestId, { readers: this.#batched, tick: this.#tick })
+    this.#batched = []
     return this.#lastRequestId
   }
 
-  answered({ requestId, index }: ReadResult): void {
-    const asked = this.#asked.get(requestId)
-    if (asked === undefined) return
-    this.#asked.delete(requestId)
-    if (index < 0) this.#resting.push(...asked.readers)
-    else this.#confirmed.push({ index, readers: asked.readers })
+  handleResult({ requestId, index }: ReadResult): void {
+    const request = this.#requested.get(requestId)
+    if (request === undefined) return
+    this.#requested.delete(requestId)
+    if (index < 0) this.#toRetry.push(...request.readers)
+    else this.#confirmed.push({ index, readers: request.readers })
   }
 
   applied(index: LogIndex): void {
@@ -100,16 +100,16 @@ export class Readers {
   tick(nowMs: number): void {
     this.#tick++
     if (this.#count === 0) return
-    for (const [requestId, { readers, tick }] of this.#asked) {
-      if (this.#tick - tick < ASK_AGAIN_TICKS) continue
-      this.#asked.delete(requestId)
-      this.#resting.push(...readers)
+    for (const [requestId, { readers, tick }] of this.#requested) {
+      if (this.#tick - tick < RETRY_TICKS) continue
+      this.#requested.delete(requestId)
+      this.#toRetry.push(...readers)
     }
-    this.#gathered = this.#expire([...this.#gathered, ...this.#resting], nowMs)
-    this.#resting = []
+    this.#batched = this.#expire([...this.#batched, ...this.#toRetry], nowMs)
+    this.#toRetry = []
     this.#confirmed = this.#confirmed.map((group) => ({ ...group, readers: this.#expire(group.readers, nowMs) }))
-    for (const [requestId, asked] of this.#asked) {
-      this.#asked.set(requestId, { ...asked, readers: this.#expire(asked.readers, nowMs) })
+    for (const [requestId, request] of this.#requested) {
+      this.#requested.set(requestId, { ...request, readers: this.#expire(request.readers, nowMs) })
     }
   }
 
@@ -121,12 +121,12 @@ export class Readers {
   }
 
   /** Rejects all readers, since the driver stops. */
-  abandon(reason: string): void {
-    const groups = [...this.#asked.values(), ...this.#confirmed]
-    const all = [...this.#gathered, ...this.#resting, ...groups.flatMap((group) => group.readers)]
-    this.#gathered = []
-    this.#resting = []
-    this.#asked.clear()
+  rejectAll(reason: string): void {
+    const groups = [...this.#requested.values(), ...this.#confirmed]
+    const all = [...this.#batched, ...this.#toRetry, ...groups.flatMap((group) => group.readers)]
+    this.#batched = []
+    this.#toRetry = []
+    this.#requested.clear()
     this.#confirmed = []
     this.#count = 0
     for (const reader of all) reader.reject(new ReadUnavailable(reason))

@@ -12,11 +12,16 @@ import type { RaftOptions } from './base/options.ts'
 import type { RoleChange, SnapshotMark } from './base/ports.ts'
 import type { LoadRequest, PersistToken, Ready } from './base/ready.ts'
 import type { Entry, HardState, LogIndex, NodeId, Term } from './base/types.ts'
-import { campaign, countOwnVote, handleVoteResponse, takeOver } from './roles/candidate.ts'
+import { campaign, countOwnVote, handleTimeoutNow, handleVoteResponse } from './roles/candidate.ts'
 import * as follower from './roles/follower.ts'
 import * as install from './roles/install.ts'
 import * as leader from './roles/leader.ts'
-import { type ChangeRefusal, changeMembership, type MembershipChange, remind } from './roles/membership-change.ts'
+import {
+  type ChangeRefusal,
+  changeMembership,
+  type MembershipChange,
+  notifyRemoved,
+} from './roles/membership-change.ts'
 import { beginTransfer } from './roles/transfer.ts'
 import { RaftState } from './state/state.ts'
 import { type RaftStatus, statusOf } from './status.ts'
@@ -35,8 +40,8 @@ export class Raft {
   /** The last hard state that was passed to storage. */
   #savedHardState: HardState
   /** The last index that a Ready has reported in `committed`. */
-  #handedCommit: LogIndex
-  #toldRole: RoleChange
+  #reportedCommit: LogIndex
+  #reportedRole: RoleChange
 
   constructor(options: RaftOptions) {
     const { id, memberIds } = options
@@ -44,8 +49,8 @@ export class Raft {
     if (new Set(memberIds).size < memberIds.length) throw new TypeError('a member is listed twice')
     this.#state = new RaftState(options)
     this.#savedHardState = options.recovered.hardState
-    this.#handedCommit = this.#state.checkpointIndex
-    this.#toldRole = this.#roleNow()
+    this.#reportedCommit = this.#state.checkpointIndex
+    this.#reportedRole = this.#currentRole()
   }
 
   // ---- input
@@ -56,11 +61,11 @@ export class Raft {
    */
   step(message: Message): void {
     const state = this.#state
-    if (state.isForgetful || !this.#isForUs(message) || this.#isFromImpostor(message)) return
-    if (message.type === 'voteRequest' && state.role === 'leader') remind(state, message)
-    if (message.term > state.term && !this.#takeTerm(message)) return
+    if (state.isRecordingDoubt || !this.#isForUs(message) || this.#isFromImpostor(message)) return
+    if (message.type === 'voteRequest' && state.role === 'leader') notifyRemoved(state, message)
+    if (message.term > state.term && !this.#adoptTerm(message)) return
     // A read request is handled even if its term is stale, since the result depends only on the current state.
-    if (message.term < state.term && message.type !== 'readRequest') follower.answerStale(state, message)
+    if (message.term < state.term && message.type !== 'readRequest') follower.respondToStale(state, message)
     else this.#handle(message)
   }
 
@@ -90,7 +95,7 @@ export class Raft {
   }
 
   /** Handles the higher term of a message (§5.1). Returns false if the message is to be ignored. */
-  #takeTerm(message: Message): boolean {
+  #adoptTerm(message: Message): boolean {
     const state = this.#state
     if (message.type === 'voteRequest') {
       // Within the leader's lease a node grants no vote and does not adopt a candidate's term (trap 8). A leadership
@@ -99,8 +104,8 @@ export class Raft {
       if (message.pre) return true
     }
     // A granted pre-vote carries the term of an election that has not begun, so this node does not adopt that term.
-    const isPromise = message.type === 'voteResponse' && message.pre && message.granted
-    if (!isPromise) state.becomeFollower(message.term)
+    const isGrantedPreVote = message.type === 'voteResponse' && message.pre && message.granted
+    if (!isGrantedPreVote) state.becomeFollower(message.term)
     return true
   }
 
@@ -111,7 +116,7 @@ export class Raft {
       case 'voteRequest':
         return follower.handleVoteRequest(state, message)
       case 'voteResponse':
-        if (handleVoteResponse(state, message)) leader.lead(state)
+        if (handleVoteResponse(state, message)) leader.beginLeadership(state)
         return
       case 'appendRequest':
         state.followLeader(follower.senderOf(message))
@@ -127,14 +132,14 @@ export class Raft {
         return
       case 'readRequest':
         if (isLeader) return leader.handleReadRequest(state, message)
-        return follower.refuseRead(state, message)
+        return follower.rejectRead(state, message)
       case 'readResponse':
         return follower.handleReadResponse(state, message)
       case 'installRequest':
         state.followLeader(follower.senderOf(message))
         return install.handleInstall(state, message)
       case 'timeoutNow':
-        return takeOver(state, follower.senderOf(message))
+        return handleTimeoutNow(state, follower.senderOf(message))
     }
   }
 
@@ -142,7 +147,7 @@ export class Raft {
   tick(ticks = 1): void {
     const state = this.#state
     state.ticks += ticks
-    if (state.isForgetful) return
+    if (state.isRecordingDoubt) return
     if (state.role === 'leader') leader.tickLeader(state, ticks)
     else if (state.timer.tick(ticks)) campaign(state)
   }
@@ -150,7 +155,7 @@ export class Raft {
   /** The number of ticks until this member's next timeout: at least 1, and Infinity if there is none. */
   get dueTicks(): number {
     const state = this.#state
-    if (state.isForgetful) return Number.POSITIVE_INFINITY
+    if (state.isRecordingDoubt) return Number.POSITIVE_INFINITY
     if (state.role === 'leader') return Math.max(1, leader.leaderDueTicks(state))
     // During an election each tick has its own timer. On a slow machine ticks are late, which leaves more time to vote.
     return state.leader === undefined ? 1 : Math.max(1, state.timer.dueTicks)
@@ -168,8 +173,8 @@ export class Raft {
   }
 
   /** Whether `propose` would accept this many bytes now. Lets a caller check before it copies a large command. */
-  takes(bytes: number): boolean {
-    return this.#state.role === 'leader' && leader.takesCommand(this.#state, bytes)
+  canPropose(bytes: number): boolean {
+    return this.#state.role === 'leader' && leader.canProposeCommand(this.#state, bytes)
   }
 
   /**
@@ -195,13 +200,13 @@ export class Raft {
    * for the response to a newer request (trap 10).
    */
   readIndex(requestId: number): void {
-    if (this.#state.role === 'leader') leader.askRead(this.#state, requestId, undefined)
-    else follower.askLeader(this.#state, requestId)
+    if (this.#state.role === 'leader') leader.requestRead(this.#state, requestId, undefined)
+    else follower.forwardRead(this.#state, requestId)
   }
 
   /** Reports external proof that this node has lost synced state. Has no effect if the node is in doubt already. */
-  forget(why: string): void {
-    this.#state.forget(why)
+  reportDataLoss(reason: string): void {
+    this.#state.reportDataLoss(reason)
   }
 
   /** Call this when the doubt that a Ready's `dataLoss` requested is recorded durably. */
@@ -227,16 +232,16 @@ export class Raft {
   peerUp(id: NodeId): void {
     const state = this.#state
     if (state.role === 'leader') leader.restartPeer(state, id)
-    else if (state.isLeaderless) state.timer.hasten()
+    else if (state.isLeaderless) state.timer.shorten()
   }
 
   /**
    * The clients of this peer wait for the latest commit. The leader sends the peer its commit index at once, instead of
    * waiting for the next append (RaftTuning.commitNoticeTicks). Has no effect on other members.
    */
-  awaited(id: NodeId): void {
+  expediteCommit(id: NodeId): void {
     const state = this.#state
-    if (state.role === 'leader') leader.noticeAwaited(state, id)
+    if (state.role === 'leader') leader.expediteCommit(state, id)
   }
 
   /** The write of the Ready with this token is synced, and so are all writes before it. */
@@ -246,8 +251,8 @@ export class Raft {
     // this one (trap 5).
     if (token.term !== state.term) return
     state.log.persistedTo(token.lastIndex, token.lastTerm)
-    if (state.role === 'leader') leader.noticeSynced(state)
-    else if (state.role === 'candidate' && countOwnVote(state)) leader.lead(state)
+    if (state.role === 'leader') leader.handleSynced(state)
+    else if (state.role === 'candidate' && countOwnVote(state)) leader.beginLeadership(state)
   }
 
   /** The state machine has applied everything up to `index`. */
@@ -287,7 +292,7 @@ export class Raft {
    */
   installed(mark: SnapshotMark): boolean {
     if (!install.install(this.#state, mark)) return false
-    this.#handedCommit = mark.index
+    this.#reportedCommit = mark.index
     return true
   }
 
@@ -298,11 +303,11 @@ export class Raft {
     const { log } = state
     return (
       !state.outbox.isEmpty ||
-      log.handedIndex < log.lastIndex ||
-      log.isResetUnhanded ||
-      log.commitIndex > this.#handedCommit ||
+      log.submittedIndex < log.lastIndex ||
+      log.isResetPending ||
+      log.commitIndex > this.#reportedCommit ||
       this.#isVoteUnsaved ||
-      this.#isRoleUntold ||
+      this.#isRoleUnreported ||
       (state.role === 'leader' && (state.replicationDue || leader.isReadRoundDue(state)))
     )
   }
@@ -318,11 +323,11 @@ export class Raft {
       if (state.replicationDue) leader.replicate(state)
     }
     const reset = state.log.takeReset()
-    const entries = state.log.takeUnhanded()
+    const entries = state.log.takeUnsubmitted()
     const hardState = this.#takeHardState(entries.length > 0)
     const { term, log } = state
     const hasWrite = reset !== undefined || hardState !== undefined || entries.length > 0
-    const { messages, messagesAfterSync, reads, loads, install, trusted, forgotten } = state.outbox.take()
+    const { messages, messagesAfterSync, reads, loads, install, trusted, dataLoss } = state.outbox.take()
     return {
       reset,
       hardState,
@@ -334,7 +339,7 @@ export class Raft {
       loads,
       install,
       trusted,
-      forgotten,
+      dataLoss,
       committed: this.#takeCommitted(),
       leadership: this.#takeRole(),
     }
@@ -358,27 +363,32 @@ export class Raft {
 
   #takeCommitted(): Ready['committed'] {
     const last = this.#state.log.commitIndex
-    if (last === this.#handedCommit) return undefined
-    const first = this.#handedCommit + 1
-    this.#handedCommit = last
+    if (last === this.#reportedCommit) return undefined
+    const first = this.#reportedCommit + 1
+    this.#reportedCommit = last
     return { first, last }
   }
 
-  #roleNow(): RoleChange {
+  #currentRole(): RoleChange {
     const { role, term, leader, isEstablished: established } = this.#state
     return { role, term, leader, established }
   }
 
-  get #isRoleUntold(): boolean {
+  get #isRoleUnreported(): boolean {
     const { role, term, leader, isEstablished } = this.#state
-    const told = this.#toldRole
-    return told.role !== role || told.term !== term || told.leader !== leader || told.established !== isEstablished
+    const reported = this.#reportedRole
+    return (
+      reported.role !== role ||
+      reported.term !== term ||
+      reported.leader !== leader ||
+      reported.established !== isEstablished
+    )
   }
 
   #takeRole(): RoleChange | undefined {
-    if (!this.#isRoleUntold) return undefined
-    this.#toldRole = this.#roleNow()
-    return this.#toldRole
+    if (!this.#isRoleUnreported) return undefined
+    this.#reportedRole = this.#currentRole()
+    return this.#reportedRole
   }
 
   // ---- queries

@@ -66,12 +66,12 @@ export function encodeMembership(membership: Membership): Uint8Array {
   const { machineVersion } = membership
   const bytes: number[] = [machineVersion === undefined ? FIRST_FORMAT_VERSION : FORMAT_VERSION]
   if (machineVersion !== undefined) putUint16(bytes, machineVersion)
-  putText(bytes, membership.clusterId)
+  putString(bytes, membership.clusterId)
   for (const list of lists) {
     putUint16(bytes, list.length)
     for (const member of list) {
-      putText(bytes, member.id)
-      putText(bytes, member.incarnation)
+      putString(bytes, member.id)
+      putString(bytes, member.incarnation)
     }
   }
   return Uint8Array.from(bytes)
@@ -82,7 +82,7 @@ function putUint16(bytes: number[], value: number): void {
   bytes.push(value & 0xff, value >> 8)
 }
 
-function putText(bytes: number[], text: string): void {
+function putString(bytes: number[], text: string): void {
   const encoded = new TextEncoder().encode(text)
   putUint16(bytes, encoded.length)
   for (const byte of encoded) bytes.push(byte)
@@ -162,7 +162,7 @@ export class MembershipHistory {
   }
 
   /** The membership before the current one, if the log still holds it. */
-  get former(): Membership | undefined {
+  get previous(): Membership | undefined {
     return this.#held.at(-2)?.membership
   }
 

@@ -32,12 +32,12 @@ export interface VoteRequest extends Envelope {
   readonly bootstrap?: readonly NodeId[]
   /** Set in a leadership transfer. The leader's lease is then no reason to reject the vote (dissertation §4.2.3). */
   readonly transfer?: true
-  /** The candidate's doubt number (see Response); 0 if there is none. The response echoes it. */
+  /** The candidate's doubt number (see ResponseEnvelope); 0 if there is none. The response echoes it. */
   readonly doubt: number
 }
 
 /** A response, which also reports whether its sender is in doubt. */
-interface Answer extends Envelope {
+interface ResponseEnvelope extends Envelope {
   /**
    * Not 0 if the sender may have lost synced entries, votes or terms. The number identifies the loss. See
    * raft/roles/doubt.ts for the consequences.
@@ -45,7 +45,7 @@ interface Answer extends Envelope {
   readonly doubt: number
 }
 
-export interface VoteResponse extends Answer {
+export interface VoteResponse extends ResponseEnvelope {
   readonly type: 'voteResponse'
   readonly pre: boolean
   readonly granted: boolean
@@ -65,7 +65,7 @@ export interface AppendRequest extends Envelope {
   readonly commit: LogIndex
 }
 
-export interface AppendResponse extends Answer {
+export interface AppendResponse extends ResponseEnvelope {
   readonly type: 'appendResponse'
   readonly success: boolean
   /** On success: the log matches the leader's and is synced up to this index. On failure: the rejected prevIndex. */
@@ -89,7 +89,7 @@ export interface Heartbeat extends Envelope {
   readonly trusted: number
 }
 
-export interface HeartbeatResponse extends Answer {
+export interface HeartbeatResponse extends ResponseEnvelope {
   readonly type: 'heartbeatResponse'
   readonly round: number
 }

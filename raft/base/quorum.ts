@@ -56,12 +56,12 @@ function majorityVote<M>(members: readonly M[], voteOf: (member: M) => boolean |
   if (members.length === 0) return 'won'
   const majority = Math.floor(members.length / 2) + 1
   let granted = 0
-  let refused = 0
+  let rejected = 0
   for (const member of members) {
     const vote = voteOf(member)
     if (vote === true) granted++
-    else if (vote === false) refused++
+    else if (vote === false) rejected++
   }
   if (granted >= majority) return 'won'
-  return members.length - refused < majority ? 'lost' : 'pending'
+  return members.length - rejected < majority ? 'lost' : 'pending'
 }

@@ -71,5 +71,5 @@ export interface Ready {
    * The reason, if there is proof that this node has lost synced state. The core sends nothing until a new doubt is
    * recorded durably and beginDoubt() is called.
    */
-  readonly forgotten: string | undefined
+  readonly dataLoss: string | undefined
 }

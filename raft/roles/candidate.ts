@@ -24,7 +24,7 @@ export function campaign(state: RaftState): void {
   if (!state.mayCampaign) {
     // This node cannot replace the leader, but it must stop following it, since the others need this node's vote.
     state.becomeFollower(state.term)
-    state.timer.calm()
+    state.timer.reset()
     return
   }
   state.becomePreCandidate()
@@ -38,7 +38,7 @@ export function campaign(state: RaftState): void {
  * Handles TimeoutNow: starts an election at once, without a pre-vote. Does nothing if this member could not win, or no
  * longer follows that leader.
  */
-export function takeOver(state: RaftState, leader: Member): void {
+export function handleTimeoutNow(state: RaftState, leader: Member): void {
   const { doubt, mayCampaign, role } = state
   if (role !== 'follower' || !mayCampaign || doubt !== 0 || state.leader !== leader.id) return
   state.becomePreCandidate()
@@ -54,8 +54,8 @@ export function handleVoteResponse(state: RaftState, message: VoteResponse): boo
   if (state.role !== (message.pre ? 'preCandidate' : 'candidate')) return false
   // The vote may have been given to a longer log, part of which this node has lost since.
   if (message.asked !== state.doubt) return false
-  const isOfFormerRound = message.pre && message.granted && message.term !== state.term + 1
-  if (isOfFormerRound) return false
+  const isStale = message.pre && message.granted && message.term !== state.term + 1
+  if (isStale) return false
   const { granted, doubt } = message
   recordVote(state, { voter: senderOf(message), granted, doubt })
   if (!message.pre) return isElected(state)
@@ -100,7 +100,7 @@ function isElected(state: RaftState): boolean {
   const result = tally(state)
   if (result === 'lost') {
     state.becomeFollower(state.term)
-    state.timer.lose()
+    state.timer.loseVote()
   }
   return result === 'won'
 }
@@ -110,9 +110,9 @@ function tally(state: RaftState): VoteResult {
   if (membership !== undefined) {
     return voteResult(membership, (member) => countedVote(state, member))
   }
-  const answers = state.memberIds.map((id) => votes.find(({ voter }) => voter.id === id)?.granted)
-  if (answers.includes(false)) return 'lost'
-  return answers.includes(undefined) ? 'pending' : 'won'
+  const responses = state.memberIds.map((id) => votes.find(({ voter }) => voter.id === id)?.granted)
+  if (responses.includes(false)) return 'lost'
+  return responses.includes(undefined) ? 'pending' : 'won'
 }
 
 interface Campaign {
@@ -122,7 +122,7 @@ interface Campaign {
 
 function requestVotes(state: RaftState, { isPre = false, isTransfer = false }: Campaign): void {
   const { membership, log } = state
-  const letter = {
+  const request = {
     type: 'voteRequest',
     pre: isPre,
     lastIndex: log.lastIndex,
@@ -133,7 +133,7 @@ function requestVotes(state: RaftState, { isPre = false, isTransfer = false }: C
   } as const
   // A pre-vote request carries the term that its winner would have.
   const term = isPre ? state.term + 1 : state.term
-  for (const member of electors(state)) if (!state.isSelf(member)) state.send(member, letter, term)
+  for (const member of electors(state)) if (!state.isSelf(member)) state.send(member, request, term)
 }
 
 function electors(state: RaftState): readonly Member[] {

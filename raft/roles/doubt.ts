@@ -50,8 +50,8 @@ export function countedVote(state: RaftState, member: Member): boolean | undefin
   const vote = voteOf(state, member)
   if (vote === undefined || vote.doubt === 0 || !vote.granted) return vote?.granted
   if (isUnanimous(state)) return true
-  const isRefused = electors(state).some((other) => voteOf(state, other)?.granted === false)
-  return isRefused ? false : undefined
+  const isRejected = electors(state).some((other) => voteOf(state, other)?.granted === false)
+  return isRejected ? false : undefined
 }
 
 function voteOf(state: RaftState, member: Member): Vote | undefined {
@@ -66,7 +66,7 @@ function electors({ membership }: RaftState): readonly Member[] {
  * Records the doubts that the voters reported with their votes. Called when the election is won and the first entry of
  * the term is appended.
  */
-export function rememberDoubts(state: RaftState): void {
+export function recordDoubts(state: RaftState): void {
   const counts = isUnanimous(state)
   for (const { voter, doubt } of state.votes) {
     const progress = state.progressOf(voter)
@@ -80,7 +80,7 @@ export function rememberDoubts(state: RaftState): void {
  * Handles the doubt that a peer reports in a response. Returns false if the peer sent the response before it lost data,
  * so that it does not describe the peer's current disk. Called for each response, so the common case comes first.
  */
-export function hearDoubt(state: RaftState, progress: Progress, doubt: number): boolean {
+export function handleReportedDoubt(state: RaftState, progress: Progress, doubt: number): boolean {
   if (doubt === progress.doubt) return true
   if (doubt < progress.doubt) return doubt === 0 && isDoubtOver(state, progress)
   // The doubt ends when the peer holds this entry. An idle cluster would append no other one.

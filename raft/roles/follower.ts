@@ -18,15 +18,15 @@ export function senderOf(message: Message): Member {
 export function handleAppend(state: RaftState, message: AppendRequest): void {
   const { log } = state
   const { prevIndex, entries } = message
-  if (!isJoining(log, message)) {
-    refuseAppend(state, message)
+  if (!matchesLog(log, message)) {
+    rejectAppend(state, message)
     return
   }
-  if (!takeEntries(state, message)) return
+  if (!appendEntries(state, message)) return
   const last = Math.max(prevIndex + entries.length, log.baseIndex)
   // After `last` the two logs may still differ (figure 2, AppendEntries rule 5).
   log.commitTo(Math.min(message.commit, last))
-  tellHeld(state, senderOf(message), last)
+  acknowledge(state, senderOf(message), last)
 }
 
 /**
@@ -34,14 +34,14 @@ export function handleAppend(state: RaftState, message: AppendRequest): void {
  * committed, so the leader's log has the same entries there, and no terms need to be compared (trap 29). If the leader
  * has another entry at the base itself, it was elected before the base was committed, and its append is rejected.
  */
-function isJoining(log: RaftLog, { prevIndex, prevTerm, entries }: AppendRequest): boolean {
+function matchesLog(log: RaftLog, { prevIndex, prevTerm, entries }: AppendRequest): boolean {
   if (prevIndex >= log.baseIndex) return log.termAt(prevIndex) === prevTerm
   const base = entries[log.baseIndex - prevIndex - 1]
   return base === undefined || base.term === log.termAt(log.baseIndex)
 }
 
 /** Acknowledges that this log matches the leader's up to `index`. The response waits until the whole log is synced. */
-export function tellHeld(state: RaftState, leader: Member, index: LogIndex): void {
+export function acknowledge(state: RaftState, leader: Member, index: LogIndex): void {
   state.send(leader, { type: 'appendResponse', success: true, index, hintIndex: 0, hintTerm: 0, doubt: state.doubt })
 }
 
@@ -50,14 +50,16 @@ export function tellHeld(state: RaftState, leader: Member, index: LogIndex): voi
  * shorter append cannot shorten it. Returns false if the conflict is with an entry that this node had acknowledged:
  * then the log is an older copy of itself.
  */
-function takeEntries(state: RaftState, message: AppendRequest): boolean {
+function appendEntries(state: RaftState, message: AppendRequest): boolean {
   const { log } = state
-  const held = log.heldOf(message.entries)
+  const held = log.countHeld(message.entries)
   const first = message.entries[held]
   if (first === undefined) return true
   if (first.index <= log.lastIndex) {
     if (first.index <= state.confirmedCommit) {
-      state.forget(`this node had acknowledged entry ${first.index} to ${message.from}, but holds another entry there`)
+      state.reportDataLoss(
+        `this node had acknowledged entry ${first.index} to ${message.from}, but holds another entry there`,
+      )
       return false
     }
     state.truncateFrom(first.index)
@@ -70,7 +72,7 @@ function takeEntries(state: RaftState, message: AppendRequest): boolean {
  * Rejects an append. The hint names the greatest index at which the logs could match, so that the leader skips whole
  * terms (trap 12).
  */
-function refuseAppend(state: RaftState, message: AppendRequest): void {
+function rejectAppend(state: RaftState, message: AppendRequest): void {
   const { log } = state
   const hintIndex = log.lastIndexWithTermAtMost(message.prevIndex, message.prevTerm)
   state.send(senderOf(message), {
@@ -87,7 +89,7 @@ function refuseAppend(state: RaftState, message: AppendRequest): void {
 export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   if (message.trusted !== 0 && message.trusted === state.doubt) state.endDoubt()
   // The leader's commit index relies on entries that this node acknowledged. A node in doubt may have lost some.
-  if (state.doubt === 0 && !takeCommit(state, message)) return
+  if (state.doubt === 0 && !adoptCommit(state, message)) return
   state.send(senderOf(message), { type: 'heartbeatResponse', round: message.round, doubt: state.doubt })
 }
 
@@ -98,10 +100,10 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
  * If the entry at that index is of an earlier term, an older log may hold another entry there. Such entries are
  * committed by the appends, which compare the logs.
  */
-function takeCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
+function adoptCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
   const { log, term } = state
   if (commit > log.lastIndex) {
-    state.forget(`this node had acknowledged entry ${commit} to ${from}, but its log ends at ${log.lastIndex}`)
+    state.reportDataLoss(`this node had acknowledged entry ${commit} to ${from}, but its log ends at ${log.lastIndex}`)
     return false
   }
   state.confirmedCommit = Math.max(state.confirmedCommit, commit)
@@ -110,7 +112,7 @@ function takeCommit(state: RaftState, { commit, from }: Heartbeat): boolean {
 }
 
 /** Rejects a read request, since only a leader can serve it. */
-export function refuseRead(state: RaftState, message: ReadRequest): void {
+export function rejectRead(state: RaftState, message: ReadRequest): void {
   state.send(senderOf(message), { type: 'readResponse', requestId: message.requestId, index: -1 })
 }
 
@@ -119,7 +121,7 @@ export function handleReadResponse(state: RaftState, message: ReadResponse): voi
 }
 
 /** Sends a ReadIndex request to the leader, or fails it at once if no leader is known. */
-export function askLeader(state: RaftState, requestId: number): void {
+export function forwardRead(state: RaftState, requestId: number): void {
   if (state.leaderMember === undefined) state.outbox.reads.push({ requestId, index: -1 })
   else state.send(state.leaderMember, { type: 'readRequest', requestId })
 }
@@ -131,13 +133,19 @@ export function askLeader(state: RaftState, requestId: number): void {
 export function handleVoteRequest(state: RaftState, message: VoteRequest): void {
   const granted = mayGrant(state, message)
   if (granted && !message.pre) state.grantVote(senderOf(message))
-  const letter = { type: 'voteResponse', pre: message.pre, granted, doubt: state.doubt, asked: message.doubt } as const
+  const response = {
+    type: 'voteResponse',
+    pre: message.pre,
+    granted,
+    doubt: state.doubt,
+    asked: message.doubt,
+  } as const
   // A granted pre-vote carries the candidate's next term. All other responses carry this node's own term.
-  state.send(senderOf(message), letter, granted ? message.term : state.term)
+  state.send(senderOf(message), response, granted ? message.term : state.term)
 }
 
 function mayGrant(state: RaftState, message: VoteRequest): boolean {
-  if (message.bootstrap !== undefined && !isSameBeginning(state, message.bootstrap)) return false
+  if (message.bootstrap !== undefined && !mayBootstrap(state, message.bootstrap)) return false
   // A candidate that requests a pre-vote for a term in which it already got this vote has lost state. It may have led
   // this term, and its old messages may still arrive, so it must not win the term again.
   if (message.pre && message.term === state.term && state.vote === message.from) return false
@@ -160,13 +168,13 @@ function isVoteFree(state: RaftState, message: VoteRequest): boolean {
  * Whether this node takes part in bootstrapping a cluster with these members. Its log must be empty, its directory must
  * never have belonged to a cluster, and it must list the same members.
  */
-function isSameBeginning(state: RaftState, memberIds: readonly NodeId[]): boolean {
-  if (state.log.lastIndex > 0 || state.founded || memberIds.length !== state.memberIds.length) return false
+function mayBootstrap(state: RaftState, memberIds: readonly NodeId[]): boolean {
+  if (state.log.lastIndex > 0 || state.bootstrapped || memberIds.length !== state.memberIds.length) return false
   return memberIds.every((id, at) => id === state.memberIds[at])
 }
 
 /** Responds to a message of an earlier term, so that its sender learns the newer term and can rejoin (trap 8). */
-export function answerStale(state: RaftState, message: Message): void {
+export function respondToStale(state: RaftState, message: Message): void {
   invariant(message.term < state.term, 'only messages of an earlier term are stale')
   const { doubt } = state
   if (message.type === 'voteRequest') {

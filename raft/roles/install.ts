@@ -14,7 +14,7 @@ import type { SnapshotMark } from '../base/ports.ts'
 import type { LogIndex } from '../base/types.ts'
 import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
-import { senderOf, tellHeld } from './follower.ts'
+import { acknowledge, senderOf } from './follower.ts'
 
 /** Identifies the state after the applied entry `index`. That entry must not be compacted yet. */
 export function markOf(state: RaftState, index: LogIndex): SnapshotMark {
@@ -83,7 +83,7 @@ export function handleInstall(state: RaftState, message: InstallRequest): void {
   const { index, lastTerm: term, membership } = message
   if (state.log.holdsCommitted(index, term)) {
     state.log.commitTo(index)
-    tellHeld(state, senderOf(message), index)
+    acknowledge(state, senderOf(message), index)
     return
   }
   state.outbox.install = { from: senderOf(message), term: message.term, mark: { index, term, membership } }
@@ -113,6 +113,6 @@ export function install(state: RaftState, mark: SnapshotMark): boolean {
   state.memberships.reset(mark.membership)
   state.checkpoint = mark
   state.outbox.install = undefined
-  if (state.leaderMember !== undefined) tellHeld(state, state.leaderMember, mark.index)
+  if (state.leaderMember !== undefined) acknowledge(state, state.leaderMember, mark.index)
   return true
 }

@@ -16,18 +16,18 @@ import { EntryType } from '../base/types.ts'
 import { entryBytes } from '../state/log.ts'
 import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
-import { hearDoubt, rememberDoubts, settleDoubt, settleOwnDoubt } from './doubt.ts'
+import { handleReportedDoubt, recordDoubts, settleDoubt, settleOwnDoubt } from './doubt.ts'
 import { senderOf } from './follower.ts'
 import { offerCheckpoint } from './install.ts'
 import {
   appendMembership,
-  concludeChange,
-  endFarewells,
-  enlist,
-  farewellsEndTick,
-  isDismissed,
+  dropRemovedPeers,
+  isRemoved,
+  leaveJoint,
+  nextDropTick,
+  syncProgress,
 } from './membership-change.ts'
-import { beginTransfer, expireTransfer, pursueTransfer } from './transfer.ts'
+import { advanceTransfer, beginTransfer, expireTransfer } from './transfer.ts'
 
 const NO_DATA = new Uint8Array(0)
 
@@ -35,25 +35,25 @@ const NO_DATA = new Uint8Array(0)
  * The election is won: appends the first entry of the new term. This is a no-op or, in a new cluster, entry 1 (§8,
  * trap 3).
  */
-export function lead(state: RaftState): void {
-  const founding = state.membership === undefined ? foundingMembership(state) : undefined
+export function beginLeadership(state: RaftState): void {
+  const bootstrap = state.membership === undefined ? bootstrapMembership(state) : undefined
   state.becomeLeader()
   state.heartbeatElapsedTicks = 0
   state.uncommittedBytes = 0
   state.leadIndex = state.log.lastIndex + 1
-  if (founding === undefined) {
+  if (bootstrap === undefined) {
     state.appendOwn(EntryType.noop, NO_DATA)
-    enlist(state)
-  } else appendMembership(state, founding)
-  rememberDoubts(state)
+    syncProgress(state)
+  } else appendMembership(state, bootstrap)
+  recordDoubts(state)
 }
 
 /** The membership that entry 1 records: the voters of the unanimous first election, with their incarnations. */
-function foundingMembership(state: RaftState): Membership {
+function bootstrapMembership(state: RaftState): Membership {
   const voters = state.memberIds.map((id) => state.votes.find(({ voter }) => voter.id === id)!.voter)
-  const machineVersion = state.foundingMachineVersion?.()
-  const founding = { clusterId: state.mintClusterId(), voters, votersOutgoing: [], learners: [] }
-  return machineVersion === undefined ? founding : { ...founding, machineVersion }
+  const machineVersion = state.bootstrapMachineVersion?.()
+  const bootstrap = { clusterId: state.generateClusterId(), voters, votersOutgoing: [], learners: [] }
+  return machineVersion === undefined ? bootstrap : { ...bootstrap, machineVersion }
 }
 
 /**
@@ -63,17 +63,17 @@ function foundingMembership(state: RaftState): Membership {
 export function tickLeader(state: RaftState, ticks: number): void {
   // CheckQuorum (trap 8): a leader without responses from a quorum steps down. As a follower it then rejects proposals,
   // so they cannot pile up (trap 9).
-  const heard = heardTick(state)
+  const heard = quorumActiveTick(state)
   if (state.ticks - heard > state.tuning.electionTicks) {
     state.becomeFollower(state.term)
     return
   }
   const isTransferOver = expireTransfer(state)
-  if (isDismissed(state) && (isTransferOver || !beginTransfer(state))) {
+  if (isRemoved(state) && (isTransferOver || !beginTransfer(state))) {
     state.becomeFollower(state.term)
     return
   }
-  endFarewells(state)
+  dropRemovedPeers(state)
   if (state.ticks >= noticeTick(state)) state.replicationDue = true
   state.heartbeatElapsedTicks += ticks
   if (state.heartbeatElapsedTicks >= state.tuning.heartbeatTicks) sendHeartbeats(state)
@@ -82,13 +82,13 @@ export function tickLeader(state: RaftState, ticks: number): void {
 /** The number of ticks until `tickLeader` has something to do. */
 export function leaderDueTicks(state: RaftState): number {
   const { progress, ticks, transfer, tuning } = state
-  if (transfer === undefined && isDismissed(state)) return 1
+  if (transfer === undefined && isRemoved(state)) return 1
   if (progress.length === 0) return Number.POSITIVE_INFINITY
   return Math.min(
     tuning.heartbeatTicks - state.heartbeatElapsedTicks,
-    heardTick(state) + tuning.electionTicks + 1 - ticks,
+    quorumActiveTick(state) + tuning.electionTicks + 1 - ticks,
     (transfer?.deadlineTick ?? Number.POSITIVE_INFINITY) - ticks,
-    farewellsEndTick(state) - ticks,
+    nextDropTick(state) - ticks,
     noticeTick(state) - ticks,
   )
 }
@@ -101,8 +101,8 @@ function noticeTick(state: RaftState): number {
 }
 
 /** The last tick at which a quorum was active. */
-function heardTick(state: RaftState): number {
-  return quorumOf(state, state.ticks, (progress) => progress.heardTick)
+function quorumActiveTick(state: RaftState): number {
+  return quorumOf(state, state.ticks, (progress) => progress.activeTick)
 }
 
 function sendHeartbeats(state: RaftState): void {
@@ -110,7 +110,7 @@ function sendHeartbeats(state: RaftState): void {
   const { commitIndex } = state.log
   for (const progress of state.progress) {
     const commit = Math.min(progress.confirmedIndex, commitIndex)
-    progress.commitTold = Math.max(progress.commitTold, commit)
+    progress.sentCommit = Math.max(progress.sentCommit, commit)
     const trusted = settleDoubt(state, progress)
     state.send(progress.member, { type: 'heartbeat', commit, round: state.reads.lastRound, trusted })
   }
@@ -135,11 +135,11 @@ function quorumOf(state: RaftState, own: number, reachedBy: (progress: Progress)
  * nothing else is uncommitted, an entry of any size is accepted.
  */
 export function proposeCommand(state: RaftState, data: Uint8Array): LogIndex | undefined {
-  return takesCommand(state, data.length) ? state.appendOwn(EntryType.command, data) : undefined
+  return canProposeCommand(state, data.length) ? state.appendOwn(EntryType.command, data) : undefined
 }
 
 /** Whether `proposeCommand` would accept this many bytes now. */
-export function takesCommand(state: RaftState, bytes: number): boolean {
+export function canProposeCommand(state: RaftState, bytes: number): boolean {
   const { uncommittedBytes, log } = state
   const { uncommittedBytesMax, cacheBytesMax } = state.tuning
   if (state.transfer !== undefined) return false
@@ -160,14 +160,14 @@ function advanceCommit(state: RaftState): void {
   log.commitTo(index)
   state.replicationDue = true
   settleOwnDoubt(state)
-  concludeChange(state)
+  leaveJoint(state)
 }
 
 /**
  * More of this node's log is synced. The others may already have committed the entry that ends this node's doubt, so
  * the doubt is checked even if nothing new is committed.
  */
-export function noticeSynced(state: RaftState): void {
+export function handleSynced(state: RaftState): void {
   advanceCommit(state)
   settleOwnDoubt(state)
 }
@@ -181,9 +181,9 @@ export function replicate(state: RaftState): void {
 }
 
 /** Sends this peer the commit index without delay, since its clients wait for the latest commit. */
-export function noticeAwaited(state: RaftState, peer: Member['id']): void {
+export function expediteCommit(state: RaftState, peer: Member['id']): void {
   for (const progress of state.progress) {
-    if (progress.member.id !== peer || progress.commitTold >= state.log.commitIndex) continue
+    if (progress.member.id !== peer || progress.sentCommit >= state.log.commitIndex) continue
     progress.noticeTick = state.ticks
     state.replicationDue = true
   }
@@ -205,7 +205,7 @@ function replicateTo(state: RaftState, progress: Progress): void {
   }
   if (progress.mode === 'probe') {
     if (progress.maySend) sendAppend(state, progress, [])
-  } else if (Math.min(log.commitIndex, progress.nextIndex - 1) > progress.commitTold) {
+  } else if (Math.min(log.commitIndex, progress.nextIndex - 1) > progress.sentCommit) {
     // No append has carried the new commit index. An empty append costs both nodes an event-loop turn, and the next
     // regular append may follow soon.
     if (isNoticeDue) sendAppend(state, progress, [])
@@ -235,7 +235,7 @@ export function handleLoaded(state: RaftState, request: LoadRequest, entries: re
   // If a checkpoint reflects the unreadable entry, the peer gets a checkpoint, and the damage is no reason to stop.
   // Storage itself reports damage to entries that no checkpoint reflects (trap 22).
   if (entries.length === 0 && request.from <= state.checkpointIndex) {
-    progress.lack(request.from)
+    progress.markUnreadable(request.from)
     return
   }
   invariant(entries[0]?.index === request.from, () => `storage read ${entries[0]?.index} for ${request.from}`)
@@ -254,7 +254,7 @@ function sendAppend(state: RaftState, progress: Progress, entries: readonly Entr
   let bytes = 0
   for (const entry of entries) bytes += entryBytes(entry)
   progress.sent(prevIndex + entries.length, bytes)
-  progress.commitTold = commit
+  progress.sentCommit = commit
   progress.noticeTick = Number.POSITIVE_INFINITY
   state.send(progress.member, { type: 'appendRequest', prevIndex, prevTerm, entries, commit })
 }
@@ -263,15 +263,15 @@ function sendAppend(state: RaftState, progress: Progress, entries: readonly Entr
  * Marks the sender of a response of the current term as active, and returns its progress. Returns undefined if the
  * sender is no member, has another incarnation (trap 19), or sent the response before its disk lost data (doubt.ts).
  */
-function hear(state: RaftState, message: AppendResponse | HeartbeatResponse): Progress | undefined {
+function markActive(state: RaftState, message: AppendResponse | HeartbeatResponse): Progress | undefined {
   const progress = state.progressOf(senderOf(message))
-  if (progress === undefined || !hearDoubt(state, progress, message.doubt)) return undefined
-  progress.heardTick = state.ticks
+  if (progress === undefined || !handleReportedDoubt(state, progress, message.doubt)) return undefined
+  progress.activeTick = state.ticks
   return progress
 }
 
 export function handleAppendResponse(state: RaftState, message: AppendResponse): void {
-  const progress = hear(state, message)
+  const progress = markActive(state, message)
   if (progress === undefined) return
   state.replicationDue = true
   if (message.success) {
@@ -282,15 +282,15 @@ export function handleAppendResponse(state: RaftState, message: AppendResponse):
     if (!progress.accepted(message.index, state.log.baseIndex)) return
     settleDoubt(state, progress)
     advanceCommit(state)
-    pursueTransfer(state)
+    advanceTransfer(state)
   } else {
     const next = state.log.lastIndexWithTermAtMost(message.hintIndex, message.hintTerm) + 1
-    progress.refused(message.index, next, state.log.baseIndex)
+    progress.rejected(message.index, next, state.log.baseIndex)
   }
 }
 
 export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResponse): void {
-  const progress = hear(state, message)
+  const progress = markActive(state, message)
   if (progress === undefined) return
   state.replicationDue = true
   progress.probeSent = false
@@ -301,7 +301,7 @@ export function handleHeartbeatResponse(state: RaftState, message: HeartbeatResp
   if (isWaiting && isEndKnown) sendAppend(state, progress, [])
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round)
   confirmReads(state)
-  pursueTransfer(state)
+  advanceTransfer(state)
 }
 
 /** The link to a peer was lost or is new, so messages in flight may not have arrived. */
@@ -314,13 +314,13 @@ export function restartPeer(state: RaftState, peer: Member['id']): void {
 // ---- ReadIndex
 
 export function handleReadRequest(state: RaftState, message: ReadRequest): void {
-  askRead(state, message.requestId, senderOf(message))
+  requestRead(state, message.requestId, senderOf(message))
 }
 
 /** Queues a ReadIndex request. `from` is undefined for a local request. */
-export function askRead(state: RaftState, requestId: number, from: Member | undefined): void {
-  const ask = { requestId, from }
-  if (!state.reads.ask(ask)) state.answerRead(ask, -1)
+export function requestRead(state: RaftState, requestId: number, from: Member | undefined): void {
+  const request = { requestId, from }
+  if (!state.reads.add(request)) state.respondToRead(request, -1)
 }
 
 /** Whether a round should begin: a reader waits, and the commit index is known to be current (trap 10). */
@@ -337,5 +337,5 @@ export function beginReadRound(state: RaftState): void {
 
 function confirmReads(state: RaftState): void {
   const round = quorumOf(state, state.reads.lastRound, (progress) => progress.confirmedRound)
-  state.reads.confirm(round, (ask, index) => state.answerRead(ask, index))
+  state.reads.confirm(round, (request, index) => state.respondToRead(request, index))
 }

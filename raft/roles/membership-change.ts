@@ -58,10 +58,10 @@ export type ChangeRefusal =
 const PROMOTION_LAG_ENTRIES_MAX = 100
 
 /** How long a removed member still gets the log, in election timeouts. It learns of its removal this way. */
-const FAREWELL_ELECTIONS = 10
+const REMOVAL_GRACE_ELECTIONS = 10
 
 /** The most removed members that get the log at the same time. */
-const FAREWELLS_MAX = 16
+const REMOVED_PEERS_MAX = 16
 
 // ---- changes
 
@@ -115,7 +115,7 @@ function withPromoted(state: RaftState, current: Membership, id: NodeId): Member
 /** A slow voter could delay every commit that needs it, so a learner catches up before it counts (dissertation §4.2.1). */
 function isCaughtUp(state: RaftState, member: Member): boolean {
   const progress = state.progressOf(member)
-  if (progress === undefined || !isFollowing(state, progress)) return false
+  if (progress === undefined || !isReplicating(state, progress)) return false
   return progress.matchIndex >= state.log.commitIndex - PROMOTION_LAG_ENTRIES_MAX
 }
 
@@ -123,14 +123,14 @@ function isCaughtUp(state: RaftState, member: Member): boolean {
 function isViable(state: RaftState, voters: readonly Member[]): boolean {
   const following = voters.filter((voter) => {
     const progress = state.progressOf(voter)
-    return state.isSelf(voter) || (progress !== undefined && isFollowing(state, progress))
+    return state.isSelf(voter) || (progress !== undefined && isReplicating(state, progress))
   })
   return 2 * following.length > voters.length
 }
 
 /** Whether the peer was recently active, its log is known to match the leader's, and it is not in doubt. */
-export function isFollowing(state: RaftState, { counts, mode, heardTick }: Progress): boolean {
-  return counts && mode === 'replicate' && state.ticks - heardTick <= state.tuning.electionTicks
+export function isReplicating(state: RaftState, { counts, mode, activeTick }: Progress): boolean {
+  return counts && mode === 'replicate' && state.ticks - activeTick <= state.tuning.electionTicks
 }
 
 function without(current: Membership, id: NodeId): Membership | ChangeRefusal {
@@ -143,7 +143,7 @@ function without(current: Membership, id: NodeId): Membership | ChangeRefusal {
 }
 
 /** Called after a commit: leaves a joint membership that is committed, whichever leader began the change. */
-export function concludeChange(state: RaftState): void {
+export function leaveJoint(state: RaftState): void {
   const current = membershipOf(state)
   if (current.votersOutgoing.length > 0 && isSettled(state)) appendMembership(state, { ...current, votersOutgoing: [] })
 }
@@ -155,7 +155,7 @@ function isSettled({ memberships, leadIndex, log }: RaftState): boolean {
 
 export function appendMembership(state: RaftState, membership: Membership): LogIndex {
   const index = state.appendOwn(EntryType.membership, encodeMembership(membership))
-  enlist(state)
+  syncProgress(state)
   return index
 }
 
@@ -170,25 +170,25 @@ function membershipOf({ membership }: RaftState): Membership {
  * Makes `progress` and `electorate` match the current membership. Called right after the membership has changed. On a
  * leader, the membership never reverts to an earlier one.
  */
-export function enlist(state: RaftState): void {
+export function syncProgress(state: RaftState): void {
   const membership = membershipOf(state)
   const listed = allMembers(membership).filter((member) => !state.isSelf(member))
   const stayed = state.progress.filter(({ member }) => isAmong(listed, member))
-  for (const progress of stayed) progress.farewellTick = Number.POSITIVE_INFINITY
-  const farewellTick = state.ticks + FAREWELL_ELECTIONS * state.tuning.electionTicks
+  for (const progress of stayed) progress.dropTick = Number.POSITIVE_INFINITY
+  const dropTick = state.ticks + REMOVAL_GRACE_ELECTIONS * state.tuning.electionTicks
   const gone = state.progress.filter(({ member }) => !isAmong(listed, member))
-  for (const progress of gone) progress.farewellTick = Math.min(progress.farewellTick, farewellTick)
-  state.progress = [...stayed, ...gone.slice(-FAREWELLS_MAX)]
-  for (const member of listed) if (state.progressOf(member) === undefined) follow(state, member)
-  const seat = (member: Member) => (state.isSelf(member) ? undefined : state.progressOf(member))
+  for (const progress of gone) progress.dropTick = Math.min(progress.dropTick, dropTick)
+  state.progress = [...stayed, ...gone.slice(-REMOVED_PEERS_MAX)]
+  for (const member of listed) if (state.progressOf(member) === undefined) addProgress(state, member)
+  const progressOfVoter = (member: Member) => (state.isSelf(member) ? undefined : state.progressOf(member))
   state.electorate = {
-    voters: membership.voters.map(seat),
-    votersOutgoing: membership.votersOutgoing.map(seat),
+    voters: membership.voters.map(progressOfVoter),
+    votersOutgoing: membership.votersOutgoing.map(progressOfVoter),
   }
 }
 
 /** Starts to send the log to a member. Probing begins at the log's end, since most members hold nearly all of it. */
-function follow(state: RaftState, member: Member): Progress {
+function addProgress(state: RaftState, member: Member): Progress {
   const progress = new Progress(member, state.log.lastIndex, state.ticks, state.tuning.inflightBytesMax)
   state.progress = [...state.progress, progress]
   return progress
@@ -201,39 +201,39 @@ function follow(state: RaftState, member: Member): Progress {
  * not learned of it yet; otherwise it would not campaign. So it gets the log for a while. The sender of a bootstrap
  * request was never a member, and gets nothing (trap 18).
  */
-export function remind(state: RaftState, request: VoteRequest): void {
+export function notifyRemoved(state: RaftState, request: VoteRequest): void {
   if (request.bootstrap !== undefined) return
-  const asker = senderOf(request)
-  const known = state.progressOf(asker)
-  if (known === undefined && farewells(state).length >= FAREWELLS_MAX) return
-  if (known !== undefined && known.farewellTick === Number.POSITIVE_INFINITY) return
-  const progress = known ?? follow(state, asker)
-  progress.farewellTick = state.ticks + FAREWELL_ELECTIONS * state.tuning.electionTicks
+  const sender = senderOf(request)
+  const known = state.progressOf(sender)
+  if (known === undefined && removedPeers(state).length >= REMOVED_PEERS_MAX) return
+  if (known !== undefined && known.dropTick === Number.POSITIVE_INFINITY) return
+  const progress = known ?? addProgress(state, sender)
+  progress.dropTick = state.ticks + REMOVAL_GRACE_ELECTIONS * state.tuning.electionTicks
   state.replicationDue = true
 }
 
-function farewells(state: RaftState): readonly Progress[] {
-  return state.progress.filter(({ farewellTick }) => farewellTick !== Number.POSITIVE_INFINITY)
+function removedPeers(state: RaftState): readonly Progress[] {
+  return state.progress.filter(({ dropTick }) => dropTick !== Number.POSITIVE_INFINITY)
 }
 
 /**
  * Called at each tick: stops sending the log to removed members whose grace period is over. No member is dropped before
  * its removal is committed.
  */
-export function endFarewells(state: RaftState): void {
-  const isOver = (progress: Progress) => progress.farewellTick <= state.ticks
+export function dropRemovedPeers(state: RaftState): void {
+  const isOver = (progress: Progress) => progress.dropTick <= state.ticks
   if (!isSettled(state) || !state.progress.some(isOver)) return
   state.progress = state.progress.filter((progress) => !isOver(progress))
 }
 
 /** The tick at which `dropRemovedPeers` has work to do. */
-export function farewellsEndTick(state: RaftState): number {
+export function nextDropTick(state: RaftState): number {
   let first = Number.POSITIVE_INFINITY
-  for (const { farewellTick } of state.progress) first = Math.min(first, farewellTick)
+  for (const { dropTick } of state.progress) first = Math.min(first, dropTick)
   return isSettled(state) ? first : Number.POSITIVE_INFINITY
 }
 
 /** Whether the removal of this leader is committed. It must step down then (trap 20). */
-export function isDismissed(state: RaftState): boolean {
+export function isRemoved(state: RaftState): boolean {
   return isSettled(state) && !isVoter(membershipOf(state), state.self)
 }

@@ -10,7 +10,7 @@ import { isAmong } from '../base/membership.ts'
 import type { NodeId } from '../base/types.ts'
 import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
-import { isFollowing } from './membership-change.ts'
+import { isReplicating } from './membership-change.ts'
 
 /**
  * Begins a transfer to `to`, or to the voter whose log is the most complete. Returns false if there is no suitable
@@ -25,23 +25,23 @@ export function beginTransfer(state: RaftState, to?: NodeId): boolean {
   const target = named.toSorted((a, b) => b.matchIndex - a.matchIndex)[0]
   if (target === undefined) return false
   const deadlineTick = state.ticks + state.tuning.electionTicks
-  state.transfer = { to: target.member, deadlineTick, toldTick: Number.NEGATIVE_INFINITY }
-  pursueTransfer(state)
+  state.transfer = { to: target.member, deadlineTick, sentTick: Number.NEGATIVE_INFINITY }
+  advanceTransfer(state)
   return true
 }
 
 /** Whether the peer can win the election. During a joint change it must be one of the new voters. */
 function isSuitable(state: RaftState, progress: Progress): boolean {
   const isVoter = state.membership !== undefined && isAmong(state.membership.voters, progress.member)
-  return isVoter && isFollowing(state, progress)
+  return isVoter && isReplicating(state, progress)
 }
 
 /** Sends TimeoutNow once the target holds the whole log. Called for each response of the target. */
-export function pursueTransfer(state: RaftState): void {
+export function advanceTransfer(state: RaftState): void {
   const { transfer, log, ticks } = state
-  if (transfer === undefined || ticks - transfer.toldTick < state.tuning.heartbeatTicks) return
+  if (transfer === undefined || ticks - transfer.sentTick < state.tuning.heartbeatTicks) return
   if (state.progressOf(transfer.to)?.matchIndex !== log.lastIndex) return
-  state.transfer = { ...transfer, toldTick: ticks }
+  state.transfer = { ...transfer, sentTick: ticks }
   state.send(transfer.to, { type: 'timeoutNow' })
 }
 

@@ -9,21 +9,21 @@
 const FAST_RETRIES_MAX = 3
 
 interface TickRange {
-  readonly least: number
+  readonly min: number
   readonly count: number
 }
 
 /** The first fast campaign begins after 1 to 5 ticks. */
-const FAST_PAUSE: TickRange = { least: 1, count: 5 }
+const FAST_START: TickRange = { min: 1, count: 5 }
 
 /** Retries begin after 5 to 14 ticks: the vote was split, or the others did not know yet that the leader is dead. */
-const FAST_RETRY: TickRange = { least: 5, count: 10 }
+const FAST_RETRY: TickRange = { min: 5, count: 10 }
 
 /**
  * After a short timeout, a candidate waits 15 to 29 ticks for its votes. A vote needs a sync on two disks, which are
  * slow right after a power failure. A candidate that gives up earlier discards votes that are in flight.
  */
-const FAST_VOTE: TickRange = { least: 15, count: 15 }
+const FAST_VOTE: TickRange = { min: 15, count: 15 }
 
 export class ElectionTimer {
   /** Ticks since the last message of a leader, the last vote granted or the start of a campaign. */
@@ -36,7 +36,7 @@ export class ElectionTimer {
   readonly #random: () => number
 
   constructor(electionTicks: number, random: () => number) {
-    this.#ordinary = { least: electionTicks, count: electionTicks }
+    this.#ordinary = { min: electionTicks, count: electionTicks }
     this.#random = random
     this.#timeoutTicks = this.#draw(this.#ordinary)
   }
@@ -53,7 +53,7 @@ export class ElectionTimer {
   }
 
   /** Starts an ordinary timeout, since there is a leader or soon will be. */
-  calm(): void {
+  reset(): void {
     this.#fastRetries = 0
     this.#start(this.#ordinary)
   }
@@ -62,9 +62,9 @@ export class ElectionTimer {
    * Starts a short timeout, since the leader's process is gone, or a peer has reconnected and can vote again. The
    * timeout is random because the other members get the same signal, and should not campaign at the same moment.
    */
-  hasten(): void {
+  shorten(): void {
     this.#fastRetries = FAST_RETRIES_MAX
-    this.#start(FAST_PAUSE)
+    this.#start(FAST_START)
   }
 
   /** A campaign begins. If it has not been won when the timeout ends, the next campaign begins. */
@@ -79,12 +79,12 @@ export class ElectionTimer {
   }
 
   /** The pre-vote is won, and the vote begins. */
-  stand(): void {
+  beginVote(): void {
     if (this.#isFast) this.#start(FAST_VOTE)
   }
 
   /** The vote is lost. After a short timeout the next campaign begins soon. */
-  lose(): void {
+  loseVote(): void {
     if (this.#isFast) this.#start(FAST_RETRY)
   }
 
@@ -99,6 +99,6 @@ export class ElectionTimer {
   }
 
   #draw(range: TickRange): number {
-    return range.least + Math.floor(this.#random() * range.count)
+    return range.min + Math.floor(this.#random() * range.count)
   }
 }

@@ -49,9 +49,9 @@ export class RaftLog {
   #runs: { readonly firstIndex: LogIndex; readonly term: Term }[]
   #baseIndex: LogIndex
   /** True from a reset of the log until a Ready has submitted that reset to storage. */
-  #isResetUnhanded = false
+  #isResetPending = false
   #lastIndex: LogIndex
-  #handedIndex: LogIndex
+  #submittedIndex: LogIndex
   #persistedIndex: LogIndex
   #commitIndex: LogIndex
   #appliedIndex: LogIndex
@@ -69,7 +69,7 @@ export class RaftLog {
     this.#runs = [{ firstIndex: this.#baseIndex, term: baseTerm }, ...termRuns.filter(({ term }) => term > baseTerm)]
     this.#lastIndex = lastIndex
     this.#memoryFirst = lastIndex + 1
-    this.#handedIndex = lastIndex
+    this.#submittedIndex = lastIndex
     this.#persistedIndex = lastIndex
     // A torn batch may have lost entries that its hard state already counted as committed. The commit index is then
     // lowered to the log's end.
@@ -96,8 +96,8 @@ export class RaftLog {
   }
 
   /** The log is submitted to storage up to this index, but perhaps not synced. */
-  get handedIndex(): LogIndex {
-    return this.#handedIndex
+  get submittedIndex(): LogIndex {
+    return this.#submittedIndex
   }
 
   /** The log survives a crash of this node up to this index. */
@@ -159,7 +159,7 @@ export class RaftLog {
   }
 
   /** How many of these entries, from the first on, this log holds with the same terms or has compacted (trap 29). */
-  heldOf(entries: readonly Entry[]): number {
+  countHeld(entries: readonly Entry[]): number {
     const differing = entries.findIndex(
       (entry) => this.termAt(entry.index) !== entry.term && entry.index > this.#baseIndex,
     )
@@ -191,7 +191,7 @@ export class RaftLog {
     this.#memoryFirst = Math.min(this.#memoryFirst, index)
     while (this.#runs.at(-1)!.firstIndex >= index) this.#runs.pop()
     this.#lastIndex = index - 1
-    this.#handedIndex = Math.min(this.#handedIndex, this.#lastIndex)
+    this.#submittedIndex = Math.min(this.#submittedIndex, this.#lastIndex)
     this.#persistedIndex = Math.min(this.#persistedIndex, this.#lastIndex)
   }
 
@@ -223,20 +223,20 @@ export class RaftLog {
     this.#runs = [{ firstIndex: base.index, term: base.term }]
     this.#baseIndex = base.index
     this.#lastIndex = base.index
-    this.#handedIndex = base.index
+    this.#submittedIndex = base.index
     this.#commitIndex = base.index
     this.#appliedIndex = base.index
-    this.#isResetUnhanded = true
+    this.#isResetPending = true
   }
 
-  get isResetUnhanded(): boolean {
-    return this.#isResetUnhanded
+  get isResetPending(): boolean {
+    return this.#isResetPending
   }
 
   /** Returns the new base if the reset is not submitted to storage yet, and marks it as submitted. */
   takeReset(): LogPosition | undefined {
-    if (!this.#isResetUnhanded) return undefined
-    this.#isResetUnhanded = false
+    if (!this.#isResetPending) return undefined
+    this.#isResetPending = false
     return { index: this.#baseIndex, term: this.#runs[0]!.term }
   }
 
@@ -263,11 +263,11 @@ export class RaftLog {
   }
 
   /** Returns the entries that are not submitted to storage yet, and marks them as submitted. */
-  takeUnhanded(): readonly Entry[] {
-    if (this.#handedIndex === this.#lastIndex) return []
-    const unhanded = this.#entries.slice(this.#handedIndex + 1 - this.#memoryFirst)
-    this.#handedIndex = this.#lastIndex
-    return unhanded
+  takeUnsubmitted(): readonly Entry[] {
+    if (this.#submittedIndex === this.#lastIndex) return []
+    const unsubmitted = this.#entries.slice(this.#submittedIndex + 1 - this.#memoryFirst)
+    this.#submittedIndex = this.#lastIndex
+    return unsubmitted
   }
 
   /**
@@ -276,7 +276,7 @@ export class RaftLog {
    */
   persistedTo(index: LogIndex, term: Term): void {
     if (index <= this.#persistedIndex || this.termAt(index) !== term) return
-    invariant(index <= this.#handedIndex, () => `invariant 5: ${index} persisted, ${this.#handedIndex} submitted`)
+    invariant(index <= this.#submittedIndex, () => `invariant 5: ${index} persisted, ${this.#submittedIndex} submitted`)
     this.#persistedIndex = index
     this.#evict()
   }

@@ -7,7 +7,7 @@ import type { InstallOffer } from '../base/ports.ts'
 import type { LoadRequest, ReadResult } from '../base/ready.ts'
 
 /** A message without its envelope. */
-export type Letter = Unaddressed<Message>
+export type MessageBody = Unaddressed<Message>
 type Unaddressed<M> = M extends Message ? Omit<M, 'from' | 'to' | 'fromIncarnation' | 'toIncarnation' | 'term'> : never
 
 /**
@@ -18,7 +18,7 @@ type Unaddressed<M> = M extends Message ? Omit<M, 'from' | 'to' | 'fromIncarnati
  * use votes that were granted to the longer log. No other message depends on the disk, not even a pre-vote request. A
  * heartbeat response, for example, means only that its sender knew of no later term.
  */
-function promises(message: Message): boolean {
+function needsSync(message: Message): boolean {
   if (message.type === 'voteRequest') return !message.pre
   return message.type === 'voteResponse' || message.type === 'appendResponse'
 }
@@ -30,7 +30,7 @@ export class Outbox {
   loads: LoadRequest[] = []
   install: InstallOffer | undefined
   trusted = 0
-  forgotten: string | undefined
+  dataLoss: string | undefined
 
   get isEmpty(): boolean {
     return (
@@ -40,24 +40,24 @@ export class Outbox {
       this.loads.length === 0 &&
       this.install === undefined &&
       this.trusted === 0 &&
-      this.forgotten === undefined
+      this.dataLoss === undefined
     )
   }
 
   post(message: Message): void {
-    if (promises(message)) this.messagesAfterSync.push(message)
+    if (needsSync(message)) this.messagesAfterSync.push(message)
     else this.messages.push(message)
   }
 
   take(): Omit<Outbox, 'isEmpty' | 'post' | 'take'> {
-    const { messages, messagesAfterSync, reads, loads, install, trusted, forgotten } = this
+    const { messages, messagesAfterSync, reads, loads, install, trusted, dataLoss } = this
     this.messages = []
     this.messagesAfterSync = []
     this.reads = []
     this.loads = []
     this.install = undefined
     this.trusted = 0
-    this.forgotten = undefined
-    return { messages, messagesAfterSync, reads, loads, install, trusted, forgotten }
+    this.dataLoss = undefined
+    return { messages, messagesAfterSync, reads, loads, install, trusted, dataLoss }
   }
 }

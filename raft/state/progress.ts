@@ -38,7 +38,7 @@ export class Progress {
    */
   confirmedIndex: LogIndex = 0
   /** True from a reconnect until the peer acknowledges entries again. Its directory may be an older copy. */
-  #isBack = false
+  #hasReconnected = false
   /** The next entry to send. */
   nextIndex: LogIndex
   /** In probe mode: true while the probe is in flight, until its response or the next heartbeat response arrives. */
@@ -46,11 +46,11 @@ export class Progress {
   /** True while the driver reads entries for this peer. Nothing is sent meanwhile, so that the appends stay in order. */
   loading = false
   /** The highest commit index that was sent to the peer in an append or a heartbeat. */
-  commitTold: LogIndex = 0
+  sentCommit: LogIndex = 0
   /** The tick at which the leader sends the peer a newer commit index, if no append has carried it by then. */
   noticeTick = Number.POSITIVE_INFINITY
   /** The tick of this peer's last response in this term (CheckQuorum). */
-  heardTick: number
+  activeTick: number
   /** The highest ReadIndex round that this peer has confirmed. */
   confirmedRound = 0
   /**
@@ -63,7 +63,7 @@ export class Progress {
   /** While the peer is in doubt: it is trusted again when it holds this entry and the entry is committed. */
   provingIndex: LogIndex = 0
   /** The leader's tick count at which a removed peer stops getting the log; Infinity for members. */
-  farewellTick = Number.POSITIVE_INFINITY
+  dropTick = Number.POSITIVE_INFINITY
   /** In install mode: an entry that the leader's disk can no longer read, although the log still holds it; else 0. */
   unreadableIndex: LogIndex = 0
   /** In install mode: the leader's tick count at the last offer. */
@@ -72,10 +72,10 @@ export class Progress {
   #inflightBytes = 0
   readonly #inflightBytesMax: number
 
-  constructor(member: Member, nextIndex: LogIndex, heardTick: number, inflightBytesMax: number) {
+  constructor(member: Member, nextIndex: LogIndex, activeTick: number, inflightBytesMax: number) {
     this.member = member
     this.nextIndex = nextIndex
-    this.heardTick = heardTick
+    this.activeTick = activeTick
     this.#inflightBytesMax = inflightBytesMax
   }
 
@@ -110,17 +110,17 @@ export class Progress {
   }
 
   /** The peer needs an entry that the leader could not read. Only a checkpoint at or after that entry helps. */
-  lack(index: LogIndex): void {
+  markUnreadable(index: LogIndex): void {
     this.install()
     this.unreadableIndex = index
   }
 
   /**
-   * In install mode: whether a checkpoint may be offered now, `pauseTicks` after the last offer. If so, the offer
+   * In install mode: whether a checkpoint may be offered now, `intervalTicks` after the last offer. If so, the offer
    * counts as made.
    */
-  takeOffer(tick: number, pauseTicks: number): boolean {
-    if (tick - this.#offeredTick < pauseTicks) return false
+  takeOffer(tick: number, intervalTicks: number): boolean {
+    if (tick - this.#offeredTick < intervalTicks) return false
     this.#offeredTick = tick
     return true
   }
@@ -130,23 +130,23 @@ export class Progress {
    * matchIndex has advanced.
    */
   accepted(index: LogIndex, baseIndex: LogIndex): boolean {
-    const news = index > this.matchIndex
-    if (news) this.matchIndex = index
+    const hasAdvanced = index > this.matchIndex
+    if (hasAdvanced) this.matchIndex = index
     this.confirmedIndex = Math.max(this.confirmedIndex, index)
-    if (index >= this.matchIndex) this.#isBack = false
+    if (index >= this.matchIndex) this.#hasReconnected = false
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1)
     // A stale response may acknowledge less than is known or needed. It ends neither a probe nor an install.
     if (this.mode === 'replicate') this.#free(index)
     else if (index >= (this.mode === 'probe' ? this.matchIndex : this.#neededIndex(baseIndex))) this.#enter('replicate')
-    return news
+    return hasAdvanced
   }
 
   /**
    * The peer has rejected an append that followed `rejectedIndex`, and its hint proposes `proposedNext` as the next
    * index. Returns false if the response is stale, or if the entry at `proposedNext` is compacted.
    */
-  refused(refusedIndex: LogIndex, proposedNext: LogIndex, baseIndex: LogIndex): boolean {
-    if (refusedIndex <= this.matchIndex) return this.#disown(refusedIndex, proposedNext)
+  rejected(rejectedIndex: LogIndex, proposedNext: LogIndex, baseIndex: LogIndex): boolean {
+    if (rejectedIndex <= this.matchIndex) return this.#handleLostEntries(rejectedIndex, proposedNext)
     if (this.mode === 'install') {
       if (proposedNext <= this.#neededIndex(baseIndex)) return false
       this.#enter('probe')
@@ -154,11 +154,11 @@ export class Progress {
       return true
     }
     if (this.mode === 'replicate') {
-      this.#feelAgain()
+      this.#probeAgain()
       return true
     }
-    if (refusedIndex !== this.nextIndex - 1) return false
-    this.nextIndex = Math.max(this.matchIndex + 1, Math.min(refusedIndex, proposedNext))
+    if (rejectedIndex !== this.nextIndex - 1) return false
+    this.nextIndex = Math.max(this.matchIndex + 1, Math.min(rejectedIndex, proposedNext))
     this.probeSent = false
     return true
   }
@@ -167,13 +167,13 @@ export class Progress {
    * The peer rejects an entry that it had acknowledged. If it has not reconnected since that acknowledgement, the
    * response is stale and is ignored. Otherwise the peer has lost entries, and its acknowledgements no longer count.
    */
-  #disown(refusedIndex: LogIndex, proposedNext: LogIndex): boolean {
-    const isProbed = this.mode === 'probe' && refusedIndex === this.nextIndex - 1
-    if (!this.#isBack || !isProbed) return false
+  #handleLostEntries(rejectedIndex: LogIndex, proposedNext: LogIndex): boolean {
+    const isProbed = this.mode === 'probe' && rejectedIndex === this.nextIndex - 1
+    if (!this.#hasReconnected || !isProbed) return false
     this.matchIndex = 0
     // A doubt that was over stays over, since it was about an earlier loss.
     this.provingIndex = 0
-    this.nextIndex = Math.max(1, Math.min(refusedIndex, proposedNext))
+    this.nextIndex = Math.max(1, Math.min(rejectedIndex, proposedNext))
     this.probeSent = false
     return true
   }
@@ -183,11 +183,11 @@ export class Progress {
    * unfinished probe.
    */
   restart(): void {
-    this.#isBack = true
-    this.#feelAgain()
+    this.#hasReconnected = true
+    this.#probeAgain()
   }
 
-  #feelAgain(): void {
+  #probeAgain(): void {
     if (this.mode === 'replicate') this.#enter('probe')
     this.probeSent = false
     this.#offeredTick = Number.NEGATIVE_INFINITY

@@ -12,10 +12,10 @@ import type { Member } from '../base/membership.ts'
 import type { LogIndex } from '../base/types.ts'
 
 /** The most pending requests. Beyond it the leader rejects requests, and the requester retries. */
-const OPEN_READS_MAX = 10_000
+const PENDING_READS_MAX = 10_000
 
 /** A read request. `from` is undefined for a request of the leader's own node. */
-export interface ReadAsk {
+export interface PendingRead {
   readonly requestId: number
   readonly from: Member | undefined
 }
@@ -24,12 +24,12 @@ interface Round {
   readonly number: number
   /** The commit index when the round began. The readers must apply it before they read. */
   readonly index: LogIndex
-  readonly asks: readonly ReadAsk[]
+  readonly requests: readonly PendingRead[]
 }
 
 /** Invariant: round numbers increase, so that a response to an earlier round never confirms a later one. */
-export class ReadBook {
-  #waiting: ReadAsk[] = []
+export class ReadIndexQueue {
+  #waiting: PendingRead[] = []
   readonly #rounds: Round[] = []
   #open = 0
   /** The number of the newest round; heartbeats carry it. */
@@ -40,35 +40,35 @@ export class ReadBook {
   }
 
   /** Queues a request. Returns false if too many are pending. */
-  ask(ask: ReadAsk): boolean {
-    if (this.#open >= OPEN_READS_MAX) return false
+  add(add: PendingRead): boolean {
+    if (this.#open >= PENDING_READS_MAX) return false
     this.#open++
-    this.#waiting.push(ask)
+    this.#waiting.push(add)
     return true
   }
 
   /** Begins a round for all waiting requests. The heartbeats that carry its number must be sent after this call. */
   beginRound(commitIndex: LogIndex): void {
     this.lastRound++
-    this.#rounds.push({ number: this.lastRound, index: commitIndex, asks: this.#waiting })
+    this.#rounds.push({ number: this.lastRound, index: commitIndex, requests: this.#waiting })
     this.#waiting = []
   }
 
-  /** A quorum has confirmed all rounds up to `round`. Calls `answer` for each request of these rounds. */
-  confirm(round: number, answer: (ask: ReadAsk, index: LogIndex) => void): void {
+  /** A quorum has confirmed all rounds up to `round`. Calls `respond` for each request of these rounds. */
+  confirm(round: number, respond: (add: PendingRead, index: LogIndex) => void): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.number <= round) {
       const confirmed = this.#rounds.shift()!
-      this.#open -= confirmed.asks.length
-      for (const ask of confirmed.asks) answer(ask, confirmed.index)
+      this.#open -= confirmed.requests.length
+      for (const add of confirmed.requests) respond(add, confirmed.index)
     }
   }
 
   /** Removes and returns all pending requests. Called when leadership is lost. */
-  abandon(): readonly ReadAsk[] {
-    const abandoned = [...this.#rounds.flatMap((round) => round.asks), ...this.#waiting]
+  drain(): readonly PendingRead[] {
+    const pending = [...this.#rounds.flatMap((round) => round.requests), ...this.#waiting]
     this.#rounds.length = 0
     this.#waiting = []
     this.#open = 0
-    return abandoned
+    return pending
   }
 }

@@ -11,9 +11,9 @@ import type { Electorate } from '../base/quorum.ts'
 import { type Entry, EntryType, type HardState, type LogIndex, type NodeId, type Term } from '../base/types.ts'
 import { ElectionTimer } from './election-timer.ts'
 import { entryBytes, RaftLog } from './log.ts'
-import { type Letter, Outbox } from './outbox.ts'
+import { type MessageBody, Outbox } from './outbox.ts'
 import type { Progress } from './progress.ts'
-import { type ReadAsk, ReadBook } from './read-index.ts'
+import { type PendingRead, ReadIndexQueue } from './read-index.ts'
 
 /** A member's response in the current campaign. */
 export interface Vote {
@@ -29,7 +29,7 @@ interface Transfer {
   /** The tick at which the leader aborts the transfer. */
   readonly deadlineTick: number
   /** The tick of the last TimeoutNow. It is resent periodically, since messages can be lost. */
-  readonly toldTick: number
+  readonly sentTick: number
 }
 
 /**
@@ -44,10 +44,10 @@ export class RaftState {
   /** The ids of the configured members, sorted. Used only in the first election of a new cluster. */
   readonly memberIds: readonly NodeId[]
   readonly tuning: RaftTuning
-  readonly mintClusterId: () => string
-  readonly foundingMachineVersion: (() => number | undefined) | undefined
+  readonly generateClusterId: () => string
+  readonly bootstrapMachineVersion: (() => number | undefined) | undefined
   /** Whether the data directory has belonged to a cluster, even if the log is empty now. */
-  readonly founded: boolean
+  readonly bootstrapped: boolean
   readonly log: RaftLog
   readonly memberships = new MembershipHistory()
   readonly timer: ElectionTimer
@@ -72,7 +72,7 @@ export class RaftState {
    * True from the proof of a data loss until the new doubt is recorded durably. The node sends nothing during that
    * time.
    */
-  isForgetful = false
+  isRecordingDoubt = false
   /**
    * The highest commit index in the current leader's heartbeats. It covers only entries that this node itself had
    * acknowledged in this term, perhaps before a restart.
@@ -91,7 +91,7 @@ export class RaftState {
   electorate: Electorate<Progress | undefined> = { voters: [], votersOutgoing: [] }
   /** On a leader: the leadership transfer in progress. */
   transfer: Transfer | undefined
-  readonly reads = new ReadBook()
+  readonly reads = new ReadIndexQueue()
   /**
    * On a leader: the index of the first entry of its term. Until that entry is committed, the leader commits no older
    * entry and serves no read.
@@ -109,9 +109,9 @@ export class RaftState {
     this.self = { id: options.id, incarnation: options.incarnation }
     this.memberIds = [...options.memberIds].sort()
     this.tuning = { ...RAFT_DEFAULTS, ...options.tuning }
-    this.mintClusterId = options.mintClusterId
-    this.foundingMachineVersion = options.foundingMachineVersion
-    this.founded = options.founded === true
+    this.generateClusterId = options.mintClusterId
+    this.bootstrapMachineVersion = options.foundingMachineVersion
+    this.bootstrapped = options.founded === true
     this.timer = new ElectionTimer(this.tuning.electionTicks, options.random)
     // A node in doubt may hold old versions of entries that were replaced later. The stored commit index may mean the
     // new versions, so it is not used.
@@ -171,20 +171,20 @@ export class RaftState {
    * There is proof that this node has lost synced state, for example because its directory is an older copy of itself.
    * The node sends nothing until `beginDoubt`.
    */
-  forget(why: string): void {
-    if (this.isForgetful || this.#doubt !== 0) return
+  reportDataLoss(reason: string): void {
+    if (this.isRecordingDoubt || this.#doubt !== 0) return
     this.becomeFollower(this.#term)
-    this.isForgetful = true
-    this.outbox.forgotten = why
+    this.isRecordingDoubt = true
+    this.outbox.dataLoss = reason
   }
 
   /** This doubt is recorded durably. The node sends messages again, and reports the doubt in each response. */
   beginDoubt(doubt: number): void {
     invariant(doubt > this.#doubt, () => `doubt ${doubt} after ${this.#doubt}`)
     this.#doubt = doubt
-    this.isForgetful = false
+    this.isRecordingDoubt = false
     this.confirmedCommit = 0
-    this.timer.calm()
+    this.timer.reset()
   }
 
   /** Ends the doubt: the state that this node may have lost no longer matters. */
@@ -216,11 +216,11 @@ export class RaftState {
    */
   get mayCampaign(): boolean {
     const { membership, memberships } = this
-    if (membership === undefined) return !this.founded
+    if (membership === undefined) return !this.bootstrapped
     if (isVoter(membership, this.self)) return true
     if (isAmong(membership.learners, this.self)) return false
     const isPending = memberships.currentIndex > this.log.commitIndex && this.#doubt === 0
-    return isPending && memberships.former !== undefined && isVoter(memberships.former, this.self)
+    return isPending && memberships.previous !== undefined && isVoter(memberships.previous, this.self)
   }
 
   /**
@@ -280,13 +280,13 @@ export class RaftState {
   }
 
   #leaveLeadership(): void {
-    for (const ask of this.reads.abandon()) this.answerRead(ask, -1)
+    for (const request of this.reads.drain()) this.respondToRead(request, -1)
     this.progress = []
     this.electorate = { voters: [], votersOutgoing: [] }
     this.transfer = undefined
     this.outbox.loads = []
     this.replicationDue = false
-    this.timer.calm()
+    this.timer.reset()
   }
 
   /** Follows the leader of the current term, from which a message has arrived. */
@@ -296,14 +296,14 @@ export class RaftState {
     this.becomeFollower(this.#term)
     this.#leaderOfTerm = leader.id
     this.#leader = leader
-    this.timer.calm()
+    this.timer.reset()
   }
 
   /** The leader's process is gone. This node treats the lease as expired: it campaigns soon, and may grant votes. */
   forgetLeader(): void {
     invariant(this.#role !== 'leader', 'a leader does not see its own process die')
     this.#leader = undefined
-    this.timer.hasten()
+    this.timer.shorten()
   }
 
   /** Starts a pre-vote, which tests whether this node could win without changing any term (dissertation §9.6). */
@@ -324,7 +324,7 @@ export class RaftState {
     this.#votedFor = this.self
     this.#leaderOfTerm = undefined
     this.votes = []
-    this.timer.stand()
+    this.timer.beginVote()
     this.elections++
   }
 
@@ -344,7 +344,7 @@ export class RaftState {
     invariant(given === candidate.id, () => `invariant 2: voted for ${given} and ${candidate.id} in term ${this.#term}`)
     this.#vote = candidate.id
     this.#votedFor = candidate
-    this.timer.calm()
+    this.timer.reset()
   }
 
   // ---- log
@@ -372,7 +372,7 @@ export class RaftState {
 
   // ---- outbox
 
-  send(to: Member, letter: Letter, term = this.#term): void {
+  send(to: Member, body: MessageBody, term = this.#term): void {
     const from = this.self
     // An object that begins with a spread would get a new hidden class for each message.
     this.outbox.post({
@@ -381,13 +381,13 @@ export class RaftState {
       fromIncarnation: from.incarnation,
       toIncarnation: to.incarnation,
       term,
-      ...letter,
+      ...body,
     })
   }
 
   /** Responds to a read request. An index of -1 rejects it. */
-  answerRead(ask: ReadAsk, index: LogIndex): void {
-    const { requestId, from } = ask
+  respondToRead(request: PendingRead, index: LogIndex): void {
+    const { requestId, from } = request
     if (from === undefined) this.outbox.reads.push({ requestId, index })
     else this.send(from, { type: 'readResponse', requestId, index })
   }

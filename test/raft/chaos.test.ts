@@ -15,7 +15,7 @@ import { decodeMembership, EntryType, type Message } from '../../raft/index.ts'
 import { hasAllRuns, runs } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { Cluster } from './support/cluster.ts'
-import { doQuorumsMeet, MembershipNemesis } from './support/membership-nemesis.ts'
+import { doQuorumsOverlap, MembershipNemesis } from './support/membership-nemesis.ts'
 import type { TestNode } from './support/test-node.ts'
 
 const SEEDS = runs(60)
@@ -25,7 +25,7 @@ const TUNING = { electionTicks: 10, heartbeatTicks: 2, inflightBytesMax: 600, ap
 class Chaos {
   readonly cluster: Cluster
   readonly nemesis: MembershipNemesis
-  readonly #dice: Random
+  readonly #random: Random
   readonly #late: Message[] = []
   readonly seenApplied = new Set<string>()
   installs = 0
@@ -37,22 +37,22 @@ class Chaos {
   #isRedelivering = false
 
   constructor(seed: number) {
-    this.#dice = new Random(seed)
+    this.#random = new Random(seed)
     const ids = seed % 3 === 0 ? ['n1', 'n2', 'n3', 'n4', 'n5'] : ['n1', 'n2', 'n3']
     this.cluster = new Cluster(ids, { seed, tuning: TUNING })
-    this.cluster.drop = (message) => this.#mistreat(message)
-    this.nemesis = new MembershipNemesis(this.cluster, this.#dice)
+    this.cluster.drop = (message) => this.#dropOrDelay(message)
+    this.nemesis = new MembershipNemesis(this.cluster, this.#random)
   }
 
   #chance(probability: number): boolean {
-    return this.#dice.fraction() < probability
+    return this.#random.fraction() < probability
   }
 
   #anyNode(): TestNode {
-    return this.cluster.node(this.cluster.ids[this.#dice.below(this.cluster.ids.length)]!)
+    return this.cluster.node(this.cluster.ids[this.#random.below(this.cluster.ids.length)]!)
   }
 
-  #mistreat(message: Message): boolean {
+  #dropOrDelay(message: Message): boolean {
     if (this.#isRedelivering) return false
     if (this.#chance(0.03)) this.#late.push(message)
     return this.#chance(0.04)
@@ -60,7 +60,7 @@ class Chaos {
 
   #redeliver(): void {
     this.#isRedelivering = true
-    for (const message of this.#late.splice(this.#dice.below(this.#late.length + 1))) this.cluster.deliverOne(message)
+    for (const message of this.#late.splice(this.#random.below(this.#late.length + 1))) this.cluster.deliverOne(message)
     this.#isRedelivering = false
   }
 
@@ -77,10 +77,10 @@ class Chaos {
     if (this.#chance(0.03) && node.isUp && node !== other) node.core.peerDown(other.id)
     if (this.#chance(0.03) && node.isUp && node !== other) node.core.peerUp(other.id)
     if (this.#chance(0.1)) this.#redeliver()
-    if (node.isUp) this.#keepHouse(node)
+    if (node.isUp) this.#checkpointAndCompact(node)
     this.nemesis.step()
     // Sometimes only a part of the work is done, in any order, and sometimes all of it.
-    if (this.#chance(0.5) && node.isUp) cluster.carryOut(node.id)
+    if (this.#chance(0.5) && node.isUp) cluster.processReady(node.id)
     if (this.#chance(0.3) && node.isUp) cluster.sync(node.id)
     if (this.#chance(0.3)) cluster.deliver()
     if (this.#chance(0.5)) cluster.tick()
@@ -89,13 +89,13 @@ class Chaos {
   }
 
   /** Creates checkpoints, compacts and installs, each step at a random time. */
-  #keepHouse(node: TestNode): void {
+  #checkpointAndCompact(node: TestNode): void {
     const { cluster } = this
     const { checkpointIndex, firstIndex, appliedIndex, persistedIndex } = node.status
     if (this.#chance(0.1)) cluster.checkpoint(node.id)
     // Usually the log is compacted as far as possible, so that slow peers need an install, and sometimes only a little.
-    const forgets = this.#chance(0.7) ? checkpointIndex : Math.min(checkpointIndex, firstIndex)
-    if (this.#chance(0.1) && forgets <= Math.min(appliedIndex, persistedIndex)) cluster.compact(node.id, forgets)
+    const compactTo = this.#chance(0.7) ? checkpointIndex : Math.min(checkpointIndex, firstIndex)
+    if (this.#chance(0.1) && compactTo <= Math.min(appliedIndex, persistedIndex)) cluster.compact(node.id, compactTo)
     if (this.#chance(0.1)) cluster.compactDisk(node.id, this.#chance(0.5) ? firstIndex - 1 : firstIndex - 3)
     if (this.#chance(0.2)) cluster.fetch(node.id)
     if (this.#chance(0.1)) this.#install(node)
@@ -141,7 +141,7 @@ class Chaos {
     const { cluster } = this
     for (let tick = 0; tick < ticks; tick++) {
       cluster.tick()
-      this.nemesis.mend()
+      this.nemesis.replaceWiped()
       for (const { id } of cluster.nodes.values()) {
         cluster.fetch(id)
         this.#install(cluster.node(id))
@@ -170,7 +170,7 @@ test(`${SEEDS} random histories: nothing applied is lost, and the healed cluster
       expect(first).toEqual(expect.arrayContaining([...chaos.seenApplied]))
       const memberships = chaos.cluster.committedOf(EntryType.membership).map(({ data }) => decodeMembership(data))
       for (const [at, each] of memberships.slice(1).entries()) {
-        if (!doQuorumsMeet(memberships[at]!, each))
+        if (!doQuorumsOverlap(memberships[at]!, each))
           throw new Error('two quorums of neighbouring memberships are disjoint')
       }
       for (const [move, count] of Object.entries(chaos.nemesis.moves)) moves[move] = (moves[move] ?? 0) + count

@@ -49,7 +49,7 @@ describe('a commit that no append carries', () => {
 
   it('is sent at once to a member whose clients wait for it, and to no other', () => {
     const { cluster, leader, followers } = committed()
-    leader.core.awaited(followers[1]!.id)
+    leader.core.expediteCommit(followers[1]!.id)
     cluster.settle()
     expect(followers.map((node) => node.appliedTexts)).toEqual([[], ['a']])
   })

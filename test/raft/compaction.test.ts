@@ -9,14 +9,14 @@ import { decodeMembership, type Entry, EntryType, encodeMembership, type Snapsho
 import { RaftLog } from '../../raft/state/log.ts'
 import { fc } from '../support/property.ts'
 import { NO_BASE, recoveredLog, textEntry } from './support/entries.ts'
-import { foundedLog } from './support/solo.ts'
+import { bootstrappedLog } from './support/solo.ts'
 
 /**
  * `terms` are those of the entries 1, 2, and so on. The log holds the entries after `base`, and the machine was
  * restored to `mark`.
  */
 function logWithBase(terms: readonly number[], base: number, mark = base, commit = 0): RaftLog {
-  const whole = foundedLog(['n1'], terms)
+  const whole = bootstrappedLog(['n1'], terms)
   const position = base === 0 ? NO_BASE : { index: base, term: terms[base - 1]! }
   const recovered = recoveredLog({ term: 9, vote: '', commit }, whole.slice(base), position)
   const checkpoint = mark === 0 ? undefined : { index: mark, term: terms[mark - 1]!, membership: whole[0]! }
@@ -57,8 +57,8 @@ describe('a log with a base', () => {
   test('is rejected if the checkpoint does not meet it', () => {
     expect(() => logWithBase(TERMS, 4, 3)).toThrow('do not meet')
     expect(() => logWithBase(TERMS, 4, 0)).toThrow('do not meet')
-    const recovered = recoveredLog({ term: 9, vote: '', commit: 0 }, foundedLog(['n1'], TERMS))
-    const membership = foundedLog(['n1'], [1])[0]!
+    const recovered = recoveredLog({ term: 9, vote: '', commit: 0 }, bootstrappedLog(['n1'], TERMS))
+    const membership = bootstrappedLog(['n1'], [1])[0]!
     expect(() => new RaftLog(recovered, 1e9, { index: 9, term: 5, membership })).toThrow('do not meet')
     expect(() => new RaftLog(recovered, 1e9, { index: 4, term: 4, membership })).toThrow('of term 4')
   })
@@ -82,13 +82,13 @@ describe('a log with a base', () => {
 
   test('counts entries before the base as held, whatever their terms (trap 29)', () => {
     const log = logWithBase(TERMS, 4)
-    expect(log.heldOf([textEntry(2, 1), textEntry(3, 2), textEntry(4, 2), textEntry(5, 2), textEntry(6, 3)])).toBe(4)
-    expect(log.heldOf([textEntry(3, 7), textEntry(4, 7)])).toBe(2)
+    expect(log.countHeld([textEntry(2, 1), textEntry(3, 2), textEntry(4, 2), textEntry(5, 2), textEntry(6, 3)])).toBe(4)
+    expect(log.countHeld([textEntry(3, 7), textEntry(4, 7)])).toBe(2)
     expect([log.holdsCommitted(3, 7), log.holdsCommitted(5, 2), log.holdsCommitted(5, 3)]).toEqual([true, true, false])
   })
 })
 
-describe('forgetting', () => {
+describe('compaction', () => {
   test('moves the base, and leaves the entries after it as they were', () => {
     const log = logWithBase(TERMS, 0, 0, 8)
     log.appliedTo(6)
@@ -106,7 +106,7 @@ describe('forgetting', () => {
     log.appliedTo(3)
     expect(() => log.compact(4)).toThrow('applied is 3')
     log.append([textEntry(9, 5)])
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.commitTo(9)
     log.appliedTo(9)
     expect(() => log.compact(9)).toThrow('persisted 8')
@@ -118,7 +118,7 @@ describe('forgetting', () => {
   test('leaves the cache, so that deliveries can still read compacted entries from memory', () => {
     const log = logWithBase([1], 0, 0, 1)
     log.append([2, 3, 4].map((index) => textEntry(index, 1)))
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.persistedTo(4, 1)
     log.commitTo(4)
     log.appliedTo(4)
@@ -142,7 +142,7 @@ describe('forgetting', () => {
       fc.record({ op: fc.constant('append' as const), rises: fc.array(fc.nat(1), { minLength: 1, maxLength: 4 }) }),
       fc.record({ op: fc.constant('cut' as const), back: fc.nat(5) }),
       fc.record({ op: fc.constant('commit' as const), back: fc.nat(2) }),
-      fc.record({ op: fc.constant('forget' as const), back: fc.nat(2) }),
+      fc.record({ op: fc.constant('compact' as const), back: fc.nat(2) }),
     )
     const run = (steps: readonly (typeof step extends fc.Arbitrary<infer S> ? S : never)[]) => {
       const whole = logWithBase([1], 0)
@@ -159,14 +159,14 @@ describe('forgetting', () => {
         } else if (each.op === 'commit') {
           const index = Math.max(whole.commitIndex, whole.lastIndex - each.back)
           for (const log of both) {
-            log.takeUnhanded()
+            log.takeUnsubmitted()
             log.persistedTo(log.lastIndex, log.lastTerm)
             log.commitTo(index)
             log.appliedTo(index)
           }
         } else short.compact(short.appliedIndex - each.back)
-        const { lastIndex, lastTerm, persistedIndex, handedIndex } = whole
-        expect(short).toMatchObject({ lastIndex, lastTerm, persistedIndex, handedIndex })
+        const { lastIndex, lastTerm, persistedIndex, submittedIndex } = whole
+        expect(short).toMatchObject({ lastIndex, lastTerm, persistedIndex, submittedIndex })
         for (let index = short.baseIndex; index <= lastIndex + 1; index++) {
           expect(short.termAt(index)).toBe(whole.termAt(index))
           for (let term = whole.termAt(short.baseIndex)!; term <= lastTerm; term++) {
@@ -176,13 +176,13 @@ describe('forgetting', () => {
       }
       return short.baseIndex
     }
-    let forgotten = 0
+    let compacted = 0
     fc.assert(
       fc.property(fc.array(step, { minLength: 10, maxLength: 40 }), (steps) => {
-        forgotten += run(steps)
+        compacted += run(steps)
       }),
     )
-    expect(forgotten).toBeGreaterThan(100)
+    expect(compacted).toBeGreaterThan(100)
   })
 })
 
@@ -192,21 +192,21 @@ describe('resetting a log to a checkpoint', () => {
     log.append([textEntry(9, 5)])
     log.reset({ index: 20, term: 6 })
     expect(log).toMatchObject({ baseIndex: 20, lastIndex: 20, lastTerm: 6, commitIndex: 20, appliedIndex: 20 })
-    expect(log).toMatchObject({ memoryBytes: 0, handedIndex: 20, persistedIndex: 3 })
+    expect(log).toMatchObject({ memoryBytes: 0, submittedIndex: 20, persistedIndex: 3 })
     expect(log.takeReset()).toEqual({ index: 20, term: 6 })
     expect(log.takeReset()).toBeUndefined()
-    expect(log.takeUnhanded()).toEqual([])
+    expect(log.takeUnsubmitted()).toEqual([])
     expect(log.entry(9)).toBeUndefined()
   })
 
   test('counts nothing new as persisted until the reset is synced, and ignores a late sync of what was replaced (trap 5)', () => {
     const log = logWithBase(TERMS, 0, 0, 3)
     log.append([textEntry(9, 5), textEntry(10, 5)])
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.reset({ index: 9, term: 6 })
     log.append([textEntry(10, 6)])
     log.takeReset()
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.persistedTo(10, 5)
     log.persistedTo(8, 5)
     expect(log.persistedIndex).toBe(3)

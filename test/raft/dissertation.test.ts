@@ -12,7 +12,7 @@ describe('diss. §10.2.1 the leader writes to its disk in parallel', () => {
     const leader = leaderOf()
     leader.accepts('n2', 2)
     leader.propose('a')
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'appendRequest').length).toBeGreaterThan(0)
     leader.core.step({
       from: 'n2',
@@ -27,7 +27,7 @@ describe('diss. §10.2.1 the leader writes to its disk in parallel', () => {
       hintTerm: 0,
       doubt: 0,
     })
-    leader.carryOut()
+    leader.processReady()
     expect(leader.status.commitIndex).toBe(2)
     leader.sync()
     expect(leader.status.commitIndex).toBe(3)
@@ -36,7 +36,7 @@ describe('diss. §10.2.1 the leader writes to its disk in parallel', () => {
   test('a majority of followers commits an entry that the leader has not synced', () => {
     const leader = leaderOf()
     leader.propose('a')
-    leader.carryOut()
+    leader.processReady()
     for (const from of ['n2', 'n3']) {
       const accepted = { type: 'appendResponse', success: true, index: 3, hintIndex: 0, hintTerm: 0, doubt: 0 } as const
       const envelope = { from, to: 'n1', fromIncarnation: `${from}.1`, toIncarnation: 'n1.1', term: 2 }
@@ -48,7 +48,7 @@ describe('diss. §10.2.1 the leader writes to its disk in parallel', () => {
   test('a single member commits nothing before its own sync (trap 4)', () => {
     const leader = leaderOf([1], { ids: ['n1'] })
     leader.propose('a')
-    leader.carryOut()
+    leader.processReady()
     expect(leader.status.commitIndex).toBe(2)
     leader.sync()
     expect(leader.status.commitIndex).toBe(3)
@@ -75,7 +75,7 @@ describe('diss. §9.6 PreVote', () => {
     const solo = new Solo()
     solo.ticks(59)
     for (const from of ['n2', 'n3']) {
-      expect(solo.hears(from, voteRequest(2, 1, 1, true))).toMatchObject([{ pre: true, granted: true, term: 2 }])
+      expect(solo.receive(from, voteRequest(2, 1, 1, true))).toMatchObject([{ pre: true, granted: true, term: 2 }])
     }
     expect(solo.status.term).toBe(1)
     expect(solo.ticks(1)).toHaveLength(2)
@@ -85,28 +85,28 @@ describe('diss. §9.6 PreVote', () => {
   test('a pre-vote that a majority rejects ends the campaign', () => {
     const solo = new Solo()
     solo.ticks(60)
-    solo.hears('n2', vote(1, false, true))
-    solo.hears('n3', vote(1, false, true))
+    solo.receive('n2', vote(1, false, true))
+    solo.receive('n3', vote(1, false, true))
     expect(solo.status).toMatchObject({ role: 'follower', term: 1 })
   })
 
   test('grants of an older round do not count', () => {
     const solo = new Solo()
     solo.ticks(60)
-    solo.hears('n2', heartbeat(4))
+    solo.receive('n2', heartbeat(4))
     solo.ticks(60)
     expect(solo.status).toMatchObject({ role: 'preCandidate', term: 4 })
-    solo.hears('n2', vote(4, true, true))
+    solo.receive('n2', vote(4, true, true))
     expect(solo.status.role).toBe('preCandidate')
-    solo.hears('n2', vote(5, true, true))
+    solo.receive('n2', vote(5, true, true))
     expect(solo.status).toMatchObject({ role: 'candidate', term: 5 })
   })
 
   test('a pre-vote grant does not count as a vote', () => {
     const solo = new Solo()
     solo.ticks(60)
-    solo.hears('n2', vote(2, true, true))
-    solo.hears('n3', vote(2, true, true))
+    solo.receive('n2', vote(2, true, true))
+    solo.receive('n3', vote(2, true, true))
     expect(solo.status.role).toBe('candidate')
   })
 })
@@ -116,23 +116,23 @@ describe('diss. §4.2.3 disruptive members', () => {
     'a member that had a message from a leader within an election timeout ignores vote requests (pre: %s, trap 8)',
     (pre) => {
       const solo = new Solo()
-      solo.hears('n2', heartbeat(1))
+      solo.receive('n2', heartbeat(1))
       solo.ticks(59)
-      expect(solo.hears('n3', voteRequest(9, 9, 8, pre))).toEqual([])
+      expect(solo.receive('n3', voteRequest(9, 9, 8, pre))).toEqual([])
       expect(solo.status).toMatchObject({ term: 1, leader: 'n2' })
     },
   )
 
   test('a member answers vote requests again after that timeout', () => {
     const solo = new Solo({ random: 0.9 })
-    solo.hears('n2', heartbeat(1))
+    solo.receive('n2', heartbeat(1))
     solo.ticks(60)
-    expect(solo.hears('n3', voteRequest(9, 9, 8))).toMatchObject([{ granted: true }])
+    expect(solo.receive('n3', voteRequest(9, 9, 8))).toMatchObject([{ granted: true }])
   })
 
   test('a leader ignores vote requests as long as it leads', () => {
     const leader = leaderOf()
-    expect(leader.hears('n3', voteRequest(9, 9, 8))).toEqual([])
+    expect(leader.receive('n3', voteRequest(9, 9, 8))).toEqual([])
     expect(leader.status).toMatchObject({ role: 'leader', term: 2 })
   })
 })
@@ -151,7 +151,7 @@ describe('diss. §6.2 a leader without a majority', () => {
     const leader = leaderOf()
     for (let i = 0; i < 20; i++) {
       leader.ticks(30)
-      leader.hears('n3', { type: 'heartbeatResponse', term: 2, round: 0 })
+      leader.receive('n3', { type: 'heartbeatResponse', term: 2, round: 0 })
     }
     expect(leader.status.role).toBe('leader')
   })
@@ -160,7 +160,7 @@ describe('diss. §6.2 a leader without a majority', () => {
     const leader = leaderOf([1], { ids: ['n1', 'n2', 'n3', 'n4', 'n5'] })
     for (let i = 0; i < 3; i++) {
       leader.ticks(30)
-      leader.hears('n3', { type: 'heartbeatResponse', term: 2, round: 0 })
+      leader.receive('n3', { type: 'heartbeatResponse', term: 2, round: 0 })
     }
     expect(leader.status.role).toBe('follower')
   })
@@ -178,41 +178,41 @@ describe('diss. §6.4 ReadIndex', () => {
     return leader
   }
 
-  function ask(solo: Solo, requestId: number): Message[] {
+  function requestRead(solo: Solo, requestId: number): Message[] {
     solo.core.readIndex(requestId)
-    solo.carryOut()
+    solo.processReady()
     return solo.take()
   }
 
   test('1. nothing is answered before the leader has committed an entry of its term (trap 10)', () => {
     const leader = leaderOf()
-    expect(ofType(ask(leader, 1), 'heartbeat')).toEqual([])
+    expect(ofType(requestRead(leader, 1), 'heartbeat')).toEqual([])
     const begun = leader.accepts('n2', 2)
     expect(roundOf(begun)).toBe(1)
-    leader.hears('n2', answer(1))
+    leader.receive('n2', answer(1))
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: 2 }])
   })
 
   test('2. the result is the commit index at the time of the request', () => {
     const leader = established()
-    ask(leader, 1)
+    requestRead(leader, 1)
     leader.propose('later')
     leader.sync()
     leader.accepts('n2', 3)
-    leader.hears('n2', answer(1))
+    leader.receive('n2', answer(1))
     expect(leader.status.commitIndex).toBe(3)
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: 2 }])
   })
 
   test('3. a majority must answer a heartbeat that was sent after the request', () => {
     const leader = established()
-    const first = roundOf(ask(leader, 1))
-    leader.hears('n2', answer(first))
-    const second = roundOf(ask(leader, 2))
-    leader.hears('n3', answer(first))
-    leader.hears('n2', answer(first))
+    const first = roundOf(requestRead(leader, 1))
+    leader.receive('n2', answer(first))
+    const second = roundOf(requestRead(leader, 2))
+    leader.receive('n3', answer(first))
+    leader.receive('n2', answer(first))
     expect(readsOf(leader).map((read) => read.requestId)).toEqual([1])
-    leader.hears('n3', answer(second))
+    leader.receive('n3', answer(second))
     expect(readsOf(leader).map((read) => read.requestId)).toEqual([1, 2])
   })
 
@@ -220,61 +220,63 @@ describe('diss. §6.4 ReadIndex', () => {
     const leader = established()
     leader.core.readIndex(1)
     leader.core.readIndex(2)
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'heartbeat')).toHaveLength(2)
-    const later = roundOf(ask(leader, 3))
-    leader.hears('n2', answer(later))
+    const later = roundOf(requestRead(leader, 3))
+    leader.receive('n2', answer(later))
     expect(readsOf(leader).map((read) => read.requestId)).toEqual([1, 2, 3])
   })
 
   test('a leader that is replaced rejects its pending requests', () => {
     const leader = established()
-    ask(leader, 1)
-    leader.hears('n3', heartbeat(3))
-    leader.hears('n2', answer(1))
+    requestRead(leader, 1)
+    leader.receive('n3', heartbeat(3))
+    leader.receive('n2', answer(1))
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: -1 }])
   })
 
   test('a follower forwards the request to its leader and returns the result', () => {
     const solo = new Solo()
-    solo.hears('n2', heartbeat(1))
-    expect(ask(solo, 77)).toMatchObject([{ type: 'readRequest', to: 'n2', toIncarnation: 'n2.1', requestId: 77 }])
-    solo.hears('n2', { type: 'readResponse', term: 1, requestId: 77, index: 12 })
+    solo.receive('n2', heartbeat(1))
+    expect(requestRead(solo, 77)).toMatchObject([
+      { type: 'readRequest', to: 'n2', toIncarnation: 'n2.1', requestId: 77 },
+    ])
+    solo.receive('n2', { type: 'readResponse', term: 1, requestId: 77, index: 12 })
     expect(readsOf(solo)).toEqual([{ requestId: 77, index: 12 }])
   })
 
   test('a follower that knows no leader fails the request at once', () => {
     const solo = new Solo()
-    ask(solo, 5)
+    requestRead(solo, 5)
     expect(readsOf(solo)).toEqual([{ requestId: 5, index: -1 }])
   })
 
   test('a leader serves requests of followers like its own, and a member that does not lead rejects them', () => {
     const leader = established()
-    leader.hears('n3', { type: 'readRequest', term: 2, requestId: 9 })
-    const answers = ofType(leader.hears('n2', answer(1)), 'readResponse')
+    leader.receive('n3', { type: 'readRequest', term: 2, requestId: 9 })
+    const answers = ofType(leader.receive('n2', answer(1)), 'readResponse')
     expect(answers).toMatchObject([{ to: 'n3', toIncarnation: 'n3.1', requestId: 9, index: 2 }])
     const follower = new Solo()
-    const refused = follower.hears('n3', { type: 'readRequest', term: 1, requestId: 9 })
+    const refused = follower.receive('n3', { type: 'readRequest', term: 1, requestId: 9 })
     expect(refused).toMatchObject([{ type: 'readResponse', requestId: 9, index: -1 }])
   })
 
   test('a request from a follower that is a term behind is served too, since the result depends on the current state', () => {
     const leader = established()
-    leader.hears('n3', { type: 'readRequest', term: 1, requestId: 9 })
-    expect(ofType(leader.hears('n2', answer(1)), 'readResponse')).toMatchObject([{ requestId: 9, index: 2 }])
+    leader.receive('n3', { type: 'readRequest', term: 1, requestId: 9 })
+    expect(ofType(leader.receive('n2', answer(1)), 'readResponse')).toMatchObject([{ requestId: 9, index: 2 }])
   })
 
   test('a single member answers at once', () => {
     const leader = leaderOf([1], { ids: ['n1'] })
-    ask(leader, 1)
+    requestRead(leader, 1)
     expect(readsOf(leader)).toEqual([{ requestId: 1, index: 2 }])
   })
 
   test('a leader rejects requests when too many are pending', () => {
     const leader = established()
     for (let requestId = 0; requestId < 10_001; requestId++) leader.core.readIndex(requestId)
-    leader.carryOut()
+    leader.processReady()
     expect(readsOf(leader)).toEqual([{ requestId: 10_000, index: -1 }])
   })
 })

@@ -11,7 +11,7 @@ import type { TestNode } from './support/test-node.ts'
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'] as const
 const TUNING = { electionTicks: 10, heartbeatTicks: 2 }
 
-function founded(ids: readonly string[] = TRIO): Cluster {
+function bootstrapped(ids: readonly string[] = TRIO): Cluster {
   const cluster = new Cluster(ids, { tuning: TUNING })
   cluster.elect()
   cluster.tick(3)
@@ -19,18 +19,18 @@ function founded(ids: readonly string[] = TRIO): Cluster {
 }
 
 /** Crashes the node, makes it lose all but its first `kept` entries, and restarts it. */
-function forgets(cluster: Cluster, node: TestNode, kept = 1): void {
-  node.forget(kept)
+function loseEntries(cluster: Cluster, node: TestNode, kept = 1): void {
+  node.loseData(kept)
   cluster.restart(node.id)
 }
 
 describe('a cluster with a member in doubt', () => {
   test('counts that member again without any help, even when idle', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     cluster.propose('a')
     cluster.settle()
     const [victim] = cluster.followers()
-    forgets(cluster, victim!)
+    loseEntries(cluster, victim!)
     cluster.tick(10)
     expect(victim!.status.doubt).toBe(0)
     expect(victim!.appliedTexts).toEqual(['a'])
@@ -38,11 +38,11 @@ describe('a cluster with a member in doubt', () => {
   })
 
   test('neither commits nor keeps a leader if it needs that member', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     const [victim, other] = cluster.followers()
     cluster.crash(other!.id)
-    forgets(cluster, victim!)
+    loseEntries(cluster, victim!)
     cluster.propose('a')
     cluster.tick(5)
     expect(leader.appliedTexts).toEqual([])
@@ -52,7 +52,7 @@ describe('a cluster with a member in doubt', () => {
   })
 
   test('does not lose an entry that two members had, if one of them has lost it and the other one is down', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     const [victim, behind] = cluster.followers()
     cluster.isolate(behind!.id)
@@ -60,7 +60,7 @@ describe('a cluster with a member in doubt', () => {
     cluster.settle()
     expect(leader.appliedTexts).toEqual(['committed'])
     cluster.crash(leader.id)
-    forgets(cluster, victim!)
+    loseEntries(cluster, victim!)
     cluster.heal()
     cluster.tick(300)
     expect(cluster.leader).toBeUndefined()
@@ -72,10 +72,10 @@ describe('a cluster with a member in doubt', () => {
   })
 
   test('has no leader while another member is down, since all voters must answer', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const [one, two, three] = [...cluster.nodes.values()]
     for (const node of [one, two, three]) cluster.crash(node!.id)
-    forgets(cluster, one!)
+    loseEntries(cluster, one!)
     cluster.restart(two!.id)
     cluster.tick(200)
     expect(cluster.leader).toBeUndefined()
@@ -88,12 +88,12 @@ describe('a cluster with a member in doubt', () => {
   test.each([{ ids: TRIO }, { ids: FIVE }])(
     'comes back after a power loss that left all members in doubt: $ids',
     ({ ids }) => {
-      const cluster = founded(ids)
+      const cluster = bootstrapped(ids)
       cluster.propose('a')
       cluster.tick(3)
       for (const node of cluster.nodes.values()) {
         // Every member is in doubt, although no entry is actually lost.
-        node.forget(node.log.length)
+        node.loseData(node.log.length)
         cluster.restart(node.id)
       }
       cluster.elect()
@@ -106,12 +106,12 @@ describe('a cluster with a member in doubt', () => {
   )
 
   test('makes progress without two of five members that are in doubt, and elects without them', () => {
-    const cluster = founded(FIVE)
+    const cluster = bootstrapped(FIVE)
     const leader = cluster.leader!
     const [a, b] = cluster.followers()
     cluster.propose('a')
     cluster.settle()
-    for (const node of [a, b]) node!.forget(1)
+    for (const node of [a, b]) node!.loseData(1)
     cluster.crash(leader.id)
     cluster.restart(leader.id)
     cluster.elect()
@@ -121,10 +121,10 @@ describe('a cluster with a member in doubt', () => {
   })
 
   test('with two of five in doubt and one dead commits nothing, and has no leader until the dead one is back', () => {
-    const cluster = founded(FIVE)
+    const cluster = bootstrapped(FIVE)
     const leader = cluster.leader!
     const [a, b, dead] = cluster.followers()
-    for (const node of [a, b]) forgets(cluster, node!)
+    for (const node of [a, b]) loseEntries(cluster, node!)
     cluster.crash(dead!.id)
     cluster.propose('x')
     cluster.tick(5)
@@ -136,11 +136,11 @@ describe('a cluster with a member in doubt', () => {
   })
 
   test('recovers if that member is the only one, since it is all voters itself', () => {
-    const cluster = founded(['n1'])
+    const cluster = bootstrapped(['n1'])
     cluster.propose('a')
     cluster.settle()
     const [only] = [...cluster.nodes.values()]
-    forgets(cluster, only!, 3)
+    loseEntries(cluster, only!, 3)
     expect(only!.status.doubt).toBeGreaterThan(0)
     cluster.elect()
     cluster.tick(1)
@@ -149,8 +149,8 @@ describe('a cluster with a member in doubt', () => {
   })
 
   test('bootstraps no new cluster if every log was lost', () => {
-    const cluster = founded()
-    for (const node of cluster.nodes.values()) forgets(cluster, node, 0)
+    const cluster = bootstrapped()
+    for (const node of cluster.nodes.values()) loseEntries(cluster, node, 0)
     cluster.tick(300)
     expect(cluster.leader).toBeUndefined()
     for (const node of cluster.nodes.values()) expect(node.status).toMatchObject({ lastIndex: 0, elections: 0 })
@@ -159,7 +159,7 @@ describe('a cluster with a member in doubt', () => {
   test('that is new can be bootstrapped by all members, and entry 1 ends the doubt', () => {
     const cluster = new Cluster(TRIO)
     const victim = cluster.node('n2')
-    forgets(cluster, victim, 0)
+    loseEntries(cluster, victim, 0)
     cluster.elect()
     cluster.tick(20)
     expect(victim.status).toMatchObject({ doubt: 0, isVoter: true })
@@ -168,14 +168,14 @@ describe('a cluster with a member in doubt', () => {
 
   test('that is new can be bootstrapped by a member in doubt', () => {
     const cluster = new Cluster(TRIO)
-    for (const node of cluster.nodes.values()) forgets(cluster, node, 0)
+    for (const node of cluster.nodes.values()) loseEntries(cluster, node, 0)
     cluster.elect()
     cluster.tick(20)
     for (const node of cluster.nodes.values()) expect(node.status.doubt).toBe(0)
   })
 
   test('needs the votes of all voters of both lists during a change of members', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     cluster.add('n4')
     cluster.leader!.core.changeMembership({ type: 'addLearner', member: { id: 'n4', incarnation: 'n4.1' } })
     cluster.tick(5)
@@ -189,7 +189,7 @@ describe('a cluster with a member in doubt', () => {
     for (const node of cluster.nodes.values()) cluster.crash(node.id)
     cluster.drop = () => false
     // n1, n2 and n3 would be a majority of both lists. But one of them is in doubt, and another one is down.
-    victim!.forget(victim!.log.length)
+    victim!.loseData(victim!.log.length)
     for (const id of [victim!.id, leader.id, 'n4']) cluster.restart(id)
     cluster.crash(other!.id)
     cluster.tick(200)
@@ -207,7 +207,7 @@ describe('a cluster with a member in doubt', () => {
     leader.core.changeMembership({ type: 'addLearner', member: { id: 'n4', incarnation: 'n4.1' } })
     leader.sync()
     leader.accepts('n2', 3)
-    leader.hears('n4', {
+    leader.receive('n4', {
       type: 'appendResponse',
       term: 2,
       success: true,
@@ -235,29 +235,29 @@ describe('what a leader counts', () => {
     const leader = established()
     leader.propose('a')
     leader.sync()
-    leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
+    leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
     expect(leader.status.peers[0]).toMatchObject({ id: 'n2', matchIndex: 0, mode: 'probe', doubt: 5 })
-    leader.hears('n2', accepted(3, 0))
+    leader.receive('n2', accepted(3, 0))
     expect(leader.status).toMatchObject({ commitIndex: 2 })
-    leader.hears('n2', accepted(3, 5))
+    leader.receive('n2', accepted(3, 5))
     expect(leader.status.commitIndex).toBe(2)
     expect(leader.status.peers[0]).toMatchObject({ matchIndex: 3, doubt: 5 })
   })
 
   test('a peer counts again once it holds an entry that was appended after its return and committed by others', () => {
     const leader = established()
-    leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
+    leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
     // The leader appended entry 3 for this purpose when it learned of the doubt.
-    leader.hears('n2', accepted(2, 5))
+    leader.receive('n2', accepted(2, 5))
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 0 })
     leader.accepts('n3', 3)
     expect(leader.status.commitIndex).toBe(3)
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 0 })
-    leader.hears('n2', accepted(3, 5))
+    leader.receive('n2', accepted(3, 5))
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 5 })
     leader.propose('with it')
     leader.sync()
-    leader.hears('n2', accepted(4, 0))
+    leader.receive('n2', accepted(4, 0))
     expect(leader.status.commitIndex).toBe(4)
   })
 
@@ -265,18 +265,18 @@ describe('what a leader counts', () => {
     const leader = established()
     leader.propose('a')
     leader.sync()
-    leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
+    leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
     leader.accepts('n3', 3)
-    leader.hears('n2', accepted(3, 5))
+    leader.receive('n2', accepted(3, 5))
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 0 })
   })
 
   test('a peer that loses data again is in doubt again, and responses from between the two losses are dropped', () => {
     const leader = established()
-    leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
-    leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 6 })
+    leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
+    leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 6 })
     leader.accepts('n3', 4)
-    leader.hears('n2', accepted(4, 5))
+    leader.receive('n2', accepted(4, 5))
     expect(leader.status.peers[0]).toMatchObject({ matchIndex: 0, doubt: 6 })
     expect(ofType(leader.ticks(10), 'heartbeat').find(({ to }) => to === 'n2')).toMatchObject({ trusted: 0 })
   })
@@ -285,7 +285,7 @@ describe('what a leader counts', () => {
     const leader = established()
     for (let i = 0; i < 3; i++) {
       leader.ticks(30)
-      leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
+      leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 5 })
     }
     expect(leader.status.role).toBe('follower')
   })
@@ -293,10 +293,10 @@ describe('what a leader counts', () => {
   test('heartbeat responses of a peer in doubt confirm no read', () => {
     const leader = established()
     leader.core.readIndex(1)
-    leader.carryOut()
-    leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 1, doubt: 5 })
+    leader.processReady()
+    leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 1, doubt: 5 })
     expect(leader.readies.flatMap(({ reads }) => reads)).toEqual([])
-    leader.hears('n3', { type: 'heartbeatResponse', term: 2, round: 1 })
+    leader.receive('n3', { type: 'heartbeatResponse', term: 2, round: 1 })
     expect(leader.readies.flatMap(({ reads }) => reads)).toHaveLength(1)
   })
 })
@@ -305,16 +305,16 @@ describe('votes in doubt', () => {
   test('count only when all voters grant, in the vote as well as in the pre-vote', () => {
     const solo = new Solo()
     solo.ticks(60)
-    solo.hears('n2', { ...vote(2, true, true), doubt: 5 })
+    solo.receive('n2', { ...vote(2, true, true), doubt: 5 })
     expect(solo.status.role).toBe('preCandidate')
-    solo.hears('n3', vote(2, true, true))
+    solo.receive('n3', vote(2, true, true))
     expect(solo.status.role).toBe('candidate')
     const other = new Solo()
     other.ticks(60)
-    other.hears('n2', vote(2, true, true))
-    other.hears('n2', { ...vote(2, true), doubt: 5 })
+    other.receive('n2', vote(2, true, true))
+    other.receive('n2', { ...vote(2, true), doubt: 5 })
     expect(other.status.role).toBe('candidate')
-    other.hears('n3', vote(2, true))
+    other.receive('n3', vote(2, true))
     expect(other.status.role).toBe('leader')
   })
 
@@ -322,18 +322,18 @@ describe('votes in doubt', () => {
     // Messages that it sent as the leader of that term may still arrive. If it led the term again, they would be taken
     // for new ones.
     const solo = new Solo()
-    expect(solo.hears('n2', voteRequest(2, 1, 1))).toMatchObject([{ granted: true }])
-    expect(solo.hears('n2', voteRequest(2, 1, 1, true))).toMatchObject([{ granted: false }])
-    expect(solo.hears('n2', voteRequest(3, 1, 1, true))).toMatchObject([{ granted: true }])
+    expect(solo.receive('n2', voteRequest(2, 1, 1))).toMatchObject([{ granted: true }])
+    expect(solo.receive('n2', voteRequest(2, 1, 1, true))).toMatchObject([{ granted: false }])
+    expect(solo.receive('n2', voteRequest(3, 1, 1, true))).toMatchObject([{ granted: true }])
   })
 
   test('two members in doubt and one rejection elect no leader, since the member that rejects may hold what the two lost', () => {
     const solo = new Solo({ ids: FIVE })
     solo.ticks(60)
-    for (const from of ['n2', 'n3']) solo.hears(from, { ...vote(2, true, true), doubt: 5 })
-    solo.hears('n4', vote(2, true, true))
+    for (const from of ['n2', 'n3']) solo.receive(from, { ...vote(2, true, true), doubt: 5 })
+    solo.receive('n4', vote(2, true, true))
     expect(solo.status.role).toBe('preCandidate')
-    solo.hears('n5', vote(1, false, true))
+    solo.receive('n5', vote(1, false, true))
     expect(solo.status.role).toBe('follower')
   })
 
@@ -354,7 +354,7 @@ describe('votes in doubt', () => {
       return kept
     }
     const pump = (node: TestNode) => {
-      while (cluster.carryOut(node.id)) while (cluster.sync(node.id));
+      while (cluster.processReady(node.id)) while (cluster.sync(node.id));
       while (cluster.sync(node.id));
     }
     cluster.tickAlone('n1', 20)
@@ -375,7 +375,7 @@ describe('votes in doubt', () => {
     expect(ofType(voted, 'voteResponse')).toMatchObject([
       { to: 'n2', granted: true, pre: false, term: n2!.status.term },
     ])
-    forgets(cluster, n3!, 2)
+    loseEntries(cluster, n3!, 2)
     cluster.deliverOne(asked.find(({ to }) => to === 'n3')!)
     pump(n3!)
     for (const message of [...answered, ...late('n3')]) cluster.deliverOne(message)
@@ -393,7 +393,7 @@ describe('votes in doubt', () => {
   test('a vote that was granted before the candidate lost data does not count, since it was given to a log that is gone', () => {
     // A voter votes for a candidate that holds a committed entry which the third member lacks. The responses arrive after
     // the candidate has lost the entry and its own vote.
-    const cluster = founded()
+    const cluster = bootstrapped()
     const { id: one } = cluster.leader!
     const [voter, other] = cluster.followers().map(({ id }) => id) as [string, string]
     cluster.isolate(other)
@@ -406,29 +406,29 @@ describe('votes in doubt', () => {
       cluster.restart(id)
     }
     /** Returns what the node sends after all its writes. */
-    const said = (id: string) => {
-      while (cluster.carryOut(id)) while (cluster.sync(id));
+    const takeSent = (id: string) => {
+      while (cluster.processReady(id)) while (cluster.sync(id));
       while (cluster.sync(id));
       return cluster.network.splice(0)
     }
-    const asks = (id: string) => {
+    const campaign = (id: string) => {
       cluster.tickAlone(id, 20)
-      return said(id)
+      return takeSent(id)
     }
-    const tell = (to: string, messages: readonly Message[]) => {
+    const deliver = (to: string, messages: readonly Message[]) => {
       for (const message of messages) if (message.to === to) cluster.deliverOne(message)
-      return said(to)
+      return takeSent(to)
     }
-    const asked = asks(one)
-    const late = tell(voter, asked)
-    late.push(...tell(voter, tell(one, tell(other, asked))))
+    const asked = campaign(one)
+    const late = deliver(voter, asked)
+    late.push(...deliver(voter, deliver(one, deliver(other, asked))))
     expect(late).toMatchObject([
       { type: 'voteResponse', to: one, granted: true, pre: true },
       { type: 'voteResponse', to: one, granted: true, pre: false },
     ])
-    forgets(cluster, cluster.node(one), kept)
-    const stood = tell(one, [late[0]!, ...tell(other, asks(one))])
-    tell(one, [late[1]!, ...tell(other, stood)])
+    loseEntries(cluster, cluster.node(one), kept)
+    const stood = deliver(one, [late[0]!, ...deliver(other, campaign(one))])
+    deliver(one, [late[1]!, ...deliver(other, stood)])
     expect(cluster.node(one).roles.map(({ role }) => role)).not.toContain('leader')
     cluster.elect()
     cluster.tick(20)
@@ -439,13 +439,13 @@ describe('votes in doubt', () => {
     const solo = new Solo()
     solo.ticks(60)
     for (const pre of [true, false]) {
-      solo.hears('n2', { ...vote(2, true, pre), doubt: 5 })
-      solo.hears('n3', { ...vote(2, true, pre), doubt: 6 })
+      solo.receive('n2', { ...vote(2, true, pre), doubt: 5 })
+      solo.receive('n3', { ...vote(2, true, pre), doubt: 6 })
     }
     expect(solo.status.role).toBe('leader')
     expect(ofType(solo.ticks(10), 'heartbeat')).toMatchObject([{ trusted: 0 }, { trusted: 0 }])
     const accepted = { type: 'appendResponse', term: 2, success: true, index: 2, hintIndex: 0, hintTerm: 0 } as const
-    solo.hears('n2', { ...accepted, doubt: 5 })
+    solo.receive('n2', { ...accepted, doubt: 5 })
     expect(solo.status.commitIndex).toBe(2)
     expect(ofType(solo.ticks(10), 'heartbeat')).toMatchObject([
       { to: 'n2', trusted: 5 },
@@ -457,13 +457,13 @@ describe('votes in doubt', () => {
     const solo = new Solo({ ids: FIVE })
     solo.ticks(60)
     for (const pre of [true, false]) {
-      solo.hears('n2', { ...vote(2, true, pre), doubt: 5 })
-      solo.hears('n3', vote(2, true, pre))
-      solo.hears('n4', vote(2, true, pre))
+      solo.receive('n2', { ...vote(2, true, pre), doubt: 5 })
+      solo.receive('n3', vote(2, true, pre))
+      solo.receive('n4', vote(2, true, pre))
     }
     expect(solo.status.role).toBe('leader')
     const accepted = { type: 'appendResponse', term: 2, success: true, index: 2, hintIndex: 0, hintTerm: 0 } as const
-    solo.hears('n2', { ...accepted, doubt: 5 })
+    solo.receive('n2', { ...accepted, doubt: 5 })
     solo.accepts('n3', 2)
     expect(solo.status.commitIndex).toBe(0)
     solo.accepts('n4', 2)
@@ -476,32 +476,32 @@ describe('a member in doubt', () => {
 
   test('votes, appends and responds as usual, and reports its doubt', () => {
     const solo = inDoubt([1])
-    expect(solo.hears('n2', voteRequest(2, 1, 1))).toMatchObject([{ granted: true, doubt: 5 }])
+    expect(solo.receive('n2', voteRequest(2, 1, 1))).toMatchObject([{ granted: true, doubt: 5 }])
     expect(solo.readies.at(-1)!.hardState).toMatchObject({ term: 2, vote: 'n2' })
-    expect(solo.hears('n3', voteRequest(2, 9, 1))).toMatchObject([{ granted: false, doubt: 5 }])
-    expect(solo.hears('n2', heartbeat(2))).toMatchObject([{ type: 'heartbeatResponse', doubt: 5 }])
+    expect(solo.receive('n3', voteRequest(2, 9, 1))).toMatchObject([{ granted: false, doubt: 5 }])
+    expect(solo.receive('n2', heartbeat(2))).toMatchObject([{ type: 'heartbeatResponse', doubt: 5 }])
     const entries = [{ index: 2, term: 2, type: 0, data: new Uint8Array(0) }] as const
     const append = { type: 'appendRequest', term: 2, prevIndex: 1, prevTerm: 1, entries, commit: 0 } as const
-    expect(solo.hears('n2', append)).toMatchObject([{ success: true, doubt: 5 }])
-    expect(solo.hears('n2', { ...append, prevIndex: 9 })).toMatchObject([{ success: false, doubt: 5 }])
-    expect(solo.hears('n3', heartbeat(1))).toMatchObject([{ success: false, doubt: 5 }])
+    expect(solo.receive('n2', append)).toMatchObject([{ success: true, doubt: 5 }])
+    expect(solo.receive('n2', { ...append, prevIndex: 9 })).toMatchObject([{ success: false, doubt: 5 }])
+    expect(solo.receive('n3', heartbeat(1))).toMatchObject([{ success: false, doubt: 5 }])
   })
 
   test('accepts a commit index only with an append that matches its log', () => {
     const solo = inDoubt([1, 1, 1], { commit: 3 })
     expect(solo.status.commitIndex).toBe(0)
     // This is more than the member holds: the leader does not know yet what was lost.
-    solo.hears('n2', heartbeat(1, 9))
+    solo.receive('n2', heartbeat(1, 9))
     expect(solo.status.commitIndex).toBe(0)
-    solo.hears('n2', { type: 'appendRequest', term: 1, prevIndex: 2, prevTerm: 1, entries: [], commit: 9 })
+    solo.receive('n2', { type: 'appendRequest', term: 1, prevIndex: 2, prevTerm: 1, entries: [], commit: 9 })
     expect(solo.status.commitIndex).toBe(2)
   })
 
   test('is trusted again when the leader names this doubt as over, and not when it names another one', () => {
     const solo = inDoubt([1])
-    solo.hears('n2', { ...heartbeat(1), trusted: 4 })
+    solo.receive('n2', { ...heartbeat(1), trusted: 4 })
     expect(solo.status.doubt).toBe(5)
-    expect(solo.hears('n2', { ...heartbeat(1), trusted: 5 })).toMatchObject([{ doubt: 0 }])
+    expect(solo.receive('n2', { ...heartbeat(1), trusted: 5 })).toMatchObject([{ doubt: 0 }])
     expect(solo.readies.map(({ trusted }) => trusted).filter((trusted) => trusted > 0)).toEqual([5])
     expect(solo.status.doubt).toBe(0)
   })
@@ -509,11 +509,11 @@ describe('a member in doubt', () => {
   test('that leads is trusted again once its own disk has the entry that the others committed, even in an idle cluster', () => {
     const solo = inDoubt([1])
     solo.ticks(60)
-    for (const from of solo.others) solo.hears(from, { ...vote(2, true, true), asked: 5 })
-    for (const from of solo.others) solo.hearsUnsynced(from, { ...vote(2, true), asked: 5 })
+    for (const from of solo.others) solo.receive(from, { ...vote(2, true, true), asked: 5 })
+    for (const from of solo.others) solo.receiveUnsynced(from, { ...vote(2, true), asked: 5 })
     expect(solo.status.role).toBe('leader')
     const accepted = { type: 'appendResponse', term: 2, success: true, index: 2, hintIndex: 0, hintTerm: 0 } as const
-    for (const from of solo.others) solo.hearsUnsynced(from, accepted)
+    for (const from of solo.others) solo.receiveUnsynced(from, accepted)
     expect(solo.status).toMatchObject({ commitIndex: 2, persistedIndex: 1, doubt: 5 })
     solo.sync()
     expect(solo.status.doubt).toBe(0)
@@ -522,21 +522,21 @@ describe('a member in doubt', () => {
 
   test('does not take over from a leader', () => {
     const solo = inDoubt([1])
-    solo.hears('n2', heartbeat(1))
-    expect(solo.hears('n2', { type: 'timeoutNow', term: 1 })).toEqual([])
+    solo.receive('n2', heartbeat(1))
+    expect(solo.receive('n2', { type: 'timeoutNow', term: 1 })).toEqual([])
   })
 
   test('takes no part in a first election if its log is gone and its directory knows a cluster', () => {
     const solo = new Solo({ terms: [], doubt: 5, founded: true })
     expect(ofType(solo.ticks(200), 'voteRequest')).toEqual([])
     const request = { ...voteRequest(1, 0, 0), bootstrap: TRIO }
-    expect(solo.hears('n2', request)).toMatchObject([{ granted: false, doubt: 5 }])
+    expect(solo.receive('n2', request)).toMatchObject([{ granted: false, doubt: 5 }])
   })
 
   test('that has lost the record of its last term takes the term from its last entries, without a vote', () => {
     const solo = inDoubt([1, 4], { term: 2, vote: 'n3' })
     expect(solo.status.term).toBe(4)
-    expect(solo.hears('n2', voteRequest(4, 2, 4))).toMatchObject([{ granted: true }])
+    expect(solo.receive('n2', voteRequest(4, 2, 4))).toMatchObject([{ granted: true }])
   })
 })
 
@@ -559,17 +559,17 @@ describe('a member whose directory is an older copy of itself', () => {
   }
 
   test('learns this from the leader, is in doubt at once, and gets everything again', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const victim = putBack(cluster)
     comesBack(cluster, victim)
     cluster.tick(20)
-    expect([victim.admissions, victim.doubt]).toEqual([1, 0])
+    expect([victim.dataLossReports, victim.doubt]).toEqual([1, 0])
     expect(victim.appliedTexts).toEqual(cluster.leader!.appliedTexts)
     expect(victim.appliedTexts).toHaveLength(5)
   })
 
   test('elects no node that lacks an entry which the member had acknowledged', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     const behind = cluster.followers()[1]!
     cluster.isolate(behind.id)
@@ -589,7 +589,7 @@ describe('a member whose directory is an older copy of itself', () => {
   })
 
   test('commits no entry of its own that has been replaced since', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const old = cluster.leader!
     const [one, two] = cluster.followers()
     // The leader has entries that no other member gets. Its directory is copied in this state.
@@ -613,7 +613,7 @@ describe('a member whose directory is an older copy of itself', () => {
   })
 
   test('learns this each time', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const [victim] = cluster.followers()
     const restore = victim!.backUp()
     for (const text of ['a', 'b', 'c']) {
@@ -625,7 +625,7 @@ describe('a member whose directory is an older copy of itself', () => {
       cluster.tick(20)
       expect(victim!.doubt).toBe(0)
     }
-    expect(victim!.admissions).toBe(3)
+    expect(victim!.dataLossReports).toBe(3)
     expect(victim!.appliedTexts).toEqual(['a', 'b', 'c'])
   })
 })

@@ -3,7 +3,7 @@ import { InvariantError, type Message, ReadUnavailable } from '../../raft/index.
 import { alone, DriverNode, IDS, World } from './support/drivers.ts'
 import { textOf } from './support/entries.ts'
 import { ManualClock, MemoryStorage, Mesh } from './support/ports.ts'
-import { foundedLog } from './support/solo.ts'
+import { bootstrappedLog } from './support/solo.ts'
 
 describe('a running group', () => {
   test('three drivers elect a leader and apply its proposals in order', async () => {
@@ -41,7 +41,7 @@ describe('a running group', () => {
     const { world, node } = await alone()
     const data = new Uint8Array(100)
     node.driver.propose(data)
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(node.machine.applied.at(-1)!.data).toBe(data)
   })
 
@@ -80,11 +80,11 @@ describe('a running group', () => {
     const { lastIndex: before, term } = leader.driver.status()
     const put = leader.driver.changeMembership({ type: 'addLearner', member: learner })
     expect(put).toEqual({ term, index: before + 1 })
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(follower!.driver.status().membership!.learners).toEqual([learner])
     expect(other!.driver.transferLeadership()).toBe(false)
     expect(leader.driver.transferLeadership(other!.id)).toBe(true)
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(other!.driver.status()).toMatchObject({ role: 'leader', established: true })
     other!.driver.stop()
     expect(other!.driver.changeMembership({ type: 'remove', id: 'n9' })).toBe('notLeader')
@@ -98,10 +98,10 @@ describe('a running group', () => {
     const { id } = victim!
     world.mesh.drop = (message) => message.to === id
     leader.propose('a')
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     world.mesh.drop = () => false
     leader.driver.peerUp(id)
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(victim!.texts).toEqual(['a'])
   })
 })
@@ -115,7 +115,7 @@ describe('the disk', () => {
     world.mesh.sent.length = 0
     for (const text of ['a', 'b', 'c']) {
       leader.propose(text)
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
     }
     expect(follower!.storage.waitingCount).toBe(3)
     const answers = () =>
@@ -124,11 +124,11 @@ describe('the disk', () => {
       })
     expect(answers()).toEqual([])
     follower!.storage.release(1)
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(answers().every((index) => index === 2)).toBe(true)
     expect(answers().length).toBeGreaterThan(0)
     follower!.storage.release()
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(answers().at(-1)).toBe(4)
     expect(answers()).toEqual([...answers()].sort((a, b) => a - b))
   })
@@ -139,7 +139,7 @@ describe('the disk', () => {
     const [follower] = world.followers
     follower!.storage.isHeld = true
     leader.propose('a')
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     const asked = world.mesh.sent.findLast(({ type, to }) => type === 'appendRequest' && to === follower!.id)!
     for (let turn = 0; turn < 30; turn++) {
       for (let i = 0; i < 100; i++) follower!.driver.receive(asked)
@@ -147,7 +147,7 @@ describe('the disk', () => {
     }
     world.mesh.sent.length = 0
     follower!.storage.release()
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     const answers = world.mesh.sent.filter(({ type, from }) => type === 'appendResponse' && from === follower!.id)
     expect(answers.length).toBeLessThan(1_100)
     expect(answers.at(-1)).toMatchObject({ success: true, index: leader.driver.status().lastIndex })
@@ -159,13 +159,13 @@ describe('the disk', () => {
     leader.storage.isHeld = true
     for (const follower of world.followers) follower.storage.isHeld = true
     leader.propose('a')
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     for (const follower of world.followers) expect(follower.storage.waitingCount).toBe(1)
     world.followers[0]!.storage.release()
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(leader.texts).toEqual([])
     leader.storage.release()
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(leader.texts).toEqual(['a'])
   })
 
@@ -176,7 +176,7 @@ describe('the disk', () => {
     const writes = node.storage.batches.length
     node.propose('a')
     node.propose('b')
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(node.fatal).toEqual([failure])
     expect(node.propose('c')).toBeUndefined()
     await world.clock.pass(500)
@@ -191,11 +191,11 @@ describe('the disk', () => {
     node.storage.isHeld = true
     for (const text of ['a', 'b']) {
       node.propose(text)
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
     }
     expect(node.storage.waitingCount).toBe(2)
     node.storage.failWaiting(new Error('EIO'))
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(node.fatal).toEqual([new Error('EIO')])
   })
 
@@ -226,7 +226,7 @@ describe('the disk', () => {
       if (textOf(entry) === 'bad') throw new Error('broken machine')
     }
     for (const text of ['good', 'bad', 'next']) node.propose(text)
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(node.fatal).toEqual([new Error('broken machine')])
     expect(node.texts).toEqual(['good', 'bad'])
   })
@@ -234,7 +234,7 @@ describe('the disk', () => {
   test('a commit index alone is not written', async () => {
     const { world, node } = await alone()
     node.propose('a')
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     const writes = node.storage.batches.length
     await world.clock.pass(500)
     expect(node.storage.batches).toHaveLength(writes)
@@ -254,7 +254,7 @@ describe('applying', () => {
     expect(node.texts).toHaveLength(3)
     await world.clock.turn()
     expect(node.texts).toHaveLength(6)
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(node.texts).toEqual(words)
   })
 
@@ -263,7 +263,7 @@ describe('applying', () => {
     const words = Array.from({ length: 20 }, (_, at) => long(`w${at}`))
     for (const word of words) {
       node.propose(word)
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
     }
     node.driver.stop()
     const clock = new ManualClock()
@@ -271,7 +271,7 @@ describe('applying', () => {
     again.driver.start()
     await clock.pass(200)
     again.propose('new')
-    await clock.rest()
+    await clock.runUntilIdle()
     expect(again.texts).toEqual([...words, 'new'])
     expect(Math.max(...node.storage.reads.map((read) => read.bytesMax))).toBe(1000)
   })
@@ -281,7 +281,7 @@ describe('applying', () => {
     const words = Array.from({ length: 20 }, (_, at) => long(`w${at}`))
     for (const word of words) {
       node.propose(word)
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
     }
     node.driver.stop()
     const clock = new ManualClock()
@@ -296,7 +296,7 @@ describe('applying', () => {
     expect(node.storage.reads).toHaveLength(reads + 1)
     node.storage.isReadHeld = false
     node.storage.releaseReads()
-    await clock.rest()
+    await clock.runUntilIdle()
     expect(again.texts).toEqual([...words, 'new'])
   })
 
@@ -305,7 +305,7 @@ describe('applying', () => {
     const clock = new ManualClock()
     const mesh = new Mesh(clock)
     storage.hardState = { term: 1, vote: '', commit: 2 }
-    storage.log.push(...foundedLog(IDS, [1, 1, 1, 1]))
+    storage.log.push(...bootstrappedLog(IDS, [1, 1, 1, 1]))
     const node = new DriverNode('n1', IDS, clock, mesh, storage)
     node.driver.start()
     await clock.pass(50)
@@ -321,7 +321,7 @@ describe('applying', () => {
     const words = Array.from({ length: 40 }, (_, at) => long(`w${at}`))
     for (const word of words) {
       leader.propose(word)
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
     }
     expect(leader.driver.entry(2)).toBeUndefined()
     world.mesh.drop = () => false
@@ -333,7 +333,7 @@ describe('applying', () => {
     const { world, node } = await alone()
     for (let i = 0; i < 40; i++) {
       node.propose(long(`w${i}`))
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
     }
     expect(node.driver.entry(2)).toBeUndefined()
     expect(textOf(node.driver.entry(41)!)).toBe(long('w39'))
@@ -353,9 +353,9 @@ describe('reading', () => {
     const leader = await world.elect()
     for (const node of world.nodes) {
       const placed = leader.propose(`for ${node.id}`)!
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
       const read = node.driver.readIndex(1000)
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
       expect(await read).toBeGreaterThanOrEqual(placed.index)
       expect(node.texts.at(-1)).toBe(`for ${node.id}`)
     }
@@ -367,7 +367,7 @@ describe('reading', () => {
     const [follower] = world.followers
     world.mesh.sent.length = 0
     const reads = Array.from({ length: 50 }, () => follower!.driver.readIndex(1000))
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     await Promise.all(reads)
     expect(world.mesh.sent.filter((message) => message.type === 'readRequest')).toHaveLength(1)
   })
@@ -391,7 +391,7 @@ describe('reading', () => {
     await world.elect()
     world.mesh.sent.length = 0
     const reads = world.followers.map((node) => node.driver.readIndex(1000))
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     await Promise.all(reads)
     const ids = world.mesh.sent.flatMap((message) => (message.type === 'readRequest' ? [message.requestId] : []))
     expect(new Set(ids).size).toBe(2)
@@ -423,7 +423,7 @@ describe('reading', () => {
       return false
     }
     const read = follower!.driver.readIndex(1000).then((index) => ({ index, applied: status().appliedIndex }))
-    await world.clock.rest()
+    await world.clock.runUntilIdle()
     expect(await read).toEqual({ index: 61, applied: 61 })
     expect(appliedWhenAnswered).toBeGreaterThan(0)
     expect(appliedWhenAnswered).toBeLessThan(50)
@@ -474,7 +474,7 @@ describe('time', () => {
     const leader = await world.elect()
     for (let stallMs = 50; stallMs <= 5000; stallMs += 50) {
       world.clock.jump(stallMs)
-      await world.clock.rest()
+      await world.clock.runUntilIdle()
     }
     expect(world.leader).toBe(leader)
     for (const follower of world.followers) expect(follower.driver.status().elections).toBe(0)
@@ -485,7 +485,7 @@ describe('time', () => {
     const clock = new ManualClock()
     const mesh = new Mesh(clock)
     storage.hardState = { term: 1, vote: '', commit: 0 }
-    storage.log.push(...foundedLog(IDS, [1]))
+    storage.log.push(...bootstrappedLog(IDS, [1]))
     const node = new DriverNode('n1', IDS, clock, mesh, storage, () => 0)
     node.driver.start()
     await clock.pass(590)
@@ -495,7 +495,7 @@ describe('time', () => {
     const incarnations = { fromIncarnation: 'n2.1', toIncarnation: 'n1.1' }
     const heard = { term: 1, commit: 0, round: 0, trusted: 0 }
     node.driver.receive({ type: 'heartbeat', from: 'n2', to: 'n1', ...incarnations, ...heard })
-    await clock.rest()
+    await clock.runUntilIdle()
     expect(mesh.sent.map((message) => message.type)).toEqual(['heartbeatResponse'])
     await clock.pass(580)
     expect(mesh.sent).toHaveLength(1)

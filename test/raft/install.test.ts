@@ -8,7 +8,7 @@ import { Cluster } from './support/cluster.ts'
 import { textEntry } from './support/entries.ts'
 import {
   appendOf,
-  foundedLog,
+  bootstrappedLog,
   heartbeat,
   logsOf,
   ofType,
@@ -19,7 +19,7 @@ import {
   voteRequest,
 } from './support/solo.ts'
 
-const MEMBERSHIP = foundedLog(TRIO, [1])[0]!
+const MEMBERSHIP = bootstrappedLog(TRIO, [1])[0]!
 const markAt = (index: number, term: number): SnapshotMark => ({ index, term, membership: MEMBERSHIP })
 const installRequest = (term: number, index: number, lastTerm: number) => ({
   type: 'installRequest' as const,
@@ -30,7 +30,7 @@ const installRequest = (term: number, index: number, lastTerm: number) => ({
 })
 
 /** A leader of term 2. Its log holds the entries 5 and 6 and its no-op 7. Everything before is compacted. */
-function forgetful(options: SoloOptions = {}): Solo {
+function compactedLeader(options: SoloOptions = {}): Solo {
   const solo = new Solo({ terms: [1, 1, 1, 1, 1, 1], base: 4, ...options })
   solo.win()
   solo.take()
@@ -38,7 +38,7 @@ function forgetful(options: SoloOptions = {}): Solo {
 }
 
 /** The peer n2 rejects the leader's probe: its log ends at `lastIndex`, in term 1. */
-const refusal = (lastIndex: number, refused = 6) => ({
+const rejection = (lastIndex: number, refused = 6) => ({
   type: 'appendResponse' as const,
   term: 2,
   success: false,
@@ -51,8 +51,8 @@ const beat = { type: 'heartbeatResponse', term: 2, round: 0 } as const
 
 describe('a leader that has compacted entries that a peer needs', () => {
   test('offers its newest checkpoint, and sends no entries', () => {
-    const leader = forgetful({ checkpoint: 5 })
-    const sent = leader.hears('n2', refusal(3))
+    const leader = compactedLeader({ checkpoint: 5 })
+    const sent = leader.receive('n2', rejection(3))
     expect(ofType(sent, 'appendRequest')).toEqual([])
     expect(ofType(sent, 'installRequest')).toMatchObject([
       { to: 'n2', term: 2, index: 5, lastTerm: 1, membership: { index: 1 } },
@@ -61,56 +61,56 @@ describe('a leader that has compacted entries that a peer needs', () => {
   })
 
   test('sends entries to a peer that needs exactly the first entry that is left', () => {
-    const leader = forgetful()
-    const sent = ofType(leader.hears('n2', refusal(4)), 'appendRequest')
+    const leader = compactedLeader()
+    const sent = ofType(leader.receive('n2', rejection(4)), 'appendRequest')
     expect(sent).toMatchObject([{ prevIndex: 4, prevTerm: 1 }])
   })
 
   test('finds the last index at which the logs can agree, though that is its own base', () => {
-    const leader = forgetful({ terms: [1, 1, 1, 1, 3, 3], hardState: { term: 4 } })
-    const refused = { ...refusal(5), term: 5, hintTerm: 2 }
-    expect(ofType(leader.hears('n2', refused), 'appendRequest')).toMatchObject([{ prevIndex: 4, prevTerm: 1 }])
+    const leader = compactedLeader({ terms: [1, 1, 1, 1, 3, 3], hardState: { term: 4 } })
+    const refused = { ...rejection(5), term: 5, hintTerm: 2 }
+    expect(ofType(leader.receive('n2', refused), 'appendRequest')).toMatchObject([{ prevIndex: 4, prevTerm: 1 }])
   })
 
   test('repeats the offer with its heartbeats, however often there is something to send', () => {
-    const leader = forgetful({ tuning: { heartbeatTicks: 3 } })
-    expect(ofType(leader.hears('n2', refusal(0)), 'installRequest')).toHaveLength(1)
+    const leader = compactedLeader({ tuning: { heartbeatTicks: 3 } })
+    expect(ofType(leader.receive('n2', rejection(0)), 'installRequest')).toHaveLength(1)
     for (let i = 0; i < 5; i++) {
       leader.propose('more')
-      leader.carryOut()
-      expect(ofType(leader.hears('n2', beat), 'installRequest')).toEqual([])
+      leader.processReady()
+      expect(ofType(leader.receive('n2', beat), 'installRequest')).toEqual([])
     }
     leader.ticks(3)
-    expect(ofType(leader.hears('n2', beat), 'installRequest')).toHaveLength(1)
-    expect(ofType(leader.hears('n2', beat), 'installRequest')).toEqual([])
+    expect(ofType(leader.receive('n2', beat), 'installRequest')).toHaveLength(1)
+    expect(ofType(leader.receive('n2', beat), 'installRequest')).toEqual([])
   })
 
   test('offers the checkpoint again at once when the link to the peer is new', () => {
-    const leader = forgetful()
-    leader.hears('n2', refusal(0))
+    const leader = compactedLeader()
+    leader.receive('n2', rejection(0))
     leader.core.peerUp('n2')
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'installRequest')).toHaveLength(1)
   })
 
   test('offers a newer checkpoint as soon as it has one', () => {
-    const leader = forgetful()
-    leader.hears('n2', refusal(0))
+    const leader = compactedLeader()
+    leader.receive('n2', rejection(0))
     leader.accepts('n3', 7)
     leader.core.checkpointed(leader.core.mark(7))
     leader.core.peerUp('n2')
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'installRequest')).toMatchObject([{ index: 7, lastTerm: 2 }])
   })
 
   test('continues with entries once the peer acknowledges the checkpoint', () => {
-    const leader = forgetful({ checkpoint: 5 })
-    leader.hears('n2', refusal(0))
+    const leader = compactedLeader({ checkpoint: 5 })
+    leader.receive('n2', rejection(0))
     leader.accepts('n2', 5)
     const [load] = leader.readies.flatMap((ready) => ready.loads)
     expect(load).toMatchObject({ peer: { id: 'n2' }, from: 6 })
     leader.core.loaded(load!, leader.log.slice(1))
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'appendRequest')).toMatchObject([
       { prevIndex: 5, prevTerm: 1, entries: [{ index: 6 }, { index: 7 }] },
     ])
@@ -118,7 +118,7 @@ describe('a leader that has compacted entries that a peer needs', () => {
   })
 
   test('offers its checkpoint in place of an entry that its disk can no longer read', () => {
-    const leader = forgetful({ terms: [1, 1, 1, 1, 1, 1], base: 0 })
+    const leader = compactedLeader({ terms: [1, 1, 1, 1, 1, 1], base: 0 })
     leader.accepts('n3', 7)
     leader.accepts('n2', 2)
     const [load] = leader.readies.flatMap((ready) => ready.loads)
@@ -126,20 +126,20 @@ describe('a leader that has compacted entries that a peer needs', () => {
     leader.core.checkpointed(leader.core.mark(6))
     leader.take()
     leader.core.loaded(load!, [])
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'installRequest')).toMatchObject([{ index: 6 }])
     // This answers an earlier append. The peer still needs the unreadable entry.
     leader.accepts('n2', 2)
     expect(leader.status.peers[0]).toMatchObject({ id: 'n2', mode: 'install' })
     leader.core.peerUp('n2')
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'installRequest')).toHaveLength(1)
     leader.accepts('n2', 6)
     expect(leader.status.peers[0]).toMatchObject({ mode: 'replicate', matchIndex: 6 })
   })
 
   test('stops if an entry is gone that no checkpoint reflects', () => {
-    const leader = forgetful({ terms: [1, 1, 1, 1, 1, 1], base: 0, checkpoint: 0 })
+    const leader = compactedLeader({ terms: [1, 1, 1, 1, 1, 1], base: 0, checkpoint: 0 })
     leader.accepts('n3', 7)
     leader.accepts('n2', 2)
     const [load] = leader.readies.flatMap((ready) => ready.loads)
@@ -147,24 +147,24 @@ describe('a leader that has compacted entries that a peer needs', () => {
   })
 
   test('is not misled by an stale response that confirms less than is needed, nor by an stale rejection', () => {
-    const leader = forgetful()
-    leader.hears('n2', refusal(0))
+    const leader = compactedLeader()
+    leader.receive('n2', rejection(0))
     expect(leader.accepts('n2', 3)).toEqual([])
-    expect(leader.hears('n2', refusal(2))).toEqual([])
+    expect(leader.receive('n2', rejection(2))).toEqual([])
     expect(leader.status.peers[0]).toMatchObject({ mode: 'install', matchIndex: 3 })
   })
 
   test('probes again if a rejection shows that the peer has come far enough by other means', () => {
-    const leader = forgetful()
-    leader.hears('n2', refusal(0))
-    const sent = ofType(leader.hears('n2', refusal(5)), 'appendRequest')
+    const leader = compactedLeader()
+    leader.receive('n2', rejection(0))
+    const sent = ofType(leader.receive('n2', rejection(5)), 'appendRequest')
     expect(sent).toMatchObject([{ prevIndex: 5 }])
     expect(leader.status.peers[0]!.mode).toBe('probe')
   })
 
   test('commits nothing because of an offer, and sends the peer no commit index for entries that it may not hold (trap 6)', () => {
-    const leader = forgetful()
-    leader.hears('n2', refusal(0))
+    const leader = compactedLeader()
+    leader.receive('n2', rejection(0))
     leader.accepts('n3', 7)
     expect(leader.status.commitIndex).toBe(7)
     const beats = ofType(leader.ticks(20), 'heartbeat').filter((message) => message.to === 'n2')
@@ -172,7 +172,7 @@ describe('a leader that has compacted entries that a peer needs', () => {
   })
 
   test('makes an offer though entries were in flight or being read when they were compacted', () => {
-    const leader = forgetful({ terms: [1, 1, 1, 1, 1, 1], base: 0 })
+    const leader = compactedLeader({ terms: [1, 1, 1, 1, 1, 1], base: 0 })
     leader.accepts('n3', 7)
     const load = () => leader.readies.flatMap((ready) => ready.loads)
     leader.accepts('n2', 2)
@@ -182,16 +182,16 @@ describe('a leader that has compacted entries that a peer needs', () => {
     // Storage may have read the entries before the compaction, or may have found nothing after it.
     for (const entries of [[], leader.log.slice(2, 4)]) {
       leader.core.loaded(load()[0]!, entries)
-      leader.carryOut()
+      leader.processReady()
       const sent = leader.take()
       expect(ofType(sent, 'appendRequest')).toEqual([])
       expect(leader.status.peers[0]).toMatchObject({ id: 'n2', mode: 'install' })
     }
-    leader.hears('n2', beat)
+    leader.receive('n2', beat)
   })
 
   test('does not probe for a lost window among compacted entries', () => {
-    const leader = forgetful({ terms: [1], base: 0, tuning: { inflightBytesMax: 1 } })
+    const leader = compactedLeader({ terms: [1], base: 0, tuning: { inflightBytesMax: 1 } })
     for (const peer of ['n2', 'n3']) leader.accepts(peer, 2)
     // One append at a time: n2's next entry is 4, and its response about 3 never comes.
     for (const index of [3, 4, 5]) {
@@ -201,14 +201,14 @@ describe('a leader that has compacted entries that a peer needs', () => {
     }
     leader.core.checkpointed(leader.core.mark(5))
     leader.core.compact(5)
-    const sent = leader.hears('n2', beat).filter((message) => message.to === 'n2')
+    const sent = leader.receive('n2', beat).filter((message) => message.to === 'n2')
     expect(sent.map((message) => message.type)).toEqual(['installRequest'])
   })
 
   test('probes a peer at the log’s end again when the link is new, and offers nothing while the peer’s log is unknown', () => {
-    const leader = forgetful()
+    const leader = compactedLeader()
     leader.core.peerUp('n2')
-    leader.carryOut()
+    leader.processReady()
     const sent = leader.take().filter((message) => message.to === 'n2')
     expect(sent.map((message) => message.type)).toEqual(['appendRequest'])
   })
@@ -216,7 +216,7 @@ describe('a leader that has compacted entries that a peer needs', () => {
 
 describe('what a log may compact', () => {
   test('is what the newest durable checkpoint reflects, and no more', () => {
-    const leader = forgetful({ base: 0 })
+    const leader = compactedLeader({ base: 0 })
     leader.accepts('n2', 7)
     expect(() => leader.core.compact(1)).toThrow('checkpointed is 0')
     leader.core.checkpointed(leader.core.mark(5))
@@ -227,17 +227,17 @@ describe('what a log may compact', () => {
   })
 
   test('a checkpoint names an applied entry that the log knows, and is never ahead of the synced log', () => {
-    const leader = forgetful()
+    const leader = compactedLeader()
     leader.accepts('n2', 7)
     expect(leader.core.mark(4)).toMatchObject({ index: 4, term: 1, membership: { index: 1 } })
     expect(() => leader.core.mark(3)).toThrow('begins after 4')
     leader.propose('a')
     expect(() => leader.core.mark(8)).toThrow('applied is 7')
-    leader.carryOut()
+    leader.processReady()
     // Both others hold it, so it is committed and applied here before this disk has it.
     const held = { type: 'appendResponse', term: 2, success: true, index: 8, hintIndex: 0, hintTerm: 0 } as const
     for (const from of ['n2', 'n3']) leader.core.step(sentBy(from, 'n1', held))
-    leader.carryOut()
+    leader.processReady()
     const mark = leader.core.mark(8)
     expect(() => leader.core.checkpointed(mark)).toThrow('persisted 7')
     leader.sync()
@@ -247,54 +247,54 @@ describe('what a log may compact', () => {
   })
 
   test('an older checkpoint does not replace a newer one', () => {
-    const leader = forgetful({ checkpoint: 6 })
+    const leader = compactedLeader({ checkpoint: 6 })
     leader.core.checkpointed(markAt(5, 1))
     expect(leader.status.checkpointIndex).toBe(6)
   })
 })
 
 describe('a follower that has compacted entries', () => {
-  const forgetfulFollower = () => new Solo({ terms: [1, 1, 1, 1, 2, 2], base: 4 })
+  const compactedFollower = () => new Solo({ terms: [1, 1, 1, 1, 2, 2], base: 4 })
 
   test('takes an append from before its base as matching up to there, since all of that was committed (trap 29)', () => {
-    const solo = forgetfulFollower()
-    const [answer] = solo.hears('n2', appendOf(3, 1, 1, [1, 1]))
+    const solo = compactedFollower()
+    const [answer] = solo.receive('n2', appendOf(3, 1, 1, [1, 1]))
     expect(answer).toMatchObject({ type: 'appendResponse', success: true, index: 4 })
     expect(solo.status).toMatchObject({ lastIndex: 6, firstIndex: 5 })
   })
 
   test('takes the entries after its base from such an append', () => {
-    const solo = forgetfulFollower()
-    const [answer] = solo.hears('n2', appendOf(3, 2, 1, [1, 1, 2, 3, 3], 6))
+    const solo = compactedFollower()
+    const [answer] = solo.receive('n2', appendOf(3, 2, 1, [1, 1, 2, 3, 3], 6))
     expect(answer).toMatchObject({ success: true, index: 7 })
     expect(solo.log.map((entry) => entry.term)).toEqual([2, 3, 3])
     expect(solo.status).toMatchObject({ commitIndex: 6, lastIndex: 7 })
   })
 
   test('rejects an append with another entry at its base: that leader was elected before the base was committed', () => {
-    const solo = forgetfulFollower()
-    const [answer] = solo.hears('n2', appendOf(3, 2, 1, [1, 2]))
+    const solo = compactedFollower()
+    const [answer] = solo.receive('n2', appendOf(3, 2, 1, [1, 2]))
     expect(answer).toMatchObject({ success: false })
     expect(solo.log.map((entry) => entry.term)).toEqual([2, 2])
   })
 
   test('rejects an append that does not meet its log, and never hints at a compacted entry', () => {
-    const solo = forgetfulFollower()
-    const [answer] = solo.hears('n2', appendOf(3, 6, 1, [3]))
+    const solo = compactedFollower()
+    const [answer] = solo.receive('n2', appendOf(3, 6, 1, [3]))
     expect(answer).toMatchObject({ success: false, index: 6, hintIndex: 4, hintTerm: 1 })
   })
 
   test('votes by the end of its log, even if that is the base', () => {
     const solo = new Solo({ terms: [1, 1, 2], base: 3 })
-    expect(ofType(solo.hears('n2', voteRequest(3, 2, 2)), 'voteResponse')).toMatchObject([{ granted: false }])
-    expect(ofType(solo.hears('n3', voteRequest(4, 3, 2)), 'voteResponse')).toMatchObject([{ granted: true }])
+    expect(ofType(solo.receive('n2', voteRequest(3, 2, 2)), 'voteResponse')).toMatchObject([{ granted: false }])
+    expect(ofType(solo.receive('n3', voteRequest(4, 3, 2)), 'voteResponse')).toMatchObject([{ granted: true }])
   })
 })
 
 describe('a follower that is offered a checkpoint', () => {
   test('acknowledges it if it already has the entry, and knows now that the entry is committed', () => {
     const solo = new Solo({ terms: [1, 1, 1] })
-    const sent = solo.hears('n2', installRequest(2, 2, 1))
+    const sent = solo.receive('n2', installRequest(2, 2, 1))
     expect(sent).toMatchObject([{ type: 'appendResponse', success: true, index: 2, term: 2 }])
     expect(solo.status).toMatchObject({ commitIndex: 2, lastIndex: 3, leader: 'n2' })
     expect(solo.readies.every((ready) => ready.install === undefined)).toBe(true)
@@ -302,22 +302,22 @@ describe('a follower that is offered a checkpoint', () => {
 
   test('acknowledges it only once its log is synced (trap 1)', () => {
     const solo = new Solo({ terms: [1] })
-    solo.hearsUnsynced('n2', appendOf(2, 1, 1, [2, 2]))
-    expect(solo.hearsUnsynced('n2', installRequest(2, 3, 2))).toEqual([])
+    solo.receiveUnsynced('n2', appendOf(2, 1, 1, [2, 2]))
+    expect(solo.receiveUnsynced('n2', installRequest(2, 3, 2))).toEqual([])
     solo.sync()
     expect(ofType(solo.take(), 'appendResponse')).toMatchObject([{ index: 3 }, { index: 3 }])
   })
 
   test('acknowledges it too if it has compacted the entry, since the entry was committed', () => {
     const solo = new Solo({ terms: [1, 1, 2, 2], base: 3 })
-    expect(solo.hears('n2', installRequest(3, 2, 1))).toMatchObject([{ success: true, index: 2 }])
+    expect(solo.receive('n2', installRequest(3, 2, 1))).toMatchObject([{ success: true, index: 2 }])
   })
 
   test('passes each offer on to its host, repeated or not, and sends no response', () => {
     const solo = new Solo({ terms: [1, 1, 1] })
     for (let i = 0; i < 2; i++) {
       solo.readies.length = 0
-      expect(solo.hears('n2', installRequest(3, 9, 2))).toEqual([])
+      expect(solo.receive('n2', installRequest(3, 9, 2))).toEqual([])
       const offers = solo.readies.flatMap(({ install }) => install ?? [])
       expect(offers).toEqual([{ from: { id: 'n2', incarnation: 'n2.1' }, term: 3, mark: markAt(9, 2) }])
     }
@@ -326,10 +326,10 @@ describe('a follower that is offered a checkpoint', () => {
 
   test('stays an ordinary member until the checkpoint is complete: it answers, votes and campaigns by its old log', () => {
     const solo = new Solo({ terms: [1, 1, 1] })
-    solo.hears('n2', installRequest(3, 9, 2))
-    expect(solo.hears('n2', heartbeat(3))).toMatchObject([{ type: 'heartbeatResponse' }])
+    solo.receive('n2', installRequest(3, 9, 2))
+    expect(solo.receive('n2', heartbeat(3))).toMatchObject([{ type: 'heartbeatResponse' }])
     solo.core.peerDown('n2')
-    expect(ofType(solo.hears('n3', voteRequest(4, 3, 1)), 'voteResponse')).toMatchObject([{ granted: true }])
+    expect(ofType(solo.receive('n3', voteRequest(4, 3, 1)), 'voteResponse')).toMatchObject([{ granted: true }])
     const votes = ofType(solo.ticks(300), 'voteRequest')
     expect(votes[0]).toMatchObject({ pre: true, lastIndex: 3, lastTerm: 1 })
   })
@@ -346,14 +346,14 @@ describe('a follower that is offered a checkpoint', () => {
     const solo = new Solo({ terms: [1, 1, 1], tuning: { electionTicks: 10 } })
     for (let i = 0; i < 10; i++) {
       solo.ticks(5)
-      solo.hears('n2', installRequest(3, 9, 2))
+      solo.receive('n2', installRequest(3, 9, 2))
     }
     expect(solo.status).toMatchObject({ role: 'follower', leader: 'n2', elections: 0 })
   })
 
   test('rejects the offer of a former leader, so that this leader learns of the newer term (trap 8)', () => {
     const solo = new Solo({ terms: [1, 1, 1], hardState: { term: 5 } })
-    expect(solo.hears('n2', installRequest(3, 9, 2))).toMatchObject([
+    expect(solo.receive('n2', installRequest(3, 9, 2))).toMatchObject([
       { type: 'appendResponse', success: false, term: 5 },
     ])
     expect(solo.readies.every((ready) => ready.install === undefined)).toBe(true)
@@ -363,7 +363,7 @@ describe('a follower that is offered a checkpoint', () => {
 describe('a checkpoint that is installed', () => {
   const offered = (options: SoloOptions = {}): Solo => {
     const solo = new Solo({ terms: [1, 1, 1], ...options })
-    solo.hears('n2', installRequest(3, 9, 2))
+    solo.receive('n2', installRequest(3, 9, 2))
     solo.readies.length = 0
     return solo
   }
@@ -398,7 +398,7 @@ describe('a checkpoint that is installed', () => {
   test('is reported to the leader only once the new beginning of the log is synced (trap 1)', () => {
     const solo = offered()
     solo.core.installed(markAt(9, 2))
-    solo.carryOut()
+    solo.processReady()
     expect(solo.take()).toEqual([])
     expect(solo.status.persistedIndex).toBe(0)
     solo.sync()
@@ -429,7 +429,7 @@ describe('a checkpoint that is installed', () => {
 
   test('changes only what is offered to others if the entry has come by itself meanwhile', () => {
     const solo = offered()
-    solo.hears('n2', appendOf(3, 3, 1, [2, 2, 2, 2, 2, 2, 3]))
+    solo.receive('n2', appendOf(3, 3, 1, [2, 2, 2, 2, 2, 2, 3]))
     expect(solo.core.installed(markAt(9, 2))).toBe(false)
     solo.sync()
     expect(solo.status).toMatchObject({ lastIndex: 10, firstIndex: 1, commitIndex: 9, checkpointIndex: 9 })
@@ -464,7 +464,7 @@ describe('a checkpoint that is installed', () => {
   })
 
   test('is never installed on a leader, which has every committed entry', () => {
-    const leader = forgetful()
+    const leader = compactedLeader()
     expect(() => leader.core.installed(markAt(20, 2))).toThrow('a leader lacks')
   })
 })
@@ -491,7 +491,7 @@ describe('a member that starts from a checkpoint', () => {
   test('knows a term that only the checkpoint names, since checkpoint and hard state are synced apart', () => {
     const solo = new Solo({ terms: [1, 1, 3], base: 3, hardState: { term: 2, vote: 'n2' } })
     expect(solo.status.term).toBe(3)
-    expect(ofType(solo.hears('n3', voteRequest(3, 3, 3)), 'voteResponse')).toMatchObject([{ granted: true, term: 3 }])
+    expect(ofType(solo.receive('n3', voteRequest(3, 3, 3)), 'voteResponse')).toMatchObject([{ granted: true, term: 3 }])
   })
 })
 

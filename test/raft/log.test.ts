@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { Entry } from '../../raft/index.ts'
 import { entryBytes, RaftLog } from '../../raft/state/log.ts'
 import { fc, runs } from '../support/property.ts'
-import { appendCutting, recoveredLog, textEntry } from './support/entries.ts'
+import { appendTruncating, recoveredLog, textEntry } from './support/entries.ts'
 
 function logOf(
   terms: readonly number[],
@@ -90,11 +90,11 @@ describe('the invariants', () => {
 describe('persistence', () => {
   test('each entry is submitted once, and after a truncation the new entries are submitted too', () => {
     const log = logOf([1, 1, 1])
-    expect(log.takeUnhanded().map((entry) => entry.index)).toEqual([1, 2, 3])
-    expect(log.takeUnhanded()).toEqual([])
+    expect(log.takeUnsubmitted().map((entry) => entry.index)).toEqual([1, 2, 3])
+    expect(log.takeUnsubmitted()).toEqual([])
     log.truncateFrom(2)
     log.append([textEntry(2, 2), textEntry(3, 2)])
-    expect(log.takeUnhanded().map((entry) => [entry.index, entry.term])).toEqual([
+    expect(log.takeUnsubmitted().map((entry) => [entry.index, entry.term])).toEqual([
       [2, 2],
       [3, 2],
     ])
@@ -102,10 +102,10 @@ describe('persistence', () => {
 
   test('a completion for an entry that was replaced meanwhile does not count (trap 5)', () => {
     const log = logOf([1, 1, 1])
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.truncateFrom(3)
     log.append([textEntry(3, 2)])
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.persistedTo(3, 1)
     expect(log.persistedIndex).toBe(0)
     log.persistedTo(3, 2)
@@ -125,7 +125,7 @@ describe('memory', () => {
 
   function full(): RaftLog {
     const log = logOf([1, 1, 1, 1, 1, 1], { memoryBytesMax: bytesOfFour })
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     return log
   }
 
@@ -154,7 +154,7 @@ describe('memory', () => {
 
   test('drops unapplied entries too when they need twice the limit, since storage has them', () => {
     const log = logOf(Array(12).fill(1), { memoryBytesMax: bytesOfFour })
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.commitTo(12)
     log.persistedTo(12, 1)
     expect(log.memoryBytes).toBeLessThanOrEqual(bytesOfFour)
@@ -162,7 +162,7 @@ describe('memory', () => {
 
   test('never drops uncommitted entries', () => {
     const log = logOf(Array(12).fill(1), { memoryBytesMax: bytesOfFour })
-    log.takeUnhanded()
+    log.takeUnsubmitted()
     log.persistedTo(12, 1)
     expect(log.entry(1)?.index).toBe(1)
   })
@@ -209,7 +209,7 @@ test('the log always gives the same results as a plain array', () => {
           term++
           add(1)
         } else if (next.type === 'sync') {
-          appendCutting(stored, log.takeUnhanded())
+          appendTruncating(stored, log.takeUnsubmitted())
           log.persistedTo(log.lastIndex, log.lastTerm)
           expect(stored).toEqual(model)
         } else if (next.type === 'commit' && 'share' in next) {
@@ -229,7 +229,7 @@ test('the log always gives the same results as a plain array', () => {
           expect(log.lastIndexWithTermAtMost(index, bound)).toBe(expected)
         }
       }
-      expect(log.persistedIndex).toBeLessThanOrEqual(log.handedIndex)
+      expect(log.persistedIndex).toBeLessThanOrEqual(log.submittedIndex)
       const inMemory = log.entriesFrom(log.lastIndex, 0) ?? []
       expect(inMemory.length).toBe(log.entry(log.lastIndex) === undefined ? 0 : 1)
     }),

@@ -18,10 +18,10 @@ import { heartbeat, leaderOf, ofType, Solo, TRIO, voteRequest } from './support/
 import type { TestNode } from './support/test-node.ts'
 
 const TUNING = { electionTicks: 10, heartbeatTicks: 2 }
-const member = (id: string, life = 1) => ({ id, incarnation: `${id}.${life}` })
+const member = (id: string, incarnation = 1) => ({ id, incarnation: `${id}.${incarnation}` })
 const members = (...ids: string[]) => ids.map((id) => member(id))
 
-function founded(ids: readonly string[] = TRIO): Cluster {
+function bootstrapped(ids: readonly string[] = TRIO): Cluster {
   const cluster = new Cluster(ids, { tuning: TUNING })
   cluster.elect()
   return cluster
@@ -63,8 +63,8 @@ test('three of five members elect a leader, though one of them knows another onl
     Object.entries(held).map(([id, count], i) => {
       const recovered = recoveredLog({ term: 1, vote: '', commit: 1 }, log.slice(0, count))
       const incarnation = id === 'y' ? 'y.2' : `${id}.1`
-      const dice = new Random(i + 1)
-      const random = () => dice.fraction()
+      const generator = new Random(i + 1)
+      const random = () => generator.fraction()
       return [id, new Raft({ id, incarnation, memberIds: ids, recovered, random, mintClusterId: () => 'cluster' })]
     }),
   )
@@ -93,7 +93,7 @@ function exchange(nodes: ReadonlyMap<string, Raft>): void {
 
 describe('learners', () => {
   test('get the log and heartbeats and learn of commits, after one plain entry', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     cluster.propose('before')
     const n4 = cluster.add('n4')
     expect(change(cluster, { type: 'addLearner', member: member('n4') })).toBe('begun')
@@ -106,7 +106,7 @@ describe('learners', () => {
   })
 
   test('do not count: neither for commits nor for the lease', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     cluster.add('n4')
     change(cluster, { type: 'addLearner', member: member('n4') })
@@ -121,7 +121,7 @@ describe('learners', () => {
   })
 
   test('never campaign', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const n4 = cluster.add('n4')
     change(cluster, { type: 'addLearner', member: member('n4') })
     cluster.tick(5)
@@ -134,14 +134,14 @@ describe('learners', () => {
   test('answer vote requests, since a promoted learner may not know yet that it counts (trap 17)', () => {
     const solo = new Solo()
     const demoted = membershipEntry(2, 1, { voters: members('n2', 'n3'), learners: [member('n1')] })
-    solo.hears('n2', { type: 'appendRequest', term: 1, prevIndex: 1, prevTerm: 1, entries: [demoted], commit: 1 })
+    solo.receive('n2', { type: 'appendRequest', term: 1, prevIndex: 1, prevTerm: 1, entries: [demoted], commit: 1 })
     expect(solo.status).toMatchObject({ isVoter: false, isMember: true })
     solo.ticks(60)
-    expect(solo.hears('n2', voteRequest(2, 2, 1))).toMatchObject([{ type: 'voteResponse', granted: true }])
+    expect(solo.receive('n2', voteRequest(2, 2, 1))).toMatchObject([{ type: 'voteResponse', granted: true }])
   })
 
   test('come and go without a joint membership, and a new incarnation of a learner replaces the old one', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     change(cluster, { type: 'addLearner', member: member('n4') })
     expect(change(cluster, { type: 'addLearner', member: member('n4') })).toBe('alreadyMember')
     change(cluster, { type: 'addLearner', member: member('n4', 2) })
@@ -155,7 +155,7 @@ describe('learners', () => {
 
 describe('a promotion', () => {
   test('goes through a joint membership, whose second half follows by itself', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const n4 = grow(cluster)
     cluster.tick(5)
     expect(n4.status).toMatchObject({ isVoter: true, isMember: true })
@@ -171,7 +171,7 @@ describe('a promotion', () => {
     ['is silent', (cluster: Cluster) => cluster.isolate('n4')],
     ['has not answered yet', (cluster: Cluster) => cluster.crash('n4')],
   ])('of a learner that %s is rejected', (_, harm) => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     cluster.add('n4')
     change(cluster, { type: 'addLearner', member: member('n4') })
     harm(cluster)
@@ -195,7 +195,7 @@ describe('a promotion', () => {
   })
 
   test('of a voter or a non-member is rejected', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     expect(change(cluster, { type: 'promote', id: 'n2' })).toBe('alreadyMember')
     expect(change(cluster, { type: 'promote', id: 'n9' })).toBe('unknownMember')
   })
@@ -209,7 +209,7 @@ describe('a joint membership', () => {
       voters: members('n1', 'n4', 'n5'),
       votersOutgoing: members('n1', 'n2', 'n3'),
     })
-    solo.hears('n2', { type: 'appendRequest', term: 1, prevIndex: 1, prevTerm: 1, entries: [joint], commit: 1 })
+    solo.receive('n2', { type: 'appendRequest', term: 1, prevIndex: 1, prevTerm: 1, entries: [joint], commit: 1 })
     while (solo.status.role === 'follower') solo.ticks(1)
     return solo
   }
@@ -218,29 +218,29 @@ describe('a joint membership', () => {
 
   function elected(): Solo {
     const solo = movingLeader()
-    for (const from of ['n2', 'n4']) solo.hears(from, granted(2, true))
-    for (const from of ['n2', 'n4']) solo.hears(from, granted(2, false))
+    for (const from of ['n2', 'n4']) solo.receive(from, granted(2, true))
+    for (const from of ['n2', 'n4']) solo.receive(from, granted(2, false))
     expect(solo.status.role).toBe('leader')
     return solo
   }
 
   test('elects by a majority of each list', () => {
     const solo = movingLeader()
-    for (const from of ['n2', 'n3']) solo.hears(from, granted(2, true))
+    for (const from of ['n2', 'n3']) solo.receive(from, granted(2, true))
     expect(solo.status.role).toBe('preCandidate')
-    solo.hears('n4', granted(2, true))
-    for (const from of ['n4', 'n5']) solo.hears(from, granted(2, false))
+    solo.receive('n4', granted(2, true))
+    for (const from of ['n4', 'n5']) solo.receive(from, granted(2, false))
     expect(solo.status.role).toBe('candidate')
-    solo.hears('n3', granted(2, false))
+    solo.receive('n3', granted(2, false))
     expect(solo.status.role).toBe('leader')
   })
 
   test('elects with a member in doubt only if all voters of both lists grant', () => {
     const solo = movingLeader()
-    solo.hears('n2', { ...granted(2, true), doubt: 5 })
-    for (const from of ['n4', 'n5']) solo.hears(from, granted(2, true))
+    solo.receive('n2', { ...granted(2, true), doubt: 5 })
+    for (const from of ['n4', 'n5']) solo.receive(from, granted(2, true))
     expect(solo.status.role).toBe('preCandidate')
-    solo.hears('n3', granted(2, true))
+    solo.receive('n3', granted(2, true))
     expect(solo.status.role).toBe('candidate')
   })
 
@@ -267,14 +267,14 @@ describe('a joint membership', () => {
     const solo = new Solo({ terms: [1] })
     const voters = [member('n1'), member('n2', 2), member('n3')]
     const joint = membershipEntry(2, 1, { voters, votersOutgoing: members('n1', 'n2', 'n3') })
-    solo.hears('n3', { type: 'appendRequest', term: 1, prevIndex: 1, prevTerm: 1, entries: [joint], commit: 1 })
+    solo.receive('n3', { type: 'appendRequest', term: 1, prevIndex: 1, prevTerm: 1, entries: [joint], commit: 1 })
     while (solo.status.role === 'follower') solo.ticks(1)
     const envelope = { from: 'n2', to: 'n1', fromIncarnation: 'n2.2', toIncarnation: 'n1.1', doubt: 0 } as const
     solo.core.step({ ...envelope, asked: 0, ...granted(2, true) })
     expect(solo.status.role).toBe('preCandidate')
-    solo.hears('n2', granted(2, true))
+    solo.receive('n2', granted(2, true))
     solo.core.step({ ...envelope, asked: 0, ...granted(2, false) })
-    solo.hears('n2', granted(2, false))
+    solo.receive('n2', granted(2, false))
     solo.sync()
     expect(solo.status.role).toBe('leader')
     expect(solo.status.peers.map(({ incarnation }) => incarnation).sort()).toEqual(['n2.1', 'n2.2', 'n3.1'])
@@ -288,7 +288,7 @@ describe('a joint membership', () => {
 
 describe('a wiped directory', () => {
   test('comes back as a learner, and takes the place of its former incarnation', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     cluster.propose('kept')
     cluster.settle()
     const [wiped] = cluster.followers()
@@ -314,7 +314,7 @@ describe('a wiped directory', () => {
 
 describe('one change at a time (trap 15)', () => {
   test('a second change is rejected before the first one is committed', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     cluster.isolate(leader.id)
     change(cluster, { type: 'addLearner', member: member('n4') })
@@ -358,16 +358,23 @@ describe('a membership that is truncated from the log (trap 18)', () => {
     const solo = new Solo({ id: 'n3', terms: [1] })
     const removal = membershipEntry(2, 1, { voters: members('n1', 'n2'), votersOutgoing: members(...TRIO) })
     const end = membershipEntry(3, 1, { voters: members('n1', 'n2') })
-    solo.hears('n1', { type: 'appendRequest', term: 1, prevIndex: 1, prevTerm: 1, entries: [removal, end], commit: 1 })
+    solo.receive('n1', {
+      type: 'appendRequest',
+      term: 1,
+      prevIndex: 1,
+      prevTerm: 1,
+      entries: [removal, end],
+      commit: 1,
+    })
     expect(solo.status).toMatchObject({ isMember: false, isVoter: false })
-    solo.hears('n2', { type: 'appendRequest', term: 2, prevIndex: 1, prevTerm: 1, entries: [], commit: 1 })
+    solo.receive('n2', { type: 'appendRequest', term: 2, prevIndex: 1, prevTerm: 1, entries: [], commit: 1 })
     const noop = { index: 2, term: 2, type: EntryType.noop, data: new Uint8Array(0) }
-    solo.hears('n2', { type: 'appendRequest', term: 2, prevIndex: 1, prevTerm: 1, entries: [noop], commit: 1 })
+    solo.receive('n2', { type: 'appendRequest', term: 2, prevIndex: 1, prevTerm: 1, entries: [noop], commit: 1 })
     expect(solo.status).toMatchObject({ isMember: true, isVoter: true })
   })
 
   test('leaves the former leader and its cluster with the members from before', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const former = cluster.leader!
     cluster.isolate(former.id)
     former.core.changeMembership({ type: 'remove', id: cluster.followers()[0]!.id })
@@ -381,7 +388,7 @@ describe('a membership that is truncated from the log (trap 18)', () => {
 
 describe('a removal', () => {
   test('of a follower: the follower learns of it, does not campaign and causes no election', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     const [gone] = cluster.followers()
     expect(change(cluster, { type: 'remove', id: gone!.id })).toBe('begun')
@@ -399,7 +406,7 @@ describe('a removal', () => {
   })
 
   test('of a member that was away: the member asks for votes in vain, and then learns of its removal', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     const [gone] = cluster.followers()
     cluster.isolate(gone!.id)
@@ -430,7 +437,7 @@ describe('a removal', () => {
   })
 
   test('of a leader: the leader transfers leadership and steps down, so that no election timeout passes', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const former = cluster.leader!
     change(cluster, { type: 'remove', id: former.id })
     const ticks = cluster.tickUntil(
@@ -451,7 +458,7 @@ describe('a removal', () => {
     const beat = { type: 'heartbeatResponse', term: leader.status.term, round: 0 } as const
     for (let tick = 0; tick < 200; tick++) {
       leader.ticks(1)
-      leader.hears('n3', beat)
+      leader.receive('n3', beat)
     }
     // n2 is dead. Without n3, only the leader would be left of n1 and n2.
     expect(leader.core.changeMembership({ type: 'remove', id: 'n3' })).toBe('quorumAtRisk')
@@ -474,7 +481,7 @@ describe('a removal', () => {
   })
 
   test('that is not committed leaves the removed member the right to campaign, since only its log may be able to win', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const former = cluster.leader!
     const [one, other] = cluster.followers()
     // The joint membership is committed. Only the leader holds the next one, in which the leader is missing.
@@ -498,13 +505,13 @@ describe('a removal', () => {
   })
 
   test('of the last voter, or of an unknown member, is rejected', () => {
-    const cluster = founded(['n1'])
+    const cluster = bootstrapped(['n1'])
     expect(change(cluster, { type: 'remove', id: 'n1' })).toBe('lastVoter')
     expect(change(cluster, { type: 'remove', id: 'n9' })).toBe('unknownMember')
   })
 
   test('of a dead member lets the other two continue, and a second removal lets the last one continue', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const [dead, other] = cluster.followers()
     cluster.crash(dead!.id)
     change(cluster, { type: 'remove', id: dead!.id })
@@ -520,7 +527,7 @@ describe('a removal', () => {
 })
 
 test('a node that was never a member gets nothing, however often it requests a bootstrap election (trap 18)', () => {
-  const cluster = founded()
+  const cluster = bootstrapped()
   const stranger = cluster.add('n4')
   cluster.tick(100)
   expect(cluster.sent.some(({ from }) => from === 'n4')).toBe(true)
@@ -530,7 +537,7 @@ test('a node that was never a member gets nothing, however often it requests a b
 
 describe('needless elections', () => {
   test('a node that was isolated for long rejoins without raising the term', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const { id, status } = cluster.leader!
     const { term } = status
     const [away] = cluster.followers()
@@ -545,7 +552,7 @@ describe('needless elections', () => {
   })
 
   test('a node that can send but not receive does not raise the term either', () => {
-    const cluster = founded()
+    const cluster = bootstrapped()
     const leader = cluster.leader!
     const { term } = leader.status
     const [deaf] = cluster.followers()
@@ -559,9 +566,9 @@ describe('needless elections', () => {
 
   test('a removed node with a later log gets no votes from members within a leader’s lease', () => {
     const solo = new Solo({ terms: [1] })
-    solo.hears('n2', heartbeat(1))
-    expect(solo.hears('n9', voteRequest(5, 9, 1, true))).toEqual([])
-    expect(solo.hears('n9', voteRequest(5, 9, 1))).toEqual([])
+    solo.receive('n2', heartbeat(1))
+    expect(solo.receive('n9', voteRequest(5, 9, 1, true))).toEqual([])
+    expect(solo.receive('n9', voteRequest(5, 9, 1))).toEqual([])
     expect(solo.status.term).toBe(1)
   })
 })

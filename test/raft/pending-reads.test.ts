@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, test } from 'vitest'
-import { Readers } from '../../raft/pending-reads.ts'
+import { PendingReads } from '../../raft/pending-reads.ts'
 
 let outcomes: string[]
-let readers: Readers
+let readers: PendingReads
 
 beforeEach(() => {
   outcomes = []
-  readers = new Readers(1000)
+  readers = new PendingReads(1000)
 })
 
 function add(name: string, deadlineMs = 1e9): void {
@@ -29,7 +29,7 @@ describe('a reader', () => {
     add('a')
     const requestId = readers.takeRequest()!
     readers.applied(100)
-    readers.answered({ requestId, index: 101 })
+    readers.handleResult({ requestId, index: 101 })
     readers.applied(100)
     expect(outcomes).toEqual([])
     readers.applied(102)
@@ -41,11 +41,11 @@ describe('a reader', () => {
   test('that was rejected is retried with the next tick, under a new id (trap 10)', () => {
     add('a')
     const requestId = readers.takeRequest()!
-    readers.answered({ requestId, index: -1 })
+    readers.handleResult({ requestId, index: -1 })
     expect(readers.takeRequest()).toBeUndefined()
     readers.tick(0)
     expect(readers.takeRequest()).toBe(requestId + 1)
-    readers.answered({ requestId, index: 5 })
+    readers.handleResult({ requestId, index: 5 })
     readers.applied(5)
     expect(outcomes).toEqual([])
   })
@@ -61,9 +61,9 @@ describe('a reader', () => {
 
   test('is rejected at its deadline, wherever it waits', () => {
     add('confirmed', 10)
-    readers.answered({ requestId: readers.takeRequest()!, index: 5 })
+    readers.handleResult({ requestId: readers.takeRequest()!, index: 5 })
     add('refused', 10)
-    readers.answered({ requestId: readers.takeRequest()!, index: -1 })
+    readers.handleResult({ requestId: readers.takeRequest()!, index: -1 })
     add('asked', 10)
     readers.takeRequest()
     add('gathered', 10)
@@ -80,12 +80,12 @@ describe('a reader', () => {
 
   test('is rejected once when the driver stops', () => {
     add('confirmed')
-    readers.answered({ requestId: readers.takeRequest()!, index: 5 })
+    readers.handleResult({ requestId: readers.takeRequest()!, index: 5 })
     add('asked')
     readers.takeRequest()
     add('gathered')
-    readers.abandon('stopped')
-    readers.abandon('stopped')
+    readers.rejectAll('stopped')
+    readers.rejectAll('stopped')
     readers.applied(5)
     expect(outcomes.sort()).toEqual(['asked', 'confirmed', 'gathered'].map((name) => `${name} ReadUnavailable`))
   })

@@ -22,12 +22,12 @@ describe('probing', () => {
     { refused: 9, hint: 1, next: 4, taken: true },
     { refused: 8, hint: 2, next: 10, taken: false },
     { refused: 3, hint: 2, next: 10, taken: false },
-  ])('with next at 10 and match at 3, a rejection of $rejected that proposes $hint leads to $next', (refusal) => {
+  ])('with next at 10 and match at 3, a rejection of $refused that proposes $hint leads to $next', (rejection) => {
     const progress = replicating(3)
     progress.restart()
     progress.nextIndex = 10
-    expect(progress.refused(refusal.refused, refusal.hint, 0)).toBe(refusal.taken)
-    expect(progress.nextIndex).toBe(refusal.next)
+    expect(progress.rejected(rejection.refused, rejection.hint, 0)).toBe(rejection.taken)
+    expect(progress.nextIndex).toBe(rejection.next)
   })
 
   test('ends with the first response that shows where the logs meet', () => {
@@ -41,7 +41,7 @@ describe('probing', () => {
     const progress = replicating(10)
     progress.restart()
     progress.sent(10, 0)
-    expect(progress.refused(10, 4, 0)).toBe(true)
+    expect(progress.rejected(10, 4, 0)).toBe(true)
     expect(progress).toMatchObject({ matchIndex: 0, confirmedIndex: 10, nextIndex: 4, probeSent: false })
   })
 
@@ -49,7 +49,7 @@ describe('probing', () => {
     const progress = replicating(10)
     progress.restart()
     progress.accepted(10, 0)
-    expect(progress.refused(10, 4, 0)).toBe(false)
+    expect(progress.rejected(10, 4, 0)).toBe(false)
     expect(progress.matchIndex).toBe(10)
   })
 
@@ -94,9 +94,9 @@ describe('replicating', () => {
     const progress = replicating()
     progress.sent(15, 999)
     progress.sent(20, 999)
-    expect(progress.refused(10, 3, 0)).toBe(false)
+    expect(progress.rejected(10, 3, 0)).toBe(false)
     expect(progress.mode).toBe('replicate')
-    expect(progress.refused(15, 3, 0)).toBe(true)
+    expect(progress.rejected(15, 3, 0)).toBe(true)
     expect(progress).toMatchObject({ mode: 'probe', nextIndex: 11, inflightBytes: 0, maySend: true })
   })
 

@@ -7,7 +7,7 @@ import type { Entry, Message } from '../../raft/index.ts'
 import { Cluster } from './support/cluster.ts'
 import { textEntry } from './support/entries.ts'
 import { expectApplied, texts } from './support/expect-applied.ts'
-import { foundedLog, logsOf, ofType, Solo, TRIO } from './support/solo.ts'
+import { bootstrappedLog, logsOf, ofType, Solo, TRIO } from './support/solo.ts'
 
 const QUINT = ['n1', 'n2', 'n3', 'n4', 'n5'] as const
 
@@ -120,9 +120,9 @@ describe('partitions', () => {
 
   test('a member with a higher term but an older log gets back in (trap 8: no livelock)', () => {
     const logs = {
-      n1: { log: foundedLog(TRIO, [1, 1, 1]), hardState: { term: 1, vote: '', commit: 0 } },
-      n2: { log: foundedLog(TRIO, [1, 1, 1]), hardState: { term: 1, vote: '', commit: 0 } },
-      n3: { log: foundedLog(TRIO, [1]), hardState: { term: 9, vote: 'n3', commit: 0 } },
+      n1: { log: bootstrappedLog(TRIO, [1, 1, 1]), hardState: { term: 1, vote: '', commit: 0 } },
+      n2: { log: bootstrappedLog(TRIO, [1, 1, 1]), hardState: { term: 1, vote: '', commit: 0 } },
+      n3: { log: bootstrappedLog(TRIO, [1]), hardState: { term: 9, vote: 'n3', commit: 0 } },
     }
     const cluster = new Cluster(TRIO, { logs })
     cluster.isolate('n3')
@@ -230,10 +230,10 @@ describe('replication under loss', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const cluster = new Cluster(TRIO, { seed, tuning })
       cluster.elect()
-      let dice = seed
+      let state = seed
       const next = () => {
-        dice = (dice * 48271) % 2147483647
-        return dice / 2147483647
+        state = (state * 48271) % 2147483647
+        return state / 2147483647
       }
       let isRepeating = false
       cluster.drop = (message) => {
@@ -288,18 +288,18 @@ describe('replication under loss', () => {
     const leader = new Solo({ terms: Array(20).fill(1) })
     leader.win()
     const refused = { type: 'appendResponse', term: 2, success: false, index: 20, hintIndex: 5, hintTerm: 1 } as const
-    leader.hears('n2', refused)
+    leader.receive('n2', refused)
     leader.accepts('n2', 5)
     const loads = () => leader.readies.flatMap((ready) => ready.loads)
     expect(loads()).toMatchObject([{ peer: { id: 'n2' }, from: 6 }])
     // A late response to an earlier append.
     leader.accepts('n2', 8)
     leader.core.loaded(loads()[0]!, leader.log.slice(5, 7))
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'appendRequest').filter(({ entries }) => entries.length > 0)).toEqual([])
     expect(loads()).toMatchObject([{ from: 6 }, { peer: { id: 'n2' }, from: 9 }])
     leader.core.loaded(loads()[1]!, leader.log.slice(8, 20))
-    leader.carryOut()
+    leader.processReady()
     const [first, rest] = ofType(leader.take(), 'appendRequest')
     expect([first!.prevIndex, first!.entries.length]).toEqual([8, 12])
     expect([rest!.prevIndex, rest!.entries.length]).toEqual([20, 1])
@@ -308,17 +308,17 @@ describe('replication under loss', () => {
   test('entries that were read for a former leadership are not sent, since they may have been replaced', () => {
     const leader = new Solo({ terms: Array(20).fill(1) })
     leader.win()
-    leader.hears('n2', { type: 'appendResponse', term: 2, success: false, index: 20, hintIndex: 5, hintTerm: 1 })
+    leader.receive('n2', { type: 'appendResponse', term: 2, success: false, index: 20, hintIndex: 5, hintTerm: 1 })
     leader.accepts('n2', 5)
     const [load] = leader.readies.flatMap((ready) => ready.loads)
     const replaced = leader.log.slice(5, 7)
     const entries = [textEntry(6, 3, 'another'), textEntry(7, 3, 'another')]
-    leader.hears('n3', { type: 'appendRequest', term: 3, prevIndex: 5, prevTerm: 1, entries, commit: 0 })
+    leader.receive('n3', { type: 'appendRequest', term: 3, prevIndex: 5, prevTerm: 1, entries, commit: 0 })
     leader.core.loaded(load!, replaced)
-    leader.carryOut()
+    leader.processReady()
     expect(leader.take()).toEqual([])
     leader.win()
-    leader.hears('n2', { type: 'appendResponse', term: 4, success: false, index: 7, hintIndex: 5, hintTerm: 1 })
+    leader.receive('n2', { type: 'appendResponse', term: 4, success: false, index: 7, hintIndex: 5, hintTerm: 1 })
     leader.core.step({
       type: 'heartbeatResponse',
       from: 'n2',
@@ -330,7 +330,7 @@ describe('replication under loss', () => {
       doubt: 0,
     })
     leader.core.loaded(load!, replaced)
-    leader.carryOut()
+    leader.processReady()
     const sent = ofType(leader.take(), 'appendRequest').flatMap((append) => append.entries)
     expect(sent.filter((entry) => entry.term === 1)).toEqual([])
     expect(sent.map((entry) => entry.index)).toEqual([6, 7, 8])
@@ -402,7 +402,7 @@ describe('disks', () => {
     old.isDiskHeld = true
     cluster.isolate(old.id)
     cluster.propose('stale')
-    cluster.carryOut(old.id)
+    cluster.processReady(old.id)
     const late = old.unsynced.find((ready) => ready.entries.length > 0)!.token!
     cluster.tickUntil('another leads', () => cluster.leader !== undefined && cluster.leader.id !== old.id)
     cluster.elect()
@@ -448,7 +448,7 @@ describe('fast failover', () => {
       const leader = cluster.elect()
       cluster.tick(5)
       cluster.crash(leader.id)
-      cluster.tellDown(leader.id)
+      cluster.reportDown(leader.id)
       const ticks = cluster.tickUntil('another is established', () => cluster.leader?.status.established === true)
       expect(ticks).toBeLessThan(35)
     }
@@ -460,7 +460,7 @@ describe('fast failover', () => {
       cluster.elect()
       cluster.tick(5)
       const [last, ...others] = [...cluster.nodes.values()]
-      for (const node of cluster.nodes.values()) node.forget(node.log.length)
+      for (const node of cluster.nodes.values()) node.loseData(node.log.length)
       for (const node of others) node.restart()
       cluster.tick(200)
       expect(cluster.leader).toBeUndefined()
@@ -592,7 +592,7 @@ describe('reads', () => {
 
 describe('recovery', () => {
   test('a log whose hard state is older than its entries is rejected: the term was lost (trap 2)', () => {
-    const log: Entry[] = foundedLog(TRIO, [1, 5])
+    const log: Entry[] = bootstrappedLog(TRIO, [1, 5])
     const logs = { n1: { log, hardState: { term: 3, vote: '', commit: 0 } } }
     expect(() => new Cluster(TRIO, { logs })).toThrow('trap 2')
   })

@@ -32,7 +32,7 @@ describe('a leader that transfers leadership', () => {
     leader.propose('a')
     leader.sync()
     expect(leader.core.transferLeadership('n2')).toBe(true)
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'timeoutNow')).toEqual([])
     expect(leader.propose('b')).toBeUndefined()
     expect(leader.core.changeMembership({ type: 'remove', id: 'n3' })).toBe('changePending')
@@ -46,7 +46,7 @@ describe('a leader that transfers leadership', () => {
     leader.sync()
     leader.accepts('n3', 3)
     expect(leader.core.transferLeadership()).toBe(true)
-    leader.carryOut()
+    leader.processReady()
     expect(ofType(leader.take(), 'timeoutNow')).toMatchObject([{ to: 'n3' }])
   })
 
@@ -55,7 +55,7 @@ describe('a leader that transfers leadership', () => {
     leader.core.transferLeadership('n2')
     for (let i = 0; i < 6; i++) {
       leader.ticks(10)
-      for (const from of ['n2', 'n3']) leader.hears(from, { type: 'heartbeatResponse', term: 2, round: 0 })
+      for (const from of ['n2', 'n3']) leader.receive(from, { type: 'heartbeatResponse', term: 2, round: 0 })
     }
     expect(leader.status).toMatchObject({ role: 'leader', transferee: undefined })
     expect(leader.propose('on')).toBeDefined()
@@ -72,10 +72,10 @@ describe('a leader that transfers leadership', () => {
     const leader = established()
     leader.core.transferLeadership('n2')
     leader.sync()
-    const told = ofType(leader.take(), 'timeoutNow').length
+    const sent = ofType(leader.take(), 'timeoutNow').length
     leader.ticks(10)
-    const again = leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0 })
-    expect([told, ofType(again, 'timeoutNow').length]).toEqual([1, 1])
+    const again = leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0 })
+    expect([sent, ofType(again, 'timeoutNow').length]).toEqual([1, 1])
   })
 
   test('rejects a second target, and ignores repeats of the first one', () => {
@@ -91,7 +91,7 @@ describe('a leader that transfers leadership', () => {
     leader.sync()
     for (const from of ['n2', 'n3', 'n4']) leader.accepts(from, 3)
     for (const id of ['n1', 'n4', 'n9']) expect(leader.core.transferLeadership(id)).toBe(false)
-    leader.hears('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 7 })
+    leader.receive('n2', { type: 'heartbeatResponse', term: 2, round: 0, doubt: 7 })
     expect(leader.core.transferLeadership('n2')).toBe(false)
     leader.core.peerUp('n3')
     expect(leader.core.transferLeadership()).toBe(false)
@@ -107,8 +107,8 @@ describe('a member that receives TimeoutNow', () => {
 
   test('campaigns at once, without a pre-vote, and marks its requests as a transfer', () => {
     const solo = new Solo()
-    solo.hears('n2', heartbeat(1))
-    const sent = solo.hears('n2', timeoutNow(1))
+    solo.receive('n2', heartbeat(1))
+    const sent = solo.receive('n2', timeoutNow(1))
     expect(sent).toMatchObject([
       { type: 'voteRequest', pre: false, term: 2, transfer: true, to: 'n2' },
       { type: 'voteRequest', pre: false, term: 2, transfer: true, to: 'n3' },
@@ -117,22 +117,22 @@ describe('a member that receives TimeoutNow', () => {
 
   test('does so only for the leader that it follows, in the term of that leader', () => {
     const solo = new Solo({ terms: [1, 3] })
-    solo.hears('n2', heartbeat(3))
-    expect(solo.hears('n3', timeoutNow(3))).toEqual([])
-    expect(solo.hears('n2', timeoutNow(2))).toEqual([])
+    solo.receive('n2', heartbeat(3))
+    expect(solo.receive('n3', timeoutNow(3))).toEqual([])
+    expect(solo.receive('n2', timeoutNow(2))).toEqual([])
     expect(solo.status).toMatchObject({ role: 'follower', term: 3 })
   })
 
   test('gets votes from members within the leader’s lease, which other candidates do not get (dissertation §4.2.3)', () => {
     const solo = new Solo()
-    solo.hears('n2', heartbeat(1))
-    expect(solo.hears('n3', voteRequest(2, 1, 1))).toEqual([])
-    expect(solo.hears('n3', { ...voteRequest(2, 1, 1), transfer: true })).toMatchObject([{ granted: true, term: 2 }])
+    solo.receive('n2', heartbeat(1))
+    expect(solo.receive('n3', voteRequest(2, 1, 1))).toEqual([])
+    expect(solo.receive('n3', { ...voteRequest(2, 1, 1), transfer: true })).toMatchObject([{ granted: true, term: 2 }])
   })
 
   test('gets no vote for a log that is behind, though the leader asked for the election (§5.4.1)', () => {
     const solo = new Solo({ terms: [1, 1] })
-    solo.hears('n2', heartbeat(1))
-    expect(solo.hears('n3', { ...voteRequest(2, 1, 1), transfer: true })).toMatchObject([{ granted: false }])
+    solo.receive('n2', heartbeat(1))
+    expect(solo.receive('n3', { ...voteRequest(2, 1, 1), transfer: true })).toMatchObject([{ granted: false }])
   })
 })

@@ -5,8 +5,8 @@
 
 const numberBytes = 4
 
-export function encodeCommand(command: number, fillingBytes: number): Uint8Array {
-  const data = new Uint8Array(numberBytes + fillingBytes)
+export function encodeCommand(command: number, paddingBytes: number): Uint8Array {
+  const data = new Uint8Array(numberBytes + paddingBytes)
   for (let i = 0; i < numberBytes; i++) data[i] = command >>> (8 * i)
   // Not all zeros, since unwritten parts of a disk read as zeros.
   data.fill(command | 1, numberBytes)

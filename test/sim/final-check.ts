@@ -11,10 +11,10 @@ import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
 import type { Network } from './network.ts'
 import type { SimulatedNode } from './node.ts'
-import type { FinaleKind } from './swarm.ts'
+import type { FinalCheckKind } from './swarm.ts'
 
-export interface Stage {
-  readonly kind: FinaleKind
+export interface CheckContext {
+  readonly kind: FinalCheckKind
   /** The number of configured members. */
   readonly members: number
   /** The nodes that are still voters. */
@@ -36,20 +36,20 @@ const stepDownWithinMs = 900
 /** A closed socket reveals a dead leader, so its successor leads before the shortest election timeout is over. */
 const fastElectionWithinMs = 550
 
-export class Finale {
-  readonly #stage: Stage
+export class FinalCheck {
+  readonly #context: CheckContext
 
-  constructor(stage: Stage) {
-    this.#stage = stage
+  constructor(context: CheckContext) {
+    this.#context = context
   }
 
-  async play(): Promise<void> {
-    const { kind, members, nodes, trace } = this.#stage
+  async run(): Promise<void> {
+    const { kind, members, nodes, trace } = this.#context
     // The cluster must keep a majority with one more node away.
     if (nodes.length - 1 <= members / 2) return
     if (kind === 'none') return
     trace.note('finalCheck', '', kind)
-    await this.#clearTheAir()
+    await this.#resetSockets()
     if (kind === 'rejoin') await this.#cutOffFollower(true)
     else if (kind === 'deafFollower') await this.#cutOffFollower(false)
     else if (kind === 'isolatedLeader') await this.#isolateLeader()
@@ -57,20 +57,20 @@ export class Finale {
   }
 
   /** Resets all sockets, so that no delayed message of the fault phase arrives, for example from a dead leader. */
-  async #clearTheAir(): Promise<void> {
-    const { network, nodes, run } = this.#stage
+  async #resetSockets(): Promise<void> {
+    const { network, nodes, run } = this.#context
     for (const one of nodes) for (const other of nodes) if (one.id < other.id) network.reset(one.id, other.id)
     await run(settlingMs)
   }
 
   /** PreVote and the lease (dissertation §9.6, §4.2.3): an isolated follower never deposes the leader, even on return. */
   async #cutOffFollower(bothWays: boolean): Promise<void> {
-    const { random, run } = this.#stage
+    const { random, run } = this.#context
     const leader = this.#leader()
     const term = leader.role?.term
-    const mend = this.#cutOff(random.pick(this.#others(leader)), bothWays)
+    const heal = this.#cutOff(random.pick(this.#others(leader)), bothWays)
     await run(isolationMs)
-    mend()
+    heal()
     await run(aftermathMs)
     if (leader.claimsToLead && leader.role?.term === term) return
     throw new Violation(
@@ -81,23 +81,23 @@ export class Finale {
 
   /** CheckQuorum (dissertation §6.2): an isolated leader steps down and is replaced. Its return causes no election. */
   async #isolateLeader(): Promise<void> {
-    const { run } = this.#stage
+    const { run } = this.#context
     const leader = this.#leader()
-    const mend = this.#cutOff(leader, true)
+    const heal = this.#cutOff(leader, true)
     await run(stepDownWithinMs)
     if (leader.claimsToLead) throw new Violation('a leader without a quorum steps down', this.#roles())
     await run(isolationMs)
     const next = this.#others(leader).find((node) => node.role?.established === true)
     if (next === undefined) throw new Violation('a majority elects a leader', this.#roles())
     const term = next.role?.term
-    mend()
+    heal()
     await run(aftermathMs)
     if (!next.claimsToLead || next.role?.term !== term) throw new Violation('a healthy leader stays', this.#roles())
   }
 
   /** A refused redial shortens the election timeout. */
   async #killLeader(): Promise<void> {
-    const { run } = this.#stage
+    const { run } = this.#context
     const leader = this.#leader()
     leader.crash()
     const successor = () => this.#others(leader).some((node) => node.role?.established === true)
@@ -107,27 +107,27 @@ export class Finale {
   }
 
   #leader(): SimulatedNode {
-    return this.#stage.nodes.find((node) => node.claimsToLead) as SimulatedNode
+    return this.#context.nodes.find((node) => node.claimsToLead) as SimulatedNode
   }
 
   #others(than: SimulatedNode): readonly SimulatedNode[] {
-    return this.#stage.nodes.filter((node) => node !== than)
+    return this.#context.nodes.filter((node) => node !== than)
   }
 
   /** Cuts the node's inbound links and, with `bothWays`, its outbound links. Returns a function that heals them. */
   #cutOff(node: SimulatedNode, bothWays: boolean): () => void {
-    const { network, trace } = this.#stage
+    const { network, trace } = this.#context
     trace.note('cut', node.id, bothWays ? 'both' : 'in')
     const peers: NodeId[] = this.#others(node).map((other) => other.id)
-    const mends = peers.map((peer) => network.cut(peer, node.id))
-    if (bothWays) mends.push(...peers.map((peer) => network.cut(node.id, peer)))
+    const undos = peers.map((peer) => network.cut(peer, node.id))
+    if (bothWays) undos.push(...peers.map((peer) => network.cut(node.id, peer)))
     return () => {
       trace.note('heal', node.id)
-      for (const mend of mends) mend()
+      for (const heal of undos) heal()
     }
   }
 
   #roles(): string {
-    return this.#stage.nodes.map((node) => `${node.id} ${node.role?.role} in term ${node.role?.term}`).join(', ')
+    return this.#context.nodes.map((node) => `${node.id} ${node.role?.role} in term ${node.role?.term}`).join(', ')
   }
 }

@@ -1,16 +1,16 @@
 /** `npm run sim`: the Raft simulator. See test/simulation/command-line.ts for the arguments. */
 
 import { runCommandLine } from '../simulation/command-line.ts'
-import { floorsPerThousand } from './minimum-coverage.ts'
+import { minimumCoverage } from './minimum-coverage.ts'
 import { breaks, coreWorker } from './mutations.ts'
 import { runSeed } from './run.ts'
 
 runCommandLine({
   script: 'sim',
   runSeed,
-  floors: floorsPerThousand,
+  minimumCoverage,
   worker: coreWorker,
-  breaks,
+  mutations: breaks,
   witnesses: 'test/sim/witnesses.json',
   selftestSeeds: 1000,
 })

@@ -2,7 +2,7 @@
 import type { RunCounts } from './run.ts'
 
 /** Minimum counts per 1,000 seeds: about half of the usual values. */
-export const floorsPerThousand: Partial<Record<keyof RunCounts, number>> = {
+export const minimumCoverage: Partial<Record<keyof RunCounts, number>> = {
   elections: 3_000,
   commits: 100_000,
   acknowledged: 90_000,

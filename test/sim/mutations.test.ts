@@ -7,9 +7,9 @@ describe('a mutation', () => {
   it.each([
     ['test/sim/witnesses.json', breaks],
     ['test/system/witnesses.json', systemBreaks],
-  ])('has a witness: %s names one for each, and for no other', (file, planted) => {
+  ])('has a witness: %s names one for each, and for no other', (file, all) => {
     const named = Object.keys(JSON.parse(readFileSync(file, 'utf8')) as object)
-    expect(named.toSorted()).toEqual(planted.map(({ name }) => name).toSorted())
+    expect(named.toSorted()).toEqual(all.map(({ name }) => name).toSorted())
   })
 
   it.each([...breaks, ...systemBreaks])('still applies: $name', ({ edits }) => {

@@ -5,8 +5,8 @@
  * It stays within what Raft tolerates: at most one directory is wiped, and only if the others form a majority.
  */
 import { CommonFaults } from '../simulation/common-faults.ts'
-import { Realm, type RealmParts, type Undo } from '../simulation/fault-target.ts'
-import type { Network, Weather } from './network.ts'
+import { FaultTarget, type FaultTargetParts, type Undo } from '../simulation/fault-target.ts'
+import type { Conditions, Network } from './network.ts'
 import type { Moment, SimulatedNode } from './node.ts'
 import type { FaultKind, Swarm } from './swarm.ts'
 
@@ -19,7 +19,7 @@ export interface NemesisCounts {
   diskFailures: number
 }
 
-const stormWeather: Weather = {
+const degradedConditions: Conditions = {
   delayMs: [0.5, 30],
   spikeChance: 0.1,
   spikeMs: 500,
@@ -31,40 +31,40 @@ const stormWeather: Weather = {
 /** A wiped member leaves the cluster for good here, so wiping more than a minority would lose the cluster. */
 const wipesMax = 1
 
-export type Parts = RealmParts<SimulatedNode, Weather, Network, Swarm>
+export type Parts = FaultTargetParts<SimulatedNode, Conditions, Network, Swarm>
 
 export class Nemesis {
   readonly counts: NemesisCounts = { crashes: 0, pauses: 0, partitions: 0, wipes: 0, stops: 0, diskFailures: 0 }
-  readonly #realm: Realm<FaultKind, SimulatedNode, Weather, Network, Swarm>
-  readonly #common: CommonFaults<Weather>
+  readonly #target: FaultTarget<FaultKind, SimulatedNode, Conditions, Network, Swarm>
+  readonly #common: CommonFaults<Conditions>
 
   constructor(parts: Parts) {
-    this.#realm = new Realm(parts)
-    this.#common = new CommonFaults(this.#realm, this.counts)
+    this.#target = new FaultTarget(parts)
+    this.#common = new CommonFaults(this.#target, this.counts)
   }
 
   start(): void {
-    const realm = this.#realm
+    const target = this.#target
     const common = this.#common
-    realm.start({
-      isolateOne: () => common.isolate([realm.anyNode()], 'both'),
-      isolateLeader: () => common.isolate([realm.anyLeader()], 'both'),
-      halves: () => common.isolate(realm.someNodes(), 'both'),
+    target.start({
+      isolateOne: () => common.isolate([target.anyNode()], 'both'),
+      isolateLeader: () => common.isolate([target.anyLeader()], 'both'),
+      halves: () => common.isolate(target.someNodes(), 'both'),
       oneWay: () => common.cutPair(),
-      mute: () => common.isolate([realm.anyNode()], 'out'),
-      deafen: () => common.isolate([realm.anyNode()], 'in'),
+      mute: () => common.isolate([target.anyNode()], 'out'),
+      deafen: () => common.isolate([target.anyNode()], 'in'),
       bridge: () => this.#bridge(),
       reset: () => this.#reset(),
-      storm: () => common.storm(stormWeather),
-      crashOne: () => this.#crashAndRestart([realm.anyNode()]),
-      crashLeader: () => this.#crashAndRestart([realm.anyLeader()]),
-      crashMany: () => this.#crashAndRestart(realm.someNodes()),
-      crashAll: () => this.#crashAndRestart(realm.nodes),
-      pauseOne: () => common.pause(realm.anyNode()),
-      pauseLeader: () => common.pause(realm.anyLeader()),
-      stopOne: () => this.#stopAndRestart(realm.anyNode()),
+      storm: () => common.storm(degradedConditions),
+      crashOne: () => this.#crashAndRestart([target.anyNode()]),
+      crashLeader: () => this.#crashAndRestart([target.anyLeader()]),
+      crashMany: () => this.#crashAndRestart(target.someNodes()),
+      crashAll: () => this.#crashAndRestart(target.nodes),
+      pauseOne: () => common.pause(target.anyNode()),
+      pauseLeader: () => common.pause(target.anyLeader()),
+      stopOne: () => this.#stopAndRestart(target.anyNode()),
       slowDisk: () => common.slowDisk(),
-      diskError: () => this.#failDisk(realm.anyNode()),
+      diskError: () => this.#failDisk(target.anyNode()),
       falseRefusal: () => this.#falseRefusal(),
       wipeOne: () => this.#wipe(),
     })
@@ -72,30 +72,30 @@ export class Nemesis {
 
   /** Ends all faults. The caller restarts crashed processes. */
   stop(): void {
-    this.#realm.endAll()
+    this.#target.endAll()
   }
 
   /** Called when a node is at a critical moment. May isolate or crash the node. */
-  strike(node: SimulatedNode, moment: Moment): void {
-    if (!this.#realm.isActive) return
-    const { random, scheduler, swarm } = this.#realm
-    const { ambush } = swarm
-    const chance = ambush[moment]
+  atCriticalMoment(node: SimulatedNode, moment: Moment): void {
+    if (!this.#target.isActive) return
+    const { random, scheduler, swarm } = this.#target
+    const { criticalFaults } = swarm
+    const chance = criticalFaults[moment]
     if (chance === 0 || !random.chance(chance)) return
-    if (random.chance(ambush.cutOff)) {
+    if (random.chance(criticalFaults.cutOff)) {
       // At once, so that the messages which the node has just sent do not arrive.
-      this.#realm.endAfter(random.exponential(ambush.cutOffMs), this.#common.isolate([node], 'both'))
+      this.#target.endAfter(random.exponential(criticalFaults.cutOffMs), this.#common.isolate([node], 'both'))
       return
     }
     // In a later event, since the caller's synchronous step must run to its end first.
     scheduler.after(random.pick([0, 0.05, 0.5]), () => {
-      if (this.#realm.isActive) this.#crashAndRestart([node])
+      if (this.#target.isActive) this.#crashAndRestart([node])
     })
   }
 
   /** Partitions the cluster into two halves that are connected only through one node. */
   #bridge(): Undo | undefined {
-    const { network, nodes, random, trace } = this.#realm
+    const { network, nodes, random, trace } = this.#target
     if (nodes.length < 5) return this.#common.cutPair(true)
     const [bridge, ...others] = random.shuffled(nodes)
     const half = others.length / 2
@@ -107,11 +107,11 @@ export class Nemesis {
         undos.push(network.cut(one.id, other.id), network.cut(other.id, one.id))
       }
     }
-    return this.#common.mending(undos)
+    return this.#common.undoAll(undos)
   }
 
   #reset(): undefined {
-    const { network, nodes, random, trace } = this.#realm
+    const { network, nodes, random, trace } = this.#target
     const [one, other] = random.shuffled(nodes)
     if (one === undefined || other === undefined) return
     trace.note('reset', one.id, other.id)
@@ -119,9 +119,9 @@ export class Nemesis {
   }
 
   #falseRefusal(): undefined {
-    const { nodes } = this.#realm
-    const leader = this.#realm.anyLeader()
-    for (const node of nodes) if (node !== leader && this.#realm.random.chance(0.5)) node.believeDead(leader.id)
+    const { nodes } = this.#target
+    const leader = this.#target.anyLeader()
+    for (const node of nodes) if (node !== leader && this.#target.random.chance(0.5)) node.reportFalseDeath(leader.id)
   }
 
   // ---- processes and disks
@@ -129,7 +129,7 @@ export class Nemesis {
   /** Restarts a node whose process has exited because its disk failed. */
   replace(node: SimulatedNode): void {
     // Not within the step in which the failure was reported.
-    this.#realm.scheduler.after(0, () => {
+    this.#target.scheduler.after(0, () => {
       this.counts.diskFailures++
       node.crash()
       this.#restartLater(node)
@@ -138,7 +138,7 @@ export class Nemesis {
 
   #stopAndRestart(node: SimulatedNode): undefined {
     this.counts.stops++
-    node.stop().then(() => this.#restartLater(node), this.#realm.onFailure)
+    node.stop().then(() => this.#restartLater(node), this.#target.onFailure)
   }
 
   #crashAndRestart(victims: readonly SimulatedNode[]): undefined {
@@ -151,16 +151,16 @@ export class Nemesis {
   }
 
   #restartLater(node: SimulatedNode): void {
-    const { random, scheduler, swarm } = this.#realm
+    const { random, scheduler, swarm } = this.#target
     scheduler.after(random.between(swarm.downMs[0], swarm.downMs[1]), () => {
-      if (this.#realm.isActive) node.start()
+      if (this.#target.isActive) node.start()
     })
     // The fault phase is over and all other nodes were started then, so this one starts at once.
-    if (!this.#realm.isActive) node.start()
+    if (!this.#target.isActive) node.start()
   }
 
   #failDisk(node: SimulatedNode): undefined {
-    const { random, trace } = this.#realm
+    const { random, trace } = this.#target
     if (node.disk.isFailing) return
     trace.note('failDisk', node.id)
     node.disk.failNextWrite(random.pick(['EIO', 'ENOSPC']))
@@ -168,8 +168,8 @@ export class Nemesis {
 
   /** Wipes a directory, but only after bootstrap: before that it holds no state that the cluster relies on. */
   #wipe(): undefined {
-    const { nodes } = this.#realm
-    const node = this.#realm.anyNode()
+    const { nodes } = this.#target
+    const node = this.#target.anyNode()
     if (nodes.length < 3 || this.counts.wipes >= wipesMax || node.status?.membership === undefined) return
     this.counts.wipes++
     this.#crashAndRestart([node])

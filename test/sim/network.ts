@@ -14,7 +14,7 @@ import type { Trace } from '../simulation/trace.ts'
 import type { Random } from '../support/random.ts'
 
 /** Delay, loss and duplication of messages, in milliseconds and probabilities. */
-export interface Weather {
+export interface Conditions {
   readonly delayMs: readonly [low: number, high: number]
   /** Chance of a latency spike of up to `spikeMs`. Later messages then overtake the message. */
   readonly spikeChance: number
@@ -25,7 +25,7 @@ export interface Weather {
   readonly ordered: boolean
 }
 
-export const fairWeather: Weather = {
+export const normalConditions: Conditions = {
   delayMs: [0.1, 0.4],
   spikeChance: 0,
   spikeMs: 0,
@@ -63,12 +63,12 @@ interface Direction {
   /** The latest arrival time so far, to keep messages in order. */
   lastArrival: number
   /** The last state of `to` that was reported to `from`. */
-  told: 'connected' | 'refused' | 'nothing'
+  reported: 'connected' | 'refused' | 'nothing'
 }
 
 export class Network {
   readonly counts: NetworkCounts = { messagesSent: 0, messagesDropped: 0, messagesDuplicated: 0, messagesDelivered: 0 }
-  weather: Weather = fairWeather
+  conditions: Conditions = normalConditions
   readonly #scheduler: Scheduler
   readonly #random: Random
   readonly #trace: Trace
@@ -83,7 +83,7 @@ export class Network {
     this.#ids = ids
     for (const from of ids) {
       const row = new Map<NodeId, Direction>()
-      for (const to of ids) row.set(to, { from, to, cuts: 0, epoch: 0, lastArrival: 0, told: 'nothing' })
+      for (const to of ids) row.set(to, { from, to, cuts: 0, epoch: 0, lastArrival: 0, reported: 'nothing' })
       this.#directions.set(from, row)
     }
   }
@@ -92,7 +92,7 @@ export class Network {
   attach(id: NodeId, endpoint: Endpoint): void {
     this.#endpoints.set(id, endpoint)
     for (const peer of this.#peersOf(id)) {
-      this.#direction(id, peer).told = 'nothing'
+      this.#direction(id, peer).reported = 'nothing'
       this.#redial(id, peer)
       this.#redial(peer, id)
     }
@@ -106,15 +106,15 @@ export class Network {
 
   send(message: Message): void {
     this.counts.messagesSent++
-    const { weather } = this
+    const { conditions } = this
     const random = this.#random
     const direction = this.#direction(message.from, message.to)
-    if (direction.cuts > 0 || random.chance(weather.dropChance)) {
+    if (direction.cuts > 0 || random.chance(conditions.dropChance)) {
       this.#drop(message)
       return
     }
     this.#deliverLater(direction, message)
-    if (random.chance(weather.duplicateChance)) {
+    if (random.chance(conditions.duplicateChance)) {
       this.counts.messagesDuplicated++
       this.#deliverLater(direction, message)
     }
@@ -139,18 +139,19 @@ export class Network {
   reset(one: NodeId, other: NodeId): void {
     for (const direction of [this.#direction(one, other), this.#direction(other, one)]) {
       direction.epoch++
-      direction.told = 'nothing'
+      direction.reported = 'nothing'
       this.#redial(direction.from, direction.to)
     }
   }
 
   #deliverLater(direction: Direction, message: Message): void {
-    const { weather } = this
+    const { conditions } = this
     const random = this.#random
     const scheduler = this.#scheduler
-    let arrival = scheduler.now() + random.between(weather.delayMs[0], weather.delayMs[1])
-    if (weather.spikeChance > 0 && random.chance(weather.spikeChance)) arrival += random.fraction() * weather.spikeMs
-    else if (weather.ordered) {
+    let arrival = scheduler.now() + random.between(conditions.delayMs[0], conditions.delayMs[1])
+    if (conditions.spikeChance > 0 && random.chance(conditions.spikeChance))
+      arrival += random.fraction() * conditions.spikeMs
+    else if (conditions.ordered) {
       arrival = Math.max(arrival, direction.lastArrival)
       direction.lastArrival = arrival
     }
@@ -179,8 +180,8 @@ export class Network {
       const observer = this.#endpoints.get(from)
       if (observer === undefined || direction.cuts > 0 || this.#direction(to, from).cuts > 0) return
       const found = this.#endpoints.has(to) ? 'connected' : 'refused'
-      if (direction.told === found) return
-      direction.told = found
+      if (direction.reported === found) return
+      direction.reported = found
       this.#trace.note(found, from, to)
       if (found === 'connected') observer.peerConnected(to)
       else observer.peerRefused(to)

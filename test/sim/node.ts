@@ -31,9 +31,9 @@ import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
 import { CheckpointDisk, Checkpointing, type SimulatedCheckpoint } from './checkpointing.ts'
 import { commandOf } from './commands.ts'
-import { type Life, newLife } from './process-state.ts'
 import type { Network } from './network.ts'
 import type { Oracle } from './oracle.ts'
+import { newProcessState, type ProcessState } from './process-state.ts'
 import type { Swarm } from './swarm.ts'
 import { watchedLog } from './watched-log.ts'
 
@@ -57,7 +57,7 @@ export interface World {
   readonly onFailure: (error: unknown) => void
 }
 
-export type Moment = 'toldVote' | 'writing' | 'elected' | 'firstCommit' | 'committed'
+export type Moment = 'sentVote' | 'writing' | 'elected' | 'firstCommit' | 'committed'
 
 const group = { id: 1, incarnation: 1 }
 const directory = '/wal'
@@ -74,8 +74,8 @@ export class SimulatedNode {
   wipes = 0
   readonly #world: World
   readonly #random: Random
-  #lives = 0
-  #life: Life | undefined
+  #starts = 0
+  #current: ProcessState | undefined
 
   constructor(id: NodeId, world: World, random: Random) {
     this.id = id
@@ -89,51 +89,51 @@ export class SimulatedNode {
   }
 
   get isUp(): boolean {
-    return this.#life !== undefined
+    return this.#current !== undefined
   }
 
   get isPaused(): boolean {
-    return this.#life?.clock.paused === true
+    return this.#current?.clock.paused === true
   }
 
   get role(): RoleChange | undefined {
-    return this.#life?.role
+    return this.#current?.role
   }
 
   /** Whether the node believes that it leads. It may have been deposed already. */
   get claimsToLead(): boolean {
-    return this.#life?.role?.role === 'leader'
+    return this.#current?.role?.role === 'leader'
   }
 
   get status(): RaftStatus | undefined {
-    return this.#life?.driver?.status()
+    return this.#current?.driver?.status()
   }
 
   get applied(): LogIndex {
-    return this.#life?.applied ?? 0
+    return this.#current?.applied ?? 0
   }
 
   get stateHash(): number {
-    return this.#life?.stateHash ?? 0
+    return this.#current?.stateHash ?? 0
   }
 
   /** Starts the process. It takes part once its log is recovered. */
   start(): void {
-    if (this.#life !== undefined) return
+    if (this.#current !== undefined) return
     const { scheduler, swarm, trace } = this.#world
     const speed = 1 + this.#random.between(-swarm.clockSkew, swarm.clockSkew)
-    const life = newLife(++this.#lives, new NodeClock(scheduler, this.#random.below(1e6), speed))
-    this.#life = life
-    trace.note('start', this.id, life.number)
-    this.#open(life).catch((error: unknown) => this.#fail(life, error))
+    const state = newProcessState(++this.#starts, new NodeClock(scheduler, this.#random.below(1e6), speed))
+    this.#current = state
+    trace.note('start', this.id, state.number)
+    this.#open(state).catch((error: unknown) => this.#fail(state, error))
   }
 
   /** Kills the process. The disk keeps the synced data and perhaps some of the rest. Returns the bytes lost. */
   crash(): number {
-    const life = this.#life
-    if (life === undefined) return 0
-    this.#life = undefined
-    life.clock.kill()
+    const state = this.#current
+    if (state === undefined) return 0
+    this.#current = undefined
+    state.clock.kill()
     this.#world.network.detach(this.id)
     const bytesLost = this.disk.crash()
     this.#world.trace.note('crash', this.id, bytesLost)
@@ -142,16 +142,16 @@ export class SimulatedNode {
 
   /** Stops the process gracefully, and resolves when it has exited. All appended entries must survive the restart. */
   async stop(): Promise<void> {
-    const life = this.#life
-    if (life?.driver === undefined || life.wal === undefined || life.clock.paused) return
+    const state = this.#current
+    if (state?.driver === undefined || state.wal === undefined || state.clock.paused) return
     this.#world.trace.note('stop', this.id)
-    life.driver.stop()
-    life.checkpointing?.stop()
+    state.driver.stop()
+    state.checkpointing?.stop()
     this.#world.network.detach(this.id)
-    await life.wal.close()
-    if (this.#life !== life) return
-    life.clock.kill()
-    this.#life = undefined
+    await state.wal.close()
+    if (this.#current !== state) return
+    state.clock.kill()
+    this.#current = undefined
     this.#world.oracle.model(this.id).closed()
   }
 
@@ -166,54 +166,54 @@ export class SimulatedNode {
   }
 
   pause(): void {
-    this.#life?.clock.pause()
+    this.#current?.clock.pause()
     this.#world.trace.note('pause', this.id)
   }
 
   resume(): void {
-    this.#life?.clock.resume()
+    this.#current?.clock.resume()
     this.#world.trace.note('resume', this.id)
   }
 
   /** Reports falsely that the peer's socket closed and a redial was refused, although the peer is alive. */
-  believeDead(peer: NodeId): void {
+  reportFalseDeath(peer: NodeId): void {
     this.#world.trace.note('falseDown', this.id, peer)
-    this.#life?.driver?.peerDown(peer)
+    this.#current?.driver?.peerDown(peer)
   }
 
   propose(command: number, data: Uint8Array): boolean {
-    const life = this.#life
-    if (life === undefined || life.clock.paused) return false
-    const proposed: Proposed | undefined = life.driver?.propose(data)
+    const state = this.#current
+    if (state === undefined || state.clock.paused) return false
+    const proposed: Proposed | undefined = state.driver?.propose(data)
     if (proposed === undefined) return false
-    life.proposals.set(proposed.index, { term: proposed.term, command })
+    state.proposals.set(proposed.index, { term: proposed.term, command })
     return true
   }
 
   /** A linearizable read. Resolves to true if a leader confirmed it in time. */
   async read(timeoutMs: number): Promise<boolean> {
-    const life = this.#life
-    if (life?.driver === undefined || life.clock.paused) return false
+    const state = this.#current
+    if (state?.driver === undefined || state.clock.paused) return false
     const { oracle, trace } = this.#world
-    const floor = oracle.committedIndex
+    const minIndex = oracle.committedIndex
     try {
-      await life.driver.readIndex(timeoutMs)
+      await state.driver.readIndex(timeoutMs)
     } catch (error) {
       if (error instanceof ReadUnavailable) return false
       throw error
     }
-    if (this.#life !== life) return false
-    trace.note('read', this.id, life.applied, floor)
-    oracle.onReadIndex(this.id, floor, life.applied)
+    if (this.#current !== state) return false
+    trace.note('read', this.id, state.applied, minIndex)
+    oracle.onReadIndex(this.id, minIndex, state.applied)
     return true
   }
 
   /** Checks after each step that term and commit index never decrease, and that a leader's commits are valid. */
   checkProgress(): void {
-    const life = this.#life
-    if (life?.driver === undefined || life.clock.turns === life.seen.turns) return
-    const { role, term, commitIndex, appliedIndex } = life.driver.status()
-    const { seen } = life
+    const state = this.#current
+    if (state?.driver === undefined || state.clock.turns === state.seen.turns) return
+    const { role, term, commitIndex, appliedIndex } = state.driver.status()
+    const { seen } = state
     if (term < seen.term || commitIndex < seen.commitIndex || appliedIndex > commitIndex) {
       throw new Violation(
         'term and commit index never decrease',
@@ -221,68 +221,69 @@ export class SimulatedNode {
       )
     }
     if (role === 'leader' && commitIndex > seen.commitIndex) this.#world.oracle.onCommit(this.id, commitIndex)
-    life.seen = { turns: life.clock.turns, term, commitIndex }
+    state.seen = { turns: state.clock.turns, term, commitIndex }
   }
 
   /** Runs a callback in the current process: later if it is paused, never if it is dead. */
   #run(callback: () => void): void {
-    this.#life?.clock.run(callback)
+    this.#current?.clock.run(callback)
   }
 
   /** An injected disk failure ends the process, as it should (trap 21). Any other error fails the run. */
-  #fail(life: Life, error: unknown): void {
-    if (this.#life !== life) return
+  #fail(state: ProcessState, error: unknown): void {
+    if (this.#current !== state) return
     if (this.disk.isFailing && error instanceof StorageFailedError) this.#world.onDiskFailure(this)
     else this.#world.onFailure(error)
   }
 
-  async #open(life: Life): Promise<void> {
+  async #open(state: ProcessState): Promise<void> {
     const { ids, swarm, network, oracle } = this.#world
     const wal = await Wal.open({
       files: this.disk.files,
       directory,
       identity: { nodeId: this.id, incarnation: this.incarnation },
-      clock: life.clock,
+      clock: state.clock,
       mustExist: this.#wasOpened,
       segmentBytes: swarm.segmentBytes,
       ...this.store.walOptions(group),
-      onFailure: (error) => this.#fail(life, error),
+      onFailure: (error) => this.#fail(state, error),
     })
-    if (this.#life !== life) return
+    if (this.#current !== state) return
     this.#wasOpened = true
-    life.wal = wal
+    state.wal = wal
     const storage = watchedLog({
       id: this.id,
       log: wal.group(group),
       oracle,
       trace: this.#world.trace,
-      isAlive: () => this.#life === life,
+      isAlive: () => this.#current === state,
       onWriting: () => this.#world.onMoment(this, 'writing'),
     })
     oracle.model(this.id).recovered(storage.recovered())
     await this.store.meet(storage)
-    if (this.#life !== life) return
+    if (this.#current !== state) return
     const checkpoint = this.store.current
-    if (checkpoint !== undefined) this.#restore(life, checkpoint)
+    if (checkpoint !== undefined) this.#restore(state, checkpoint)
     const random = this.#random.fork()
-    life.driver = new RaftDriver({
+    state.driver = new RaftDriver({
       id: this.id,
       incarnation: this.incarnation,
       memberIds: ids,
       storage,
       ...(checkpoint && { checkpoint: checkpoint.mark }),
-      transport: { send: (message) => this.#send(life, message) },
-      clock: life.clock as Clock,
+      transport: { send: (message) => this.#send(state, message) },
+      clock: state.clock as Clock,
       random: () => random.fraction(),
       mintClusterId: () => `cluster-${random.uint32()}`,
       machine: {
-        apply: (entry) => this.#apply(life, entry),
-        onRoleChange: (change) => this.#changeRole(life, change),
-        onInstall: (offer) => life.checkpointing?.offer(offer),
+        apply: (entry) => this.#apply(state, entry),
+        onRoleChange: (change) => this.#changeRole(state, change),
+        onInstall: (offer) => state.checkpointing?.offer(offer),
         onTrusted: () => {},
-        onForgotten: (why) => this.#fail(life, new InvariantError(`no disk in this simulator loses synced data, but ${why}`)),
+        onForgotten: (why) =>
+          this.#fail(state, new InvariantError(`no disk in this simulator loses synced data, but ${why}`)),
       },
-      onFatal: (error) => this.#fail(life, error),
+      onFatal: (error) => this.#fail(state, error),
       tuning: {
         appendBytesMax: swarm.appendBytesMax,
         inflightBytesMax: swarm.inflightBytesMax,
@@ -290,75 +291,75 @@ export class SimulatedNode {
       },
       applyBytesMax: swarm.appendBytesMax,
     })
-    const { driver } = life
-    life.checkpointing = this.#checkpoints(life, wal, driver)
+    const { driver } = state
+    state.checkpointing = this.#checkpoints(state, wal, driver)
     driver.start()
     network.attach(this.id, {
-      receive: (message) => life.clock.run(() => driver.receive(message)),
-      peerRefused: (peer) => life.clock.run(() => driver.peerDown(peer)),
-      peerConnected: (peer) => life.clock.run(() => driver.peerUp(peer)),
+      receive: (message) => state.clock.run(() => driver.receive(message)),
+      peerRefused: (peer) => state.clock.run(() => driver.peerDown(peer)),
+      peerConnected: (peer) => state.clock.run(() => driver.peerUp(peer)),
     })
   }
 
-  #checkpoints(life: Life, wal: Wal, driver: RaftDriver): Checkpointing {
+  #checkpoints(state: ProcessState, wal: Wal, driver: RaftDriver): Checkpointing {
     const { swarm, trace, checkpointOf } = this.#world
     return new Checkpointing({
       group,
-      clock: life.clock,
+      clock: state.clock,
       random: this.#random.fork(),
       everyMs: swarm.checkpointEveryMs,
       disk: this.store,
       driver,
       wal,
-      state: () => life,
+      state: () => state,
       restore: (checkpoint) => {
         this.installs++
-        this.#restore(life, checkpoint)
+        this.#restore(state, checkpoint)
       },
       offeredBy: checkpointOf,
-      onFatal: (error) => this.#fail(life, error),
+      onFatal: (error) => this.#fail(state, error),
       note: (what, index) => trace.note(what, this.id, index),
     })
   }
 
-  #restore(life: Life, { mark, stateHash }: SimulatedCheckpoint): void {
-    life.applied = mark.index
-    life.stateHash = stateHash
+  #restore(state: ProcessState, { mark, stateHash }: SimulatedCheckpoint): void {
+    state.applied = mark.index
+    state.stateHash = stateHash
     this.#world.oracle.onRestore(this.id, mark.index, stateHash)
   }
 
-  #send(life: Life, message: Message): void {
-    if (this.#life !== life) return
+  #send(state: ProcessState, message: Message): void {
+    if (this.#current !== state) return
     const { network, oracle, onMoment } = this.#world
     oracle.onSend(message)
     network.send(message)
-    if (message.type === 'voteResponse' && message.granted && !message.pre) onMoment(this, 'toldVote')
+    if (message.type === 'voteResponse' && message.granted && !message.pre) onMoment(this, 'sentVote')
   }
 
-  #apply(life: Life, entry: Entry): void {
-    if (this.#life !== life) return
+  #apply(state: ProcessState, entry: Entry): void {
+    if (this.#current !== state) return
     const { oracle, trace, onAcknowledged } = this.#world
     const { index, term } = entry
-    if (index !== life.applied + 1)
-      throw new Violation('entries are applied in order', `${this.id}: ${index} after ${life.applied}`)
-    const isNews = index > oracle.committedIndex
-    life.applied = index
-    life.stateHash = Math.imul(life.stateHash ^ contentHash(entry), 0x01000193) ^ term
+    if (index !== state.applied + 1)
+      throw new Violation('entries are applied in order', `${this.id}: ${index} after ${state.applied}`)
+    const isNewCommit = index > oracle.committedIndex
+    state.applied = index
+    state.stateHash = Math.imul(state.stateHash ^ contentHash(entry), 0x01000193) ^ term
     trace.note('apply', this.id, index, term)
-    oracle.onApply(this.id, entry, life.stateHash)
-    const proposal = life.proposals.get(index)
+    oracle.onApply(this.id, entry, state.stateHash)
+    const proposal = state.proposals.get(index)
     if (proposal !== undefined) {
-      life.proposals.delete(index)
+      state.proposals.delete(index)
       // An entry of another term at this index is not this proposal, regardless of its content (trap 47).
       if (proposal.term === term) this.#acknowledge(entry, proposal.command, onAcknowledged)
     }
-    if (isNews && this.claimsToLead) this.#tellCommit(life)
+    if (isNewCommit && this.claimsToLead) this.#notifyCommit(state)
   }
 
-  #tellCommit(life: Life): void {
-    const term = life.role?.term ?? 0
-    const isFirst = life.committedInTerm < term
-    life.committedInTerm = term
+  #notifyCommit(state: ProcessState): void {
+    const term = state.role?.term ?? 0
+    const isFirst = state.committedInTerm < term
+    state.committedInTerm = term
     this.#world.onMoment(this, isFirst ? 'firstCommit' : 'committed')
   }
 
@@ -370,18 +371,18 @@ export class SimulatedNode {
     onAcknowledged(command, entry.index)
   }
 
-  #changeRole(life: Life, change: RoleChange): void {
-    if (this.#life !== life) return
+  #changeRole(state: ProcessState, change: RoleChange): void {
+    if (this.#current !== state) return
     const { oracle, trace, onMoment } = this.#world
     const { role, term, leader, established } = change
     const wasLeader = this.claimsToLead
     trace.note('role', this.id, role, term, leader, established ? 'established' : '')
-    if (life.role !== undefined && term < life.role.term) {
-      throw new Violation('the term never decreases', `${this.id}: ${term} after ${life.role.term}`)
+    if (state.role !== undefined && term < state.role.term) {
+      throw new Violation('the term never decreases', `${this.id}: ${term} after ${state.role.term}`)
     }
-    life.role = change
+    state.role = change
     if (role !== 'leader') return
-    oracle.onLeader(this.id, this.incarnation, life.number, term)
+    oracle.onLeader(this.id, this.incarnation, state.number, term)
     if (!wasLeader) onMoment(this, 'elected')
   }
 }

@@ -82,7 +82,7 @@ export class Oracle {
       )
     }
     const first = entries[0]
-    if (first !== undefined) this.#checkCut(model, first.index)
+    if (first !== undefined) this.#checkTruncation(model, first.index)
     const hashes = entries.map(contentHash)
     let previousTerm = first === undefined ? 0 : held.termAt(first.index - 1)
     entries.forEach((entry, at) => {
@@ -105,7 +105,7 @@ export class Oracle {
       'a checkpoint covers only committed entries',
       () => `${id} resets its log to ${index} of term ${term}, committed there is ${this.#committedTerms[index - 1]}`,
     )
-    this.#checkCut(model, index + 1)
+    this.#checkTruncation(model, index + 1)
     model.reset({ terms: this.#committedTerms.slice(0, index), hashes: this.#committedHashes.slice(0, index) })
   }
 
@@ -119,7 +119,7 @@ export class Oracle {
   }
 
   /** Checks that truncating the log at `index` removes no committed entry. */
-  #checkCut(model: LogModel, index: LogIndex): void {
+  #checkTruncation(model: LogModel, index: LogIndex): void {
     const { held } = model
     const last = Math.min(held.lastIndex, this.committedIndex)
     for (let cut = index; cut <= last; cut++) {
@@ -152,7 +152,7 @@ export class Oracle {
     const { from, to, term } = message
     const model = this.model(from)
     if (message.type === 'voteResponse' && message.granted && !message.pre) {
-      this.#tellVote(from, message.fromIncarnation, term, to)
+      this.#recordVote(from, message.fromIncarnation, term, to)
       // A later term on disk protects the vote as well: the node can no longer vote in this term.
       check(
         model.syncedVotes.get(term) === to || model.synced.hardState.term > term,
@@ -173,7 +173,7 @@ export class Oracle {
     }
   }
 
-  #tellVote(voter: NodeId, incarnation: string, term: Term, candidate: NodeId): void {
+  #recordVote(voter: NodeId, incarnation: string, term: Term, candidate: NodeId): void {
     const who = `${voter}/${incarnation}`
     let votes = this.#votes.get(who)
     if (votes === undefined) {
@@ -190,8 +190,8 @@ export class Oracle {
   }
 
   /** A node leads: election safety (§5.2) and leader completeness (§5.4). */
-  onLeader(id: NodeId, incarnation: string, life: number, term: Term): void {
-    const who = `${id}/${life}`
+  onLeader(id: NodeId, incarnation: string, processNumber: number, term: Term): void {
+    const who = `${id}/${processNumber}`
     const before = this.#leaders.get(term)
     check(
       before === undefined || before === who,
@@ -201,7 +201,7 @@ export class Oracle {
     if (before !== undefined) return
     this.#leaders.set(term, who)
     const { held, syncedVotes } = this.model(id)
-    this.#tellVote(id, incarnation, term, id)
+    this.#recordVote(id, incarnation, term, id)
     check(syncedVotes.get(term) === id, 'a vote is synced before it is sent', () => `${id} leads by its unsynced vote`)
     const last = this.committedIndex
     check(
@@ -302,7 +302,7 @@ export class Oracle {
   }
 
   /** Storage must return what the log held when the read began. `truncations` is the count at that time. */
-  onRead(id: NodeId, entries: readonly Entry[], cuts: number): void {
+  onRead(id: NodeId, entries: readonly Entry[], truncations: number): void {
     const model = this.model(id)
     const { held } = model
     for (const entry of entries) {
@@ -310,7 +310,7 @@ export class Oracle {
       const hash = contentHash(entry)
       const isHeld = held.termAt(index) === term && held.hashes[index - 1] === hash
       check(
-        isHeld || (model.cuts > cuts && this.#entries.get(index * termsMax + term)?.hash === hash),
+        isHeld || (model.truncations > truncations && this.#entries.get(index * termsMax + term)?.hash === hash),
         'the log returns what was written',
         () => `${id} read entry ${index} of term ${term}, held is term ${held.termAt(index)}`,
       )
@@ -318,11 +318,11 @@ export class Oracle {
   }
 
   /** A linearizable read proceeds at `applied`. `minIndex` was committed when the read was requested. */
-  onReadIndex(id: NodeId, floor: LogIndex, applied: LogIndex): void {
+  onReadIndex(id: NodeId, minIndex: LogIndex, applied: LogIndex): void {
     check(
-      applied >= floor,
+      applied >= minIndex,
       'a read sees what was committed before it began',
-      () => `${id} reads at ${applied}, and ${floor} was committed before`,
+      () => `${id} reads at ${applied}, and ${minIndex} was committed before`,
     )
   }
 }

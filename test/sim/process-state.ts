@@ -7,7 +7,7 @@ import type { LogIndex, RaftDriver, RoleChange, Term } from '../../raft/index.ts
 import type { NodeClock } from '../simulation/node-clock.ts'
 import type { Checkpointing } from './checkpointing.ts'
 
-export interface Life {
+export interface ProcessState {
   readonly number: number
   readonly clock: NodeClock
   wal: Wal | undefined
@@ -24,7 +24,7 @@ export interface Life {
   readonly proposals: Map<LogIndex, { readonly term: number; readonly command: number }>
 }
 
-export function newLife(number: number, clock: NodeClock): Life {
+export function newProcessState(number: number, clock: NodeClock): ProcessState {
   return {
     number,
     clock,

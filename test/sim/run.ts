@@ -10,9 +10,9 @@ import { Scheduler } from '../simulation/scheduler.ts'
 import { Trace } from '../simulation/trace.ts'
 import { Violation } from '../simulation/violation.ts'
 import { Random } from '../support/random.ts'
-import { Finale } from './final-check.ts'
+import { FinalCheck } from './final-check.ts'
 import { Nemesis } from './nemesis.ts'
-import { fairWeather, Network } from './network.ts'
+import { Network, normalConditions } from './network.ts'
 import { SimulatedNode, type World } from './node.ts'
 import { Oracle } from './oracle.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
@@ -43,7 +43,7 @@ export interface RunCounts {
 /** After all faults have ended, a cluster must recover within this time. */
 const healedWithinMs = 10_000
 /** A cluster without faults bootstraps within this time. */
-const foundedWithinMs = 5000
+const bootstrapWithinMs = 5000
 /** Commands proposed after the faults, all of which must be acknowledged. */
 const healingCommands = 5
 const traceLinesOfFailure = 60
@@ -91,7 +91,7 @@ class Run {
       network: this.#network,
       oracle: this.#oracle,
       trace: this.#trace,
-      onMoment: (node, moment) => this.#nemesis.strike(node, moment),
+      onMoment: (node, moment) => this.#nemesis.atCriticalMoment(node, moment),
       checkpointOf: (id) => {
         const node = this.#nodes.find((each) => each.id === id)
         return node?.isUp === true ? node.store.current : undefined
@@ -108,18 +108,18 @@ class Run {
 
   async execute(): Promise<RunResult<RunCounts>> {
     try {
-      await this.#trouble()
+      await this.#injectFaults()
       await this.#heal()
-      await new Finale({
-        kind: this.#swarm.finale,
+      await new FinalCheck({
+        kind: this.#swarm.finalCheck,
         members: this.#nodes.length,
         nodes: this.#healthy(),
         network: this.#network,
         trace: this.#trace,
         random: this.#random,
         run: (ms, until) => this.#advance(ms, until),
-      }).play()
-      this.#judge()
+      }).run()
+      this.#checkResults()
     } catch (error) {
       this.#error ??= { error }
     }
@@ -132,11 +132,11 @@ class Run {
     }
   }
 
-  async #trouble(): Promise<void> {
+  async #injectFaults(): Promise<void> {
     for (const node of this.#nodes) this.#scheduler.after(this.#random.between(0, 300), () => node.start())
     this.#workload.start()
-    if (this.#swarm.foundedInPeace) {
-      await this.#advance(foundedWithinMs, () => this.#nodes.some((node) => node.role?.established === true))
+    if (this.#swarm.bootstrapsFirst) {
+      await this.#advance(bootstrapWithinMs, () => this.#nodes.some((node) => node.role?.established === true))
     }
     this.#nemesis.start()
     await this.#advance(this.#swarm.faultMs)
@@ -147,9 +147,9 @@ class Run {
     this.#trace.note('heal', '')
     this.#nemesis.stop()
     this.#workload.stop()
-    this.#network.weather = fairWeather
+    this.#network.conditions = normalConditions
     for (const node of this.#nodes) {
-      node.disk.pace = fastDisk
+      node.disk.latency = fastDisk
       // The process is about to exit because of the failure. The restarted process finds a working disk.
       if (node.disk.isFailing) node.crash()
       node.start()
@@ -158,10 +158,10 @@ class Run {
     const wanted = new Set<number>()
     await this.#advance(healedWithinMs, () => {
       this.#proposeInTerm(wanted)
-      return wanted.size > 0 && this.#isWhole(wanted)
+      return wanted.size > 0 && this.#isHealthy(wanted)
     })
     this.#healedMs = this.#scheduler.now() - began
-    if (wanted.size === 0 || !this.#isWhole(wanted)) this.#reportUnhealed(wanted)
+    if (wanted.size === 0 || !this.#isHealthy(wanted)) this.#reportUnhealed(wanted)
   }
 
   /**
@@ -171,7 +171,7 @@ class Run {
   #proposeInTerm(wanted: Set<number>): void {
     const leader = this.#leader()
     const term = leader?.role?.term ?? 0
-    if (leader === undefined || term <= this.#proposedInTerm || !this.#isWhole(new Set())) return
+    if (leader === undefined || term <= this.#proposedInTerm || !this.#isHealthy(new Set())) return
     this.#proposedInTerm = term
     wanted.clear()
     for (let i = 0; i < healingCommands; i++) {
@@ -185,7 +185,7 @@ class Run {
   }
 
   /** One leader that all follow, everything applied everywhere, and all commands acknowledged. */
-  #isWhole(wanted: ReadonlySet<number>): boolean {
+  #isHealthy(wanted: ReadonlySet<number>): boolean {
     const healthy = this.#healthy()
     const leaders = healthy.filter((node) => node.claimsToLead)
     if (leaders.length !== 1 || leaders[0]?.role?.established !== true) return false
@@ -218,7 +218,7 @@ class Run {
   }
 
   /** Checks at the end of a run that no acknowledged command is missing. */
-  #judge(): void {
+  #checkResults(): void {
     for (const [command, index] of this.#workload.acknowledged) {
       if (this.#oracle.indexOf(command) === index) continue
       throw new Violation('what was acknowledged is never lost', `command ${command} at ${index}`)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { describeFailure, Report } from '../simulation/report.ts'
 import type { RunResult } from '../simulation/result.ts'
 import { Scheduler } from '../simulation/scheduler.ts'
-import { floorsPerThousand } from './minimum-coverage.ts'
+import { minimumCoverage } from './minimum-coverage.ts'
 import { type RunCounts, runSeed } from './run.ts'
 
 /** Distinct from the seeds of `npm run sim`, which begin at 1. */
@@ -11,7 +11,7 @@ const seeds = 60
 
 describe('a simulated cluster', () => {
   it(`keeps Raft's guarantees and recovers, for ${seeds} seeds`, { timeout: 180_000 }, async () => {
-    const report = new Report<RunResult<RunCounts>>(floorsPerThousand)
+    const report = new Report<RunResult<RunCounts>>(minimumCoverage)
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) report.add(await runSeed(seed))
     expect(report.failures.map((result) => describeFailure(result))).toEqual([])
     // The minimum coverage applies to 1,000 seeds. So few seeds only have to show some activity.
@@ -104,9 +104,9 @@ describe('the report', () => {
   })
 
   it('names every count that is below its minimum, and no other', () => {
-    const report = new Report<RunResult<RunCounts>>(floorsPerThousand)
+    const report = new Report<RunResult<RunCounts>>(minimumCoverage)
     report.add(result)
-    expect(report.missedFloors()).toEqual([
+    expect(report.missedCoverage()).toEqual([
       'elections: 1000 per 1,000 seeds, the minimum is 3000',
       'crashes: 0 per 1,000 seeds, the minimum is 5000',
       'checkpoints: 0 per 1,000 seeds, the minimum is 1200',

@@ -5,10 +5,10 @@
  *
  * Later draws decide only when a fault occurs and which node it hits.
  */
-import type { DiskPace } from '../simulation/disk.ts'
+import type { DiskLatency } from '../simulation/disk.ts'
 import { drawFaults, type Fault } from '../simulation/fault.ts'
 import type { Random } from '../support/random.ts'
-import type { Weather } from './network.ts'
+import type { Conditions } from './network.ts'
 
 /** Faults that begin at random times and last for a while. */
 export const faultKinds = [
@@ -36,9 +36,9 @@ export const faultKinds = [
 export type FaultKind = (typeof faultKinds)[number]
 
 /** Chances that a node is crashed, or isolated for a while, at each critical moment. */
-export interface Ambush {
+export interface CriticalFaults {
   /** Right after it has sent a vote. */
-  readonly toldVote: number
+  readonly sentVote: number
   /** While a write to the disk is in flight. */
   readonly writing: number
   /** Right after it was elected: its first entry is written and sent, and has not arrived yet. */
@@ -53,19 +53,19 @@ export interface Ambush {
 }
 
 /** The checks that can follow the fault phase (final-check.ts). */
-export const finaleKinds = ['none', 'rejoin', 'deafFollower', 'isolatedLeader', 'deadLeader'] as const
-export type FinaleKind = (typeof finaleKinds)[number]
+export const finalCheckKinds = ['none', 'rejoin', 'deafFollower', 'isolatedLeader', 'deadLeader'] as const
+export type FinalCheckKind = (typeof finalCheckKinds)[number]
 
 export interface Swarm {
   readonly nodes: number
   /** False: faults begin while the cluster is still bootstrapping. */
-  readonly foundedInPeace: boolean
+  readonly bootstrapsFirst: boolean
   /** The duration of the fault phase. */
   readonly faultMs: number
-  readonly weather: Weather
-  readonly disk: DiskPace
+  readonly conditions: Conditions
+  readonly disk: DiskLatency
   readonly faults: readonly Fault<FaultKind>[]
-  readonly ambush: Ambush
+  readonly criticalFaults: CriticalFaults
   /** Downtime of a crashed process. */
   readonly downMs: readonly [low: number, high: number]
   readonly proposalsPerSecond: number
@@ -81,19 +81,19 @@ export interface Swarm {
   readonly clockSkew: number
   /** Mean interval between two checkpoints of a member, each followed by log compaction; 0: no checkpoints. */
   readonly checkpointEveryMs: number
-  readonly finale: FinaleKind
+  readonly finalCheck: FinalCheckKind
 }
 
 export function drawSwarm(random: Random): Swarm {
   const nodes = random.chance(0.04) ? 1 : random.pick([3, 3, 5])
   return {
     nodes,
-    foundedInPeace: random.chance(0.9),
+    bootstrapsFirst: random.chance(0.9),
     faultMs: random.between(15_000, 22_000),
-    weather: drawWeather(random),
+    conditions: drawConditions(random),
     disk: drawDisk(random),
     faults: drawFaults(random, faultKinds, { most: 3, leaderChance: 0.7, everyMs: [600, 1500, 4000] }),
-    ambush: drawAmbush(random),
+    criticalFaults: drawCriticalFaults(random),
     downMs: random.pick([[1, 30] as const, [20, 400] as const, [200, 3000] as const]),
     proposalsPerSecond: random.pick([2, 5, 15]),
     burstMax: random.pick([1, 2, 8]),
@@ -105,11 +105,11 @@ export function drawSwarm(random: Random): Swarm {
     segmentBytes: random.pick([8, 16, 64, 256]) * 1024,
     clockSkew: random.pick([0, 0.001, 0.05]),
     checkpointEveryMs: random.pick([0, 300, 1500, 6000]),
-    finale: nodes === 1 ? 'none' : random.pick(finaleKinds),
+    finalCheck: nodes === 1 ? 'none' : random.pick(finalCheckKinds),
   }
 }
 
-function drawWeather(random: Random): Weather {
+function drawConditions(random: Random): Conditions {
   const low = random.pick([0.05, 0.3, 2])
   return {
     delayMs: [low, low * random.pick([1.5, 5, 20])],
@@ -121,7 +121,7 @@ function drawWeather(random: Random): Weather {
   }
 }
 
-function drawDisk(random: Random): DiskPace {
+function drawDisk(random: Random): DiskLatency {
   const low = random.pick([0.05, 0.3, 2])
   return {
     syncMs: [low, low * random.pick([2, 10])],
@@ -130,10 +130,10 @@ function drawDisk(random: Random): DiskPace {
   }
 }
 
-function drawAmbush(random: Random): Ambush {
+function drawCriticalFaults(random: Random): CriticalFaults {
   const rarely = () => random.pick([0, 0.05, 0.3])
   return {
-    toldVote: rarely(),
+    sentVote: rarely(),
     writing: random.pick([0, 0, 0.002, 0.02]),
     elected: rarely(),
     firstCommit: rarely(),

@@ -29,9 +29,9 @@ export function watchedLog({ id, log, oracle, trace, isAlive, onWriting }: Watch
       return log.append(batch).then(resolved)
     },
     read: async (from, bytesMax) => {
-      const { cuts } = model
+      const { truncations } = model
       const entries = await log.read(from, bytesMax)
-      if (isAlive()) oracle.onRead(id, entries, cuts)
+      if (isAlive()) oracle.onRead(id, entries, truncations)
       return entries
     },
     reset: (base) => {

@@ -36,7 +36,7 @@ export async function bundle(entry: string, edits: readonly Edit[] = [], options
       packages: 'external',
       sourcemap: 'inline',
       sourceRoot: root,
-      plugins: [planting(texts)],
+      plugins: [mutationPlugin(texts)],
       logLevel: 'silent',
       ...options,
     })
@@ -68,7 +68,7 @@ function edited(edits: readonly Edit[]): Map<string, string> {
  * An esbuild plugin that loads the edited sources, and removes each from the map. `import.meta.dirname` is replaced by
  * the folder of the source, since the bundle is in another folder.
  */
-function planting(texts: Map<string, string>): Plugin {
+function mutationPlugin(texts: Map<string, string>): Plugin {
   return {
     name: 'mutations',
     setup(context) {

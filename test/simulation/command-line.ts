@@ -12,7 +12,7 @@ import type { PlantedBreak } from './mutation.ts'
 import { runPool } from './pool.ts'
 import { describeFailure, Report } from './report.ts'
 import type { RunOptions, RunResult } from './result.ts'
-import { hunt, type Verdict } from './selftest.ts'
+import { type MutationResult, testMutation } from './selftest.ts'
 
 const failuresShownMax = 3
 
@@ -21,17 +21,17 @@ export interface Simulator<R extends RunResult<object>> {
   /** The name of its npm script. */
   readonly script: string
   readonly runSeed: (seed: number, options?: RunOptions) => Promise<R>
-  readonly floors: Partial<Record<keyof R['counts'], number>>
+  readonly minimumCoverage: Partial<Record<keyof R['counts'], number>>
   /** The entry point of its worker processes. */
   readonly worker: string
-  readonly breaks: readonly PlantedBreak[]
+  readonly mutations: readonly PlantedBreak[]
   /** The file that lists, for each mutation, the seed that last detected it. */
   readonly witnesses: string
   /** The number of seeds that may pass before a mutation counts as undetected. */
   readonly selftestSeeds: number
 }
 
-interface Typed {
+interface Arguments {
   readonly seeds?: number
   readonly seed?: number
   readonly workers: number
@@ -71,18 +71,18 @@ class CommandLine<R extends RunResult<object>> {
   }
 
   async run(): Promise<number> {
-    const typed = typedOf(this.#simulator.script)
-    if (typed.selftest === true) return this.#selftest(typed)
-    const { seed = 1, seeds = typed.seed === undefined ? 100 : 1, workers, floors = false, trace = false } = typed
+    const args = parseArguments(this.#simulator.script)
+    if (args.selftest === true) return this.#selftest(args)
+    const { seed = 1, seeds = args.seed === undefined ? 100 : 1, workers, floors = false, trace = false } = args
     const settings = { firstSeed: seed, seeds, workers, floors, trace }
     return seeds === 1 ? this.#simulateOne(settings) : this.#simulateMany(settings)
   }
 
   async #simulateOne({ firstSeed, trace }: Settings): Promise<number> {
     const began = performance.now()
-    const { floors, runSeed, script } = this.#simulator
+    const { minimumCoverage, runSeed, script } = this.#simulator
     const result = await runSeed(firstSeed, trace ? { print: (line) => console.log(line) } : {})
-    const report = new Report<R>(floors)
+    const report = new Report<R>(minimumCoverage)
     report.add(result)
     console.log(describeFailure(result, script))
     console.log(report.lines((performance.now() - began) / 1000).join('\n'))
@@ -92,8 +92,8 @@ class CommandLine<R extends RunResult<object>> {
 
   async #simulateMany({ firstSeed, seeds, workers, floors }: Settings): Promise<number> {
     const began = performance.now()
-    const { floors: least, script, worker } = this.#simulator
-    const report = new Report<R>(least)
+    const { minimumCoverage, script, worker } = this.#simulator
+    const report = new Report<R>(minimumCoverage)
     const onResult = (result: R) => {
       report.add(result)
       if (result.failure !== undefined && report.failures.length <= failuresShownMax)
@@ -107,7 +107,7 @@ class CommandLine<R extends RunResult<object>> {
       remove()
     }
     console.log(report.lines((performance.now() - began) / 1000).join('\n'))
-    const missed = floors ? report.missedFloors() : []
+    const missed = floors ? report.missedCoverage() : []
     for (const line of missed) console.log(`coverage is too low: ${line}`)
     const { failures } = report
     if (failures.length > 0) console.log(`failed seeds: ${failures.map(({ seed }) => seed).join(' ')}`)
@@ -115,33 +115,33 @@ class CommandLine<R extends RunResult<object>> {
   }
 
   /** Tests all mutations, `workers` at a time. Those without a witness may take long, so they start first. */
-  async #selftest({ workers, only, renew }: Typed): Promise<number> {
-    const { breaks, selftestSeeds: seeds, witnesses, worker } = this.#simulator
+  async #selftest({ workers, only, renew }: Arguments): Promise<number> {
+    const { mutations, selftestSeeds: seeds, witnesses, worker } = this.#simulator
     const witnessesFile = path.resolve(import.meta.dirname, '../..', witnesses)
     const known = JSON.parse(readFileSync(witnessesFile, 'utf8')) as Record<string, number>
-    const wanted = breaks.filter(({ name }) => only === undefined || name.includes(only))
+    const wanted = mutations.filter(({ name }) => only === undefined || name.includes(only))
     const waiting = wanted.toSorted((a, b) => Number(a.name in known) - Number(b.name in known))
-    const verdicts: Verdict[] = []
-    const huntNext = async (): Promise<void> => {
+    const results: MutationResult[] = []
+    const testNext = async (): Promise<void> => {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
         const witness = known[next.name]
-        const verdict = await hunt(next, { seeds, worker, witness })
-        verdicts.push(verdict)
-        console.log(describeVerdict(verdict, seeds, witness))
+        const result = await testMutation(next, { seeds, worker, witness })
+        results.push(result)
+        console.log(describeResult(result, seeds, witness))
       }
     }
-    await Promise.all(Array.from({ length: workers }, huntNext))
-    if (renew === true) writeFileSync(witnessesFile, `${JSON.stringify(renewed(breaks, known, verdicts), null, 2)}\n`)
-    const found = verdicts.filter((verdict) => verdict.found !== undefined).length
+    await Promise.all(Array.from({ length: workers }, testNext))
+    if (renew === true) writeFileSync(witnessesFile, `${JSON.stringify(renewed(mutations, known, results), null, 2)}\n`)
+    const found = results.filter((result) => result.found !== undefined).length
     console.log(`${found} of ${wanted.length} mutations detected`)
     return found === wanted.length ? 0 : 1
   }
 }
 
 /** The seed that detected each mutation, in this self-test or an earlier one. */
-function renewed(breaks: readonly PlantedBreak[], known: Record<string, number>, verdicts: readonly Verdict[]) {
+function renewed(breaks: readonly PlantedBreak[], known: Record<string, number>, results: readonly MutationResult[]) {
   const seeds = new Map(Object.entries(known))
-  for (const { planted, found } of verdicts) if (found !== undefined) seeds.set(planted.name, found.seed)
+  for (const { mutation, found } of results) if (found !== undefined) seeds.set(mutation.name, found.seed)
   return Object.fromEntries(breaks.flatMap(({ name }) => (seeds.has(name) ? [[name, seeds.get(name)]] : [])))
 }
 
@@ -150,7 +150,7 @@ function* rising(first: number, count: number): IterableIterator<number> {
 }
 
 /** Parses the arguments. On --help and on wrong usage it prints a message and exits. */
-function typedOf(script: string): Typed {
+function parseArguments(script: string): Arguments {
   return new Command(`npm run ${script} --`)
     .description('Simulates clusters under faults, and checks each run.')
     .option('--seeds <n>', 'number of seeds (default: 100, or 1 with --seed)', count)
@@ -164,7 +164,7 @@ function typedOf(script: string): Typed {
     .allowExcessArguments(false)
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
     .parse()
-    .opts<Typed>()
+    .opts<Arguments>()
 }
 
 function count(text: string): number {
@@ -173,10 +173,14 @@ function count(text: string): number {
   return value
 }
 
-function describeVerdict({ planted, found, seconds }: Verdict, seeds: number, witness: number | undefined): string {
+function describeResult(
+  { mutation, found, seconds }: MutationResult,
+  seeds: number,
+  witness: number | undefined,
+): string {
   const time = `${seconds.toFixed(1).padStart(5)} s`
-  if (found === undefined) return `NOT FOUND    ${time}  ${planted.name}: ${seeds} seeds passed`
+  if (found === undefined) return `NOT FOUND    ${time}  ${mutation.name}: ${seeds} seeds passed`
   const late =
     witness === undefined || witness === found.seed ? '' : `; its witness ${witness} no longer detects it (--renew)`
-  return `found ${String(found.seed).padStart(5)}  ${time}  ${planted.name}: ${found.failure.invariant}${late}`
+  return `found ${String(found.seed).padStart(5)}  ${time}  ${mutation.name}: ${found.failure.invariant}${late}`
 }

@@ -1,30 +1,30 @@
 /** The faults that both simulators share: partitions, a degraded network, paused processes and slow disks. */
 import type { Random } from '../support/random.ts'
-import type { Undo, Victim, Ways } from './fault-target.ts'
+import type { FaultableNetwork, FaultableNode, Undo } from './fault-target.ts'
 import type { Trace } from './trace.ts'
 
 /** The part of a fault target that these faults use. */
-interface Realm<Weather> {
-  readonly network: Ways<Weather>
-  readonly nodes: readonly Victim[]
+interface FaultTarget<Conditions> {
+  readonly network: FaultableNetwork<Conditions>
+  readonly nodes: readonly FaultableNode[]
   readonly random: Random
-  readonly swarm: { readonly weather: Weather }
+  readonly swarm: { readonly conditions: Conditions }
   readonly trace: Trace
-  anyNode(): Victim
+  anyNode(): FaultableNode
 }
 
-export class CommonFaults<Weather> {
-  readonly #realm: Realm<Weather>
+export class CommonFaults<Conditions> {
+  readonly #target: FaultTarget<Conditions>
   readonly #counts: { partitions: number; pauses: number }
 
-  constructor(realm: Realm<Weather>, counts: { partitions: number; pauses: number }) {
-    this.#realm = realm
+  constructor(target: FaultTarget<Conditions>, counts: { partitions: number; pauses: number }) {
+    this.#target = target
     this.#counts = counts
   }
 
   /** Isolates a group from the other nodes: its inbound links, its outbound links, or both. */
-  isolate(group: readonly Victim[], way: 'in' | 'out' | 'both'): Undo {
-    const { network, nodes, trace } = this.#realm
+  isolate(group: readonly FaultableNode[], way: 'in' | 'out' | 'both'): Undo {
+    const { network, nodes, trace } = this.#target
     this.#counts.partitions++
     trace.note('cut', way, group.map((node) => node.id).join(' '))
     const undos: Undo[] = []
@@ -35,38 +35,38 @@ export class CommonFaults<Weather> {
         if (way !== 'out') undos.push(network.cut(outside.id, inside.id))
       }
     }
-    return this.mending(undos)
+    return this.undoAll(undos)
   }
 
   cutPair(bothWays = false): Undo | undefined {
-    const { network, nodes, random, trace } = this.#realm
+    const { network, nodes, random, trace } = this.#target
     const [one, other] = random.shuffled(nodes)
     if (one === undefined || other === undefined) return undefined
     this.#counts.partitions++
     trace.note('cut', one.id, bothWays ? '↔' : '→', other.id)
     const undos = [network.cut(one.id, other.id)]
     if (bothWays) undos.push(network.cut(other.id, one.id))
-    return this.mending(undos)
+    return this.undoAll(undos)
   }
 
   /** Returns one function that undoes all these cuts. */
-  mending(undos: readonly Undo[]): Undo {
+  undoAll(undos: readonly Undo[]): Undo {
     return () => {
-      this.#realm.trace.note('heal', '')
+      this.#target.trace.note('heal', '')
       for (const undo of undos) undo()
     }
   }
 
-  storm(weather: Weather): Undo {
-    const { network, swarm, trace } = this.#realm
+  storm(conditions: Conditions): Undo {
+    const { network, swarm, trace } = this.#target
     trace.note('storm', '')
-    network.weather = weather
+    network.conditions = conditions
     return () => {
-      network.weather = swarm.weather
+      network.conditions = swarm.conditions
     }
   }
 
-  pause(node: Victim): Undo | undefined {
+  pause(node: FaultableNode): Undo | undefined {
     if (!node.isUp || node.isPaused) return undefined
     this.#counts.pauses++
     node.pause()
@@ -74,8 +74,8 @@ export class CommonFaults<Weather> {
   }
 
   slowDisk(): Undo {
-    const { random, trace } = this.#realm
-    const node = this.#realm.anyNode()
+    const { random, trace } = this.#target
+    const node = this.#target.anyNode()
     trace.note('slowDisk', node.id)
     node.disk.slownessMs = random.pick([5, 100, 1000])
     return () => {

@@ -6,17 +6,17 @@ import type { Random } from '../support/random.ts'
 import type { Scheduler } from './scheduler.ts'
 import { type SimulatedDisk, SimulatedFiles } from './simulated-files.ts'
 
-export interface DiskPace {
+export interface DiskLatency {
   /** One synced write takes this long. */
   readonly syncMs: readonly [low: number, high: number]
   readonly stallChance: number
   readonly stallMs: number
 }
 
-export const fastDisk: DiskPace = { syncMs: [0.1, 0.4], stallChance: 0, stallMs: 0 }
+export const fastDisk: DiskLatency = { syncMs: [0.1, 0.4], stallChance: 0, stallMs: 0 }
 
 export class NodeDisk {
-  pace: DiskPace = fastDisk
+  latency: DiskLatency = fastDisk
   /** Extra latency while a fault slows the disk down. */
   slownessMs = 0
   bytesLost = 0
@@ -44,7 +44,7 @@ export class NodeDisk {
     const { counts } = this.#files
     const before = counts.bytesLost
     this.isFailing = false
-    this.#files.forgetFailures()
+    this.#files.clearFailures()
     this.#files.crash()
     const lost = counts.bytesLost - before
     this.bytesLost += lost
@@ -74,7 +74,7 @@ export class NodeDisk {
   }
 
   #delay(): number {
-    const { syncMs, stallChance, stallMs } = this.pace
+    const { syncMs, stallChance, stallMs } = this.latency
     const stall = stallChance > 0 && this.random.chance(stallChance) ? this.random.fraction() * stallMs : 0
     return this.random.between(syncMs[0], syncMs[1]) + this.slownessMs * this.random.fraction() + stall
   }

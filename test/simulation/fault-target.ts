@@ -3,7 +3,7 @@
  * random time, and ends after a random duration or at the end of the fault phase.
  */
 import type { Random } from '../support/random.ts'
-import type { DiskPace, NodeDisk } from './disk.ts'
+import type { DiskLatency, NodeDisk } from './disk.ts'
 import type { Fault } from './fault.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { Trace } from './trace.ts'
@@ -15,7 +15,7 @@ export type Undo = () => void
 export type Begin = () => Undo | undefined
 
 /** What faults need from a simulated node. */
-export interface Victim {
+export interface FaultableNode {
   readonly id: string
   readonly isUp: boolean
   readonly isPaused: boolean
@@ -27,20 +27,25 @@ export interface Victim {
 }
 
 /** What faults need from a simulated network. */
-export interface Ways<Weather> {
-  weather: Weather
+export interface FaultableNetwork<Conditions> {
+  conditions: Conditions
   /** Cuts one direction between two nodes. */
   cut(from: string, to: string): Undo
 }
 
 /** What faults need from the parameters of a run. */
-export interface Plan<Kind extends string, Weather> {
-  readonly weather: Weather
-  readonly disk: DiskPace
+export interface Plan<Kind extends string, Conditions> {
+  readonly conditions: Conditions
+  readonly disk: DiskLatency
   readonly faults: readonly Fault<Kind>[]
 }
 
-export interface RealmParts<Node extends Victim, Weather, Network extends Ways<Weather>, Swarm> {
+export interface FaultTargetParts<
+  Node extends FaultableNode,
+  Conditions,
+  Network extends FaultableNetwork<Conditions>,
+  Swarm,
+> {
   readonly swarm: Swarm
   readonly scheduler: Scheduler
   readonly network: Network
@@ -51,12 +56,12 @@ export interface RealmParts<Node extends Victim, Weather, Network extends Ways<W
   readonly onFailure: (error: unknown) => void
 }
 
-export class Realm<
+export class FaultTarget<
   Kind extends string,
-  Node extends Victim,
-  Weather,
-  Network extends Ways<Weather>,
-  Swarm extends Plan<Kind, Weather>,
+  Node extends FaultableNode,
+  Conditions,
+  Network extends FaultableNetwork<Conditions>,
+  Swarm extends Plan<Kind, Conditions>,
 > {
   readonly swarm: Swarm
   readonly scheduler: Scheduler
@@ -69,7 +74,7 @@ export class Realm<
   readonly #undos = new Set<Undo>()
   #isActive = false
 
-  constructor(parts: RealmParts<Node, Weather, Network, Swarm>) {
+  constructor(parts: FaultTargetParts<Node, Conditions, Network, Swarm>) {
     this.swarm = parts.swarm
     this.scheduler = parts.scheduler
     this.network = parts.network
@@ -85,15 +90,15 @@ export class Realm<
   }
 
   /** True while at least one fault is active. */
-  get isTroubled(): boolean {
+  get hasActiveFault(): boolean {
     return this.#undos.size > 0
   }
 
   /** Starts the fault phase, with the network conditions, disk latency and faults that were drawn. */
   start(begin: Readonly<Record<Kind, Begin>>): void {
     this.#isActive = true
-    this.network.weather = this.swarm.weather
-    for (const node of this.nodes) node.disk.pace = this.swarm.disk
+    this.network.conditions = this.swarm.conditions
+    for (const node of this.nodes) node.disk.latency = this.swarm.disk
     for (const fault of this.swarm.faults) this.#schedule(fault, begin[fault.kind])
   }
 

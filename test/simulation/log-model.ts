@@ -91,7 +91,7 @@ export class LogModel {
   /** Entries lost in crashes, all of them unsynced. */
   entriesLost = 0
   /** How often the log was truncated. */
-  cuts = 0
+  truncations = 0
   readonly #unsynced: Write[] = []
 
   constructor(id: NodeId) {
@@ -103,7 +103,7 @@ export class LogModel {
     this.#unsynced.push({ batch, hashes })
     if (batch.hardState !== undefined) this.held.hardState = batch.hardState
     const first = batch.entries[0]
-    if (first !== undefined && first.index <= this.held.lastIndex) this.cuts++
+    if (first !== undefined && first.index <= this.held.lastIndex) this.truncations++
     batch.entries.forEach((entry, at) => {
       this.held.put(entry, hashes[at] as number)
     })
@@ -121,7 +121,7 @@ export class LogModel {
   reset(prefix: Prefix): void {
     this.#unsynced.push({ batch: { entries: [] }, hashes: [], prefix })
     this.held.reset(prefix)
-    this.cuts++
+    this.truncations++
   }
 
   /** The oldest unsynced write is durable. */

@@ -18,7 +18,7 @@ export interface PoolOptions<R> {
 /** Seeds per assignment: enough to hide the round trip, few enough that no worker idles at the end. */
 const seedsAtOnce = 10
 /** A run takes 0.1 s, or some seconds on a busy machine. A worker without a result for this long hangs. */
-const silenceMsMax = 180_000
+const idleMsMax = 180_000
 
 /** Resolves when all seeds have run, or when `onResult` returns false. Rejects when a worker dies or hangs. */
 export function runPool<R>(options: PoolOptions<R>): Promise<void> {
@@ -44,10 +44,10 @@ function runWorker<R>(options: PoolOptions<R>, take: () => Assignment, stop: () 
   const child = fork(file, { execArgv: ['--enable-source-maps'] })
   return new Promise<void>((resolve, reject) => {
     let assignment: Assignment = []
-    let alarm: NodeJS.Timeout | undefined
+    let timer: NodeJS.Timeout | undefined
     const end = (action: () => void) => {
-      clearTimeout(alarm)
-      dismiss(child)
+      clearTimeout(timer)
+      killWorker(child)
       action()
     }
     const fail = (what: string) => {
@@ -55,8 +55,8 @@ function runWorker<R>(options: PoolOptions<R>, take: () => Assignment, stop: () 
       end(() => reject(new Error(`a worker ${what} while running one of the seeds ${assignment.join(' ')}`)))
     }
     const watch = () => {
-      clearTimeout(alarm)
-      alarm = setTimeout(() => fail(`sent no result for ${silenceMsMax} ms`), silenceMsMax)
+      clearTimeout(timer)
+      timer = setTimeout(() => fail(`sent no result for ${idleMsMax} ms`), idleMsMax)
     }
     const assign = () => {
       assignment = take()
@@ -78,7 +78,7 @@ function runWorker<R>(options: PoolOptions<R>, take: () => Assignment, stop: () 
   })
 }
 
-function dismiss(child: ChildProcess): void {
+function killWorker(child: ChildProcess): void {
   child.removeAllListeners()
   child.kill()
 }

@@ -8,11 +8,11 @@ export class Report<R extends RunResult<object>> {
   runs = 0
   healedMsMax = 0
   readonly failures: R[] = []
-  readonly #floors: Partial<Record<keyof R['counts'], number>>
+  readonly #minimumCoverage: Partial<Record<keyof R['counts'], number>>
   readonly #sums = new Map<keyof R['counts'], number>()
 
-  constructor(floors: Partial<Record<keyof R['counts'], number>>) {
-    this.#floors = floors
+  constructor(minimumCoverage: Partial<Record<keyof R['counts'], number>>) {
+    this.#minimumCoverage = minimumCoverage
   }
 
   add(result: R): void {
@@ -30,10 +30,13 @@ export class Report<R extends RunResult<object>> {
   }
 
   /** One line for each count that is below its minimum. */
-  missedFloors(): string[] {
-    return (Object.entries(this.#floors) as [keyof R['counts'] & string, number][])
-      .filter(([name, floor]) => this.perThousand(name) < floor)
-      .map(([name, floor]) => `${name}: ${Math.round(this.perThousand(name))} per 1,000 seeds, the minimum is ${floor}`)
+  missedCoverage(): string[] {
+    return (Object.entries(this.#minimumCoverage) as [keyof R['counts'] & string, number][])
+      .filter(([name, minimum]) => this.perThousand(name) < minimum)
+      .map(
+        ([name, minimum]) =>
+          `${name}: ${Math.round(this.perThousand(name))} per 1,000 seeds, the minimum is ${minimum}`,
+      )
   }
 
   lines(seconds: number): string[] {

@@ -11,14 +11,14 @@ import type { PlantedBreak } from './mutation.ts'
 import { runPool } from './pool.ts'
 import type { Failure, RunResult } from './result.ts'
 
-export interface Verdict {
-  readonly planted: PlantedBreak
+export interface MutationResult {
+  readonly mutation: PlantedBreak
   /** The first seed that failed, and its failure. Undefined: the mutation went undetected. */
   readonly found: { readonly seed: number; readonly failure: Failure } | undefined
   readonly seconds: number
 }
 
-export interface Hunt {
+export interface MutationTestOptions {
   /** The number of seeds that may pass before the mutation counts as undetected. */
   readonly seeds: number
   /** The entry point of the simulator's worker processes. */
@@ -28,15 +28,18 @@ export interface Hunt {
 }
 
 /** Runs seeds against the mutation until one fails. */
-export async function hunt(planted: PlantedBreak, { seeds, worker, witness }: Hunt): Promise<Verdict> {
+export async function testMutation(
+  mutation: PlantedBreak,
+  { seeds, worker, witness }: MutationTestOptions,
+): Promise<MutationResult> {
   const began = performance.now()
-  const { file, remove } = await bundle(worker, planted.edits).catch((error: unknown) => {
-    throw new Error(`mutation '${planted.name}' cannot be applied`, { cause: error })
+  const { file, remove } = await bundle(worker, mutation.edits).catch((error: unknown) => {
+    throw new Error(`mutation '${mutation.name}' cannot be applied`, { cause: error })
   })
-  let found: Verdict['found']
+  let found: MutationResult['found']
   try {
     await runPool<Pick<RunResult<object>, 'seed' | 'failure'>>({
-      seeds: huntSeeds(seeds, witness),
+      seeds: seedsToTry(seeds, witness),
       workers: 1,
       file,
       onResult: ({ seed, failure }) => {
@@ -47,10 +50,10 @@ export async function hunt(planted: PlantedBreak, { seeds, worker, witness }: Hu
   } finally {
     remove()
   }
-  return { planted, found, seconds: (performance.now() - began) / 1000 }
+  return { mutation, found, seconds: (performance.now() - began) / 1000 }
 }
 
-function* huntSeeds(seeds: number, witness: number | undefined): IterableIterator<number> {
+function* seedsToTry(seeds: number, witness: number | undefined): IterableIterator<number> {
   if (witness !== undefined) yield witness
   for (let seed = 1; seed <= seeds; seed++) if (seed !== witness) yield seed
 }

@@ -8,12 +8,12 @@ export type Answer<R> = { readonly result: R } | { readonly done: true }
 
 /** Runs the seeds that the parent assigns, until the process is killed. */
 export function serve<R>(runSeed: (seed: number) => Promise<R>): void {
-  const tell = (answer: Answer<R>): void => {
+  const send = (answer: Answer<R>): void => {
     process.send?.(answer)
   }
   const work = async (seeds: Assignment): Promise<void> => {
-    for (const seed of seeds) tell({ result: await runSeed(seed) })
-    tell({ done: true })
+    for (const seed of seeds) send({ result: await runSeed(seed) })
+    send({ done: true })
   }
   process.on('message', (assignment: Assignment) => {
     void work(assignment)

@@ -72,9 +72,9 @@ export class SimulatedFiles implements Files {
   #durable = new Map<string, Content>()
   /** The directory operations that are not synced yet, in order. */
   #unsynced: EntryChange[] = []
-  readonly #underWay = new Set<Write>()
+  readonly #inFlight = new Set<Write>()
   /** Increases at a crash. Operations from an earlier epoch never complete. */
-  #life = 0
+  #epoch = 0
   readonly #failures = new Map<Operation, string[]>()
 
   constructor(disk: SimulatedDisk) {
@@ -129,10 +129,10 @@ export class SimulatedFiles implements Files {
 
   /** Simulates a power failure: operations in flight never complete, and a random part of their effects survives. */
   crash(): void {
-    this.#life++
+    this.#epoch++
     this.counts.crashes++
-    for (const write of this.#underWay) this.#tear(write)
-    this.#underWay.clear()
+    for (const write of this.#inFlight) this.#tear(write)
+    this.#inFlight.clear()
     for (const change of this.#unsynced) {
       if (this.#disk.random.chance(0.5)) applyChange(this.#durable, change)
       else this.counts.entriesLost++
@@ -149,7 +149,7 @@ export class SimulatedFiles implements Files {
   }
 
   /** Cancels all injected failures. */
-  forgetFailures(): void {
+  clearFailures(): void {
     this.#failures.clear()
   }
 
@@ -201,12 +201,12 @@ export class SimulatedFiles implements Files {
   }
 
   #handle(path: string, content: Content): File {
-    const life = this.#life
+    const epoch = this.#epoch
     return {
       writeDurable: (buffers, position) =>
-        life === this.#life ? this.#write(path, content, buffers, position) : forever(),
+        epoch === this.#epoch ? this.#write(path, content, buffers, position) : forever(),
       read: (buffer, position) =>
-        life !== this.#life
+        epoch !== this.#epoch
           ? forever()
           : this.#perform('read', path, () => {
               const bytes = content.bytes
@@ -215,23 +215,23 @@ export class SimulatedFiles implements Files {
               buffer.set(bytes)
               return bytes.length
             }),
-      size: () => (life === this.#life ? this.#perform(undefined, path, () => content.size) : forever()),
-      close: () => (life === this.#life ? this.#perform(undefined, path, () => {}) : forever()),
+      size: () => (epoch === this.#epoch ? this.#perform(undefined, path, () => content.size) : forever()),
+      close: () => (epoch === this.#epoch ? this.#perform(undefined, path, () => {}) : forever()),
     }
   }
 
   #write(path: string, content: Content, buffers: readonly Uint8Array[], position: number): Promise<void> {
     // A copy at once: the caller keeps the buffers unchanged only until the promise is settled, and a crash comes later.
     const write: Write = { content, data: Buffer.concat(buffers), position }
-    this.#underWay.add(write)
+    this.#inFlight.add(write)
     const settle = (): void => {
-      this.#underWay.delete(write)
+      this.#inFlight.delete(write)
       this.counts.writes++
       this.counts.bytesWritten += write.data.length
       store(content, write.data, position)
     }
     return this.#perform('write', path, settle, () => {
-      this.#underWay.delete(write)
+      this.#inFlight.delete(write)
       this.#tear(write)
     })
   }
@@ -270,11 +270,11 @@ export class SimulatedFiles implements Files {
 
   /** Runs `effect` after the operation's latency, unless a crash comes first. */
   #perform<T>(operation: Operation | undefined, path: string, effect: () => T, onFailure?: () => void): Promise<T> {
-    const life = this.#life
+    const epoch = this.#epoch
     const [low, high] = this.#disk.latencyMs ?? [0.05, 0.5]
     return new Promise((resolve, reject) => {
       this.#disk.schedule(this.#disk.random.between(low, high), () => {
-        if (life !== this.#life) return
+        if (epoch !== this.#epoch) return
         const failure = operation && this.#failures.get(operation)?.shift()
         if (failure !== undefined) {
           onFailure?.()

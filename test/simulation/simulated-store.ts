@@ -28,10 +28,10 @@ const presentErrors: StoreErrors = { DamagedValueError, IdentityError, StorageFa
 export class SimulatedStore {
   readonly #disk: SimulatedDisk
   #values = new Map<string, Uint8Array>()
-  readonly #rotten = new Set<string>()
-  readonly #underWay = new Set<Write>()
+  readonly #corrupt = new Set<string>()
+  readonly #inFlight = new Set<Write>()
   /** Increases at a crash. Operations from an earlier epoch never complete. */
-  #life = 0
+  #epoch = 0
   #isOpen = false
   #isFailing = false
   #failNext = false
@@ -59,28 +59,28 @@ export class SimulatedStore {
 
   /** Simulates a power failure. */
   crash(): void {
-    this.#life++
+    this.#epoch++
     this.#isOpen = false
     this.#failNext = false
     this.#last = Promise.resolve()
     // Changes are applied in order, so a prefix of those in flight survives.
-    for (const write of this.#underWay) {
+    for (const write of this.#inFlight) {
       if (this.#disk.random.chance(0.5)) break
       this.#apply(write.change)
     }
-    this.#underWay.clear()
+    this.#inFlight.clear()
   }
 
   /** Corrupts the value of a key, until it is overwritten. */
   rot(key: string): void {
     if (!this.#values.has(key)) throw new Error(`there is no value of '${key}' to corrupt`)
-    this.#rotten.add(key)
+    this.#corrupt.add(key)
   }
 
   /** Deletes the whole store. */
   lose(): void {
     this.#values.clear()
-    this.#rotten.clear()
+    this.#corrupt.clear()
     this.#cannotOpen = false
   }
 
@@ -109,14 +109,14 @@ export class SimulatedStore {
   }
 
   #handle(): Store {
-    const life = this.#life
-    const alive = <T>(work: () => Promise<T>): Promise<T> => (life === this.#life ? work() : new Promise(() => {}))
+    const epoch = this.#epoch
+    const alive = <T>(work: () => Promise<T>): Promise<T> => (epoch === this.#epoch ? work() : new Promise(() => {}))
     return {
       get: (key) =>
         alive(() =>
           this.#perform(() => {
             this.#throwIfUnusable()
-            if (this.#rotten.has(key)) throw new this.#errors.DamagedValueError(key, 'the simulated store')
+            if (this.#corrupt.has(key)) throw new this.#errors.DamagedValueError(key, 'the simulated store')
             return this.#values.get(key)?.slice()
           }),
         ),
@@ -142,9 +142,9 @@ export class SimulatedStore {
     const write = {
       change: { ...change, puts: (change.puts ?? []).map(([key, value]) => [key, value.slice()] as const) },
     }
-    this.#underWay.add(write)
+    this.#inFlight.add(write)
     return this.#perform(() => {
-      this.#underWay.delete(write)
+      this.#inFlight.delete(write)
       this.#throwIfUnusable()
       this.#isFailing = this.#failNext
       this.#failNext = false
@@ -157,11 +157,11 @@ export class SimulatedStore {
     this.writes++
     for (const [key, value] of puts) {
       this.#values.set(key, value)
-      this.#rotten.delete(key)
+      this.#corrupt.delete(key)
     }
     for (const key of deletes) {
       this.#values.delete(key)
-      this.#rotten.delete(key)
+      this.#corrupt.delete(key)
     }
   }
 
@@ -172,14 +172,14 @@ export class SimulatedStore {
 
   /** Runs operations in the order of the calls, one at a time, as in production. */
   #perform<T>(effect: () => T): Promise<T> {
-    const life = this.#life
+    const epoch = this.#epoch
     const [low, high] = this.#disk.latencyMs ?? [0.05, 0.5]
     const turn = this.#last.then(
       () =>
         new Promise<T>((resolve, reject) => {
-          if (life !== this.#life) return
+          if (epoch !== this.#epoch) return
           this.#disk.schedule(this.#disk.random.between(low, high), () => {
-            if (life !== this.#life) return
+            if (epoch !== this.#epoch) return
             try {
               resolve(effect())
             } catch (error) {

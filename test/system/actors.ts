@@ -14,7 +14,7 @@ import type { Pending } from './pending.ts'
 import { topics, type Work } from './swarm.ts'
 
 /** What all actors of a run share. */
-export interface Scene {
+export interface ActorContext {
   readonly work: Work
   readonly features: Features
   readonly servers: readonly string[]
@@ -44,16 +44,16 @@ const connectTimeoutMs = 10_000
 /** The behavior of one client process. */
 export abstract class Actor {
   readonly process: SimulatedClient
-  protected readonly scene: Scene
+  protected readonly shared: ActorContext
   protected readonly random: Random
   /** The nodes that the client connects to. */
   protected get servers(): readonly string[] {
-    return this.scene.servers
+    return this.shared.servers
   }
 
-  constructor(process: SimulatedClient, scene: Scene, random: Random) {
+  constructor(process: SimulatedClient, shared: ActorContext, random: Random) {
     this.process = process
-    this.scene = scene
+    this.shared = shared
     this.random = random
   }
 
@@ -65,11 +65,11 @@ export abstract class Actor {
   protected abstract work(client: Client): void
 
   protected after(ms: number, action: () => void): void {
-    this.process.clock.setTimer(ms, () => this.scene.guard(action))
+    this.process.clock.setTimer(ms, () => this.shared.guard(action))
   }
 
   protected watch<T>(what: string, ms: number, promise: Promise<T>): Promise<T> {
-    return this.scene.pending.watch(this.process, what, ms, promise)
+    return this.shared.pending.watch(this.process, what, ms, promise)
   }
 
   /** Handles the outcome of a promise. A MeshError is an expected failure; any other error fails the run. */
@@ -79,9 +79,9 @@ export abstract class Actor {
     failed: (error: MeshError) => void = () => {},
   ): void {
     promise.then(
-      (value) => this.scene.guard(() => done(value)),
+      (value) => this.shared.guard(() => done(value)),
       (error: unknown) =>
-        this.scene.guard(() => {
+        this.shared.guard(() => {
           if (!(error instanceof MeshError)) throw error
           failed(error)
         }),
@@ -89,7 +89,7 @@ export abstract class Actor {
   }
 
   #connect(): void {
-    const { publishTimeoutMs } = this.scene.work
+    const { publishTimeoutMs } = this.shared.work
     const options: ConnectOptions = {
       servers: this.random.shuffled(this.servers),
       publishTimeoutMs,
@@ -109,9 +109,9 @@ export class Publisher extends Actor {
   #n = 0
 
   protected work(client: Client): void {
-    const { publishesPerSecond, burstMax } = this.scene.work
+    const { publishesPerSecond, burstMax } = this.shared.work
     const next = (): void => {
-      if (this.scene.isBusy) for (let left = 1 + this.random.below(burstMax); left > 0; left--) this.publish(client)
+      if (this.shared.isBusy) for (let left = 1 + this.random.below(burstMax); left > 0; left--) this.publish(client)
       this.after(this.random.exponential((1000 * burstMax) / (2 * publishesPerSecond)), next)
     }
     next()
@@ -119,12 +119,12 @@ export class Publisher extends Actor {
 
   /** The body size of the next message. */
   protected bodyBytes(): number {
-    return this.random.chance(0.2) ? this.random.below(this.scene.work.bodyBytesMax) : 8
+    return this.random.chance(0.2) ? this.random.below(this.shared.work.bodyBytesMax) : 8
   }
 
   /** The options of the next message. Used only if the cluster runs the newest machine version. */
   protected options(): { readonly ttlMs?: number; readonly deliverAt?: number } {
-    const { features, wallMs } = this.scene
+    const { features, wallMs } = this.shared
     const { deliverAtChance, ttlChance } = features
     const is = (chance: number) => chance > 0 && this.random.chance(chance)
     return {
@@ -134,11 +134,11 @@ export class Publisher extends Actor {
   }
 
   protected publish(client: Client): void {
-    const { ledger, work } = this.scene
+    const { ledger, work } = this.shared
     const value: Value = { publisher: this.process.name, n: ++this.#n }
     const topic = this.random.pick(topics)
     const bytes = this.bodyBytes()
-    const options = this.scene.isUpgraded() ? this.options() : {}
+    const options = this.shared.isUpgraded() ? this.options() : {}
     ledger.published(value, topic, options)
     const promise = client.publish(topic, { ...value, padding: new Uint8Array(bytes) }, options)
     this.follow(
@@ -150,7 +150,7 @@ export class Publisher extends Actor {
 }
 
 /** The settings of a `SteadyPublisher`, which publishes while the other publishers are idle. */
-export interface Beat {
+export interface SteadySettings {
   readonly everyMs: number
   readonly bodyBytes: number
   /** Used only if the cluster runs the newest machine version. */
@@ -160,13 +160,13 @@ export interface Beat {
 }
 
 /** Publishes steadily until it is stopped. */
-export class Pulse extends Publisher {
-  readonly #beat: Beat
+export class SteadyPublisher extends Publisher {
+  readonly #settings: SteadySettings
   #isOver = false
 
-  constructor(process: SimulatedClient, scene: Scene, random: Random, beat: Beat) {
-    super(process, scene, random)
-    this.#beat = beat
+  constructor(process: SimulatedClient, shared: ActorContext, random: Random, settings: SteadySettings) {
+    super(process, shared, random)
+    this.#settings = settings
   }
 
   stop(): void {
@@ -174,28 +174,28 @@ export class Pulse extends Publisher {
   }
 
   protected override get servers(): readonly string[] {
-    return this.#beat.servers ?? super.servers
+    return this.#settings.servers ?? super.servers
   }
 
   protected override bodyBytes(): number {
-    return this.#beat.bodyBytes
+    return this.#settings.bodyBytes
   }
 
   protected override options() {
-    const { ttlMs } = this.#beat
+    const { ttlMs } = this.#settings
     return ttlMs === undefined ? {} : { ttlMs }
   }
 
   protected override work(client: Client): void {
     if (this.#isOver) return
     this.publish(client)
-    this.after(this.#beat.everyMs, () => this.work(client))
+    this.after(this.#settings.everyMs, () => this.work(client))
   }
 }
 
 export class Responder extends Actor {
   protected work(client: Client): void {
-    const { publishTimeoutMs } = this.scene.work
+    const { publishTimeoutMs } = this.shared.work
     const handler = async (request: Message) => {
       await new Promise<void>((resolve) => this.after(this.random.below(20), resolve))
       return { echo: (request.body as { question: string }).question }
@@ -211,14 +211,14 @@ export class Requester extends Actor {
 
   protected work(client: Client): void {
     const next = (): void => {
-      if (this.scene.isBusy) this.#ask(client)
-      this.after(this.random.exponential(1000 / this.scene.work.requestsPerSecond), next)
+      if (this.shared.isBusy) this.#request(client)
+      this.after(this.random.exponential(1000 / this.shared.work.requestsPerSecond), next)
     }
     next()
   }
 
-  #ask(client: Client): void {
-    const { ledger } = this.scene
+  #request(client: Client): void {
+    const { ledger } = this.shared
     const question = `${this.process.name}:${++this.#n}`
     const promise = client.request('ask.time', { question })
     this.follow(
@@ -239,14 +239,14 @@ export class Requester extends Actor {
 export class Administrator extends Actor {
   protected work(client: Client): void {
     const next = (): void => {
-      if (this.scene.isBusy) this.#act(client)
+      if (this.shared.isBusy) this.#act(client)
       this.after(this.random.exponential(500), next)
     }
     next()
   }
 
   #act(client: Client): void {
-    const { publishTimeoutMs } = this.scene.work
+    const { publishTimeoutMs } = this.shared.work
     const queue = client.queue(this.random.pick(spareQueues))
     const pattern = this.random.pick(['a.*', '#', 'c'])
     const commands: readonly (readonly [string, number, () => Promise<unknown>])[] = [
@@ -272,12 +272,12 @@ export class Tuner extends Actor {
 
   protected work(client: Client): void {
     const next = () => this.after(this.random.exponential(300), () => this.work(client))
-    if (this.scene.isBusy) this.#tune(client, next)
+    if (this.shared.isBusy) this.#tune(client, next)
     else next()
   }
 
   #tune(client: Client, next: () => void): void {
-    const { isUpgraded, ledger, work } = this.scene
+    const { isUpgraded, ledger, work } = this.shared
     const { clock, name } = this.process
     const queue = this.random.pick(ledger.queues)
     // Each call sets another value, so that the ledger can tell which call took effect.
@@ -306,11 +306,11 @@ export class Tuner extends Actor {
 }
 
 /** Declares the queues that exist throughout the run. */
-export class Founder extends Actor {
+export class QueueCreator extends Actor {
   readonly #onDone: () => void
 
-  constructor(process: SimulatedClient, scene: Scene, random: Random, onDone: () => void) {
-    super(process, scene, random)
+  constructor(process: SimulatedClient, shared: ActorContext, random: Random, onDone: () => void) {
+    super(process, shared, random)
     this.#onDone = onDone
   }
 
@@ -327,7 +327,7 @@ export class Founder extends Actor {
   }
 
   async #declare(client: Client): Promise<void> {
-    for (const [i, patterns] of this.scene.work.queues.entries()) {
+    for (const [i, patterns] of this.shared.work.queues.entries()) {
       const queue = client.queue(queueName(i))
       await queue.declare()
       for (const pattern of patterns) await queue.bind(pattern)

@@ -2,33 +2,33 @@
 import type { Client, Message } from '../../client/index.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
-import { Actor, type Scene } from './actors.ts'
+import { Actor, type ActorContext } from './actors.ts'
 import type { SimulatedClient } from './client.ts'
 import type { Work } from './swarm.ts'
 
 /** A client that consumes from a queue which exists throughout the run, and settles each message after a random delay. */
-export abstract class Taker extends Actor {
+export abstract class QueueConsumer extends Actor {
   protected readonly queue: string
   /** For each publisher, the highest number that arrived as a first attempt. */
   readonly #last = new Map<string, number>()
   /** The number of messages that were received and are not settled. */
   #holds = 0
 
-  constructor(process: SimulatedClient, scene: Scene, random: Random, queue: string) {
-    super(process, scene, random)
+  constructor(process: SimulatedClient, shared: ActorContext, random: Random, queue: string) {
+    super(process, shared, random)
     this.queue = queue
   }
 
   /** Handles a message. `done` is called once its ack, nack or reject is issued. */
   protected take(message: Message, done: () => void = () => {}): void {
-    const { ledger, work } = this.scene
+    const { ledger, work } = this.shared
     ledger.received(this.queue, message, this.#last)
     this.#holds++
     // Messages of a lost session count as well, so the check runs only in phases that begin with none unsettled.
-    if (this.scene.holdMs > 0 && this.#holds > work.prefetch) {
+    if (this.shared.holdMs > 0 && this.#holds > work.prefetch) {
       throw new Violation('no consumer gets more than its prefetch', `${this.process.name} holds ${this.#holds}`)
     }
-    const { isCalm, holdMs } = this.scene
+    const { isCalm, holdMs } = this.shared
     let ms = isCalm ? holdMs : this.random.below(work.handleMsMax + 1)
     if (!isCalm && ms > 0 && this.random.chance(work.lateChance)) ms += 2.5 * work.visibilityTimeoutMs
     const settle = () => {
@@ -40,7 +40,7 @@ export abstract class Taker extends Actor {
   }
 
   #settle(message: Message): void {
-    const { ledger, isCalm, rejectChance, work } = this.scene
+    const { ledger, isCalm, rejectChance, work } = this.shared
     this.#holds--
     const is = (chance: number) => !isCalm && this.random.chance(chance)
     const ended = () => ledger.settled(this.queue, message.id)
@@ -61,11 +61,11 @@ function leaseOf({ hasTuner, visibilityTimeoutMs, lateChance }: Work) {
   return lateChance > 0 ? { visibilityTimeoutMs, autoExtend: false as const } : { visibilityTimeoutMs }
 }
 
-export class Consumer extends Taker {
+export class Consumer extends QueueConsumer {
   readonly #pattern: string
 
-  constructor(process: SimulatedClient, scene: Scene, random: Random, queue: string, pattern: string) {
-    super(process, scene, random, queue)
+  constructor(process: SimulatedClient, shared: ActorContext, random: Random, queue: string, pattern: string) {
+    super(process, shared, random, queue)
     this.#pattern = pattern
   }
 
@@ -75,16 +75,16 @@ export class Consumer extends Taker {
   }
 
   async #consume(client: Client): Promise<void> {
-    const { work } = this.scene
+    const { work } = this.shared
     const messages = client.subscribe(this.#pattern, { queue: this.queue, prefetch: work.prefetch, ...leaseOf(work) })
-    for await (const message of messages) this.scene.guard(() => this.take(message))
+    for await (const message of messages) this.shared.guard(() => this.take(message))
   }
 }
 
 /** Polls for a batch of messages, and for the next batch when all are settled. */
-export class Receiver extends Taker {
+export class Receiver extends QueueConsumer {
   protected work(client: Client): void {
-    const { isCalm, work } = this.scene
+    const { isCalm, work } = this.shared
     const next = () => this.after(isCalm ? 500 : this.random.exponential(100), () => this.work(client))
     const max = 1 + this.random.below(Math.min(work.prefetch, 10))
     const waitMs = isCalm ? 0 : this.random.pick([0, 100, 1_000])
@@ -109,11 +109,11 @@ export class ExclusiveSubscriber extends Actor {
 
   protected work(client: Client): void {
     const handler = (message: Message) => {
-      this.scene.guard(() => this.scene.ledger.received(undefined, message, this.#last))
+      this.shared.guard(() => this.shared.ledger.received(undefined, message, this.#last))
     }
     const again = () => this.after(300, () => this.work(client))
     // Setting up the consumer takes four commands in sequence.
-    const claimMs = 4 * this.scene.work.publishTimeoutMs
+    const claimMs = 4 * this.shared.work.publishTimeoutMs
     this.follow(
       this.watch('subscribe', claimMs, client.subscribe('#', handler)),
       ({ closed }) => this.follow(closed, again, again),

@@ -29,7 +29,7 @@ export class DataDirectory extends NodeDisk {
   #store: SimulatedStore
   #incarnations = 0
   /** True if the log was corrupted under a running process, and no later process has run recovery on it. */
-  isRotten = false
+  isCorrupt = false
 
   constructor(node: string, scheduler: Scheduler, random: Random, run: (callback: () => void) => void) {
     super(scheduler, random, run)
@@ -38,7 +38,7 @@ export class DataDirectory extends NodeDisk {
   }
 
   open({ program, clock, wallNow, segmentBytes, alone, onFailure }: Opener): Promise<NodeStorage> {
-    this.isRotten = false
+    this.isCorrupt = false
     return program.openStorage({
       files: this.files,
       dataDir: '/',
@@ -67,12 +67,12 @@ export class DataDirectory extends NodeDisk {
   }
 
   /** Corrupts some bytes of the log while a process has it open. */
-  rotLive(): void {
-    for (let left = 10; left > 0; left--) this.isRotten = this.rotLog() || this.isRotten
+  corruptLive(): void {
+    for (let left = 10; left > 0; left--) this.isCorrupt = this.corruptLog() || this.isCorrupt
   }
 
   /** Corrupts one written byte of the log. Returns false if none was found. */
-  rotLog(): boolean {
+  corruptLog(): boolean {
     const bytes = this.files.contents(this.random.pick(this.#segments()))
     for (let tries = 0; tries < 20; tries++) {
       const at = this.random.below(bytes.length)
@@ -89,7 +89,7 @@ export class DataDirectory extends NodeDisk {
   }
 
   /** Corrupts a value of the store. */
-  rotStore(): void {
+  corruptStore(): void {
     this.#store.rot(this.random.pick([...this.#store.image().keys()]))
   }
 

@@ -35,7 +35,7 @@ interface Tuning {
 }
 
 /** The deliveries of one queue that exists throughout the run. */
-class QueueBook {
+class QueueRecord {
   readonly name: string
   readonly patterns: readonly string[]
   /** Value → the id and the attempts with which it was delivered. */
@@ -66,7 +66,7 @@ export class Ledger {
   /** The correct wall-clock time. Undefined if the clocks of nodes may be wrong. */
   readonly #wallMs: (() => number) | undefined
   readonly #sent = new Map<string, Sent>()
-  readonly #queues = new Map<string, QueueBook>()
+  readonly #queues = new Map<string, QueueRecord>()
   /** Message id → value, of everything that was acknowledged or received. */
   readonly #ids = new Map<string, string>()
   /** Messages that a client may have released before a handler got them. They are redelivered as first attempts. */
@@ -84,7 +84,7 @@ export class Ledger {
   }
 
   addQueue(name: string, patterns: readonly string[]): void {
-    this.#queues.set(name, new QueueBook(name, patterns))
+    this.#queues.set(name, new QueueRecord(name, patterns))
   }
 
   get queues(): readonly string[] {
@@ -185,12 +185,12 @@ export class Ledger {
   // ---- checks at the end of a run
 
   /** Checks every publish. All queues are empty, so a message that was not delivered yet never will be. */
-  judge(): void {
-    for (const sent of this.#sent.values()) this.#judgeSent(sent)
+  checkPublishes(): void {
+    for (const sent of this.#sent.values()) this.#checkSent(sent)
   }
 
   /** Checks the stats of an empty queue against the clients' records. */
-  judgeStats(queue: string, counted: Pick<QueueStats, 'published' | 'settled' | 'visibilityTimeoutMs'>): void {
+  checkStats(queue: string, counted: Pick<QueueStats, 'published' | 'settled' | 'visibilityTimeoutMs'>): void {
     const { received, tuning } = this.#queues.get(queue)!
     const { visibilityTimeoutMs } = counted
     if (visibilityTimeoutMs !== tuning.confirmed && !tuning.unclear.has(visibilityTimeoutMs ?? 0)) {
@@ -205,7 +205,7 @@ export class Ledger {
   }
 
   /** Checks the stored dead letters, counted by their queue of origin. */
-  judgeDeadLetters(counts: readonly DeadLetterCount[]): void {
+  checkDeadLetters(counts: readonly DeadLetterCount[]): void {
     for (const { queue, reason, messages } of counts) {
       const { rejected } = this.#queues.get(queue) ?? {}
       if (rejected === undefined || (reason === 'rejected' && messages <= rejected.size)) continue
@@ -214,7 +214,7 @@ export class Ledger {
     }
   }
 
-  #judgeSent({ value, topic, outcome }: Sent): void {
+  #checkSent({ value, topic, outcome }: Sent): void {
     const bound = [...this.#queues.values()].filter((queue) => queue.takes(topic))
     const holding = bound.filter(({ received }) => received.has(key(value)))
     if (holding.length === bound.length) return
@@ -228,7 +228,7 @@ export class Ledger {
     }
   }
 
-  #enter(queue: QueueBook, sent: Sent, { id, attempt }: Message): void {
+  #enter(queue: QueueRecord, sent: Sent, { id, attempt }: Message): void {
     const name = key(sent.value)
     if (!queue.takes(sent.topic)) {
       throw new Violation('a queue gets what it is bound to', `${name} on ${sent.topic} in ${queue.name}`)

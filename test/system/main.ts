@@ -1,15 +1,15 @@
 /** `npm run system`: the whole-system simulator. See test/simulation/command-line.ts for the arguments. */
 import { runCommandLine } from '../simulation/command-line.ts'
-import { floorsPerThousand } from './minimum-coverage.ts'
+import { minimumCoverage } from './minimum-coverage.ts'
 import { breaks, systemWorker } from './mutations.ts'
 import { runSeed } from './run.ts'
 
 runCommandLine({
   script: 'system',
   runSeed,
-  floors: floorsPerThousand,
+  minimumCoverage,
   worker: systemWorker,
-  breaks,
+  mutations: breaks,
   witnesses: 'test/system/witnesses.json',
   selftestSeeds: 2000,
 })

@@ -36,7 +36,8 @@ export class MembershipWatch {
     for (const member of [...now.voters, ...now.learners]) {
       const isNew = before === undefined || !isAmong([...before.voters, ...before.learners], member)
       if (isRaise) this.#check(leader, member, version, allowedBy, 'a raise leaves no member behind')
-      else if (isNew) this.#check(leader, member, version, knownTo, 'a new member supports the machine version in effect')
+      else if (isNew)
+        this.#check(leader, member, version, knownTo, 'a new member supports the machine version in effect')
     }
     if (isRaise && before !== undefined) this.#onRaise(leader.name)
   }

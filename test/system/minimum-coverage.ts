@@ -2,7 +2,7 @@
 import type { RunCounts } from './run.ts'
 
 /** Minimum counts per 1,000 seeds: about half of the usual values. */
-export const floorsPerThousand: Partial<Record<keyof RunCounts, number>> = {
+export const minimumCoverage: Partial<Record<keyof RunCounts, number>> = {
   elections: 2_400,
   entries: 125_000,
   acked: 58_000,
@@ -28,7 +28,7 @@ export const floorsPerThousand: Partial<Record<keyof RunCounts, number>> = {
   mixedRuns: 200,
   heldRuns: 30,
   raises: 170,
-  troubledRaises: 50,
+  raisesUnderFaults: 50,
   transfers: 160,
   clientCrashes: 230,
   clientPauses: 250,

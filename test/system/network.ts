@@ -11,14 +11,14 @@ import type { Trace } from '../simulation/trace.ts'
 import type { Random } from '../support/random.ts'
 import { type Host, SimulatedSocket, type Wires } from './socket.ts'
 
-export interface Weather {
+export interface Conditions {
   readonly delayMs: readonly [low: number, high: number]
   /** Chance that a frame takes up to `spikeMs` longer. Later frames wait for it. */
   readonly spikeChance: number
   readonly spikeMs: number
 }
 
-export const fairWeather: Weather = { delayMs: [0.1, 0.4], spikeChance: 0, spikeMs: 0 }
+export const normalConditions: Conditions = { delayMs: [0.1, 0.4], spikeChance: 0, spikeMs: 0 }
 
 export interface DialHandlers {
   onOpen(socket: SimulatedSocket): void
@@ -49,7 +49,7 @@ const SYN_MS = [200, 1000] as const
 
 export class Network implements Wires {
   readonly counts: NetworkCounts = { dials: 0, refused: 0, frames: 0, bytes: 0, bytesLost: 0, broken: 0 }
-  weather: Weather = fairWeather
+  conditions: Conditions = normalConditions
   readonly scheduler: Scheduler
   readonly random: Random
   readonly trace: Trace
@@ -68,28 +68,28 @@ export class Network implements Wires {
 
   /** Draws the latency of one frame, in milliseconds. */
   delay(): number {
-    const { delayMs, spikeChance, spikeMs } = this.weather
+    const { delayMs, spikeChance, spikeMs } = this.conditions
     const usual = this.random.between(delayMs[0], delayMs[1])
     return spikeChance > 0 && this.random.chance(spikeChance) ? usual + this.random.fraction() * spikeMs : usual
   }
 
-  listen(host: Host, door: string, accept: Listening['accept']): void {
-    this.#listening.set(`${host.name}/${door}`, { host, accept })
+  listen(host: Host, listener: string, accept: Listening['accept']): void {
+    this.#listening.set(`${host.name}/${listener}`, { host, accept })
   }
 
   /** Closes the host's listeners, so that dials to it are refused. */
-  deafen(host: Host): void {
-    for (const [door, listening] of this.#listening) if (listening.host === host) this.#listening.delete(door)
+  stopListening(host: Host): void {
+    for (const [listener, listening] of this.#listening) if (listening.host === host) this.#listening.delete(listener)
   }
 
   /** Closes the listeners and sockets of a dead process. `silent`: its machine died too, and sends no reset. */
   died(host: Host, silent: boolean): void {
     host.alive = false
-    this.deafen(host)
+    this.stopListening(host)
     for (const socket of [...this.#sockets]) if (socket.host === host) socket.orphan(silent)
   }
 
-  dial(from: Host, to: string, door: string, timeoutMs: number, handlers: DialHandlers): void {
+  dial(from: Host, to: string, listener: string, timeoutMs: number, handlers: DialHandlers): void {
     this.counts.dials++
     const deadline = this.scheduler.now() + timeoutMs
     const attempt = (): void => {
@@ -100,10 +100,10 @@ export class Network implements Wires {
         else this.scheduler.after(deadline - this.scheduler.now(), () => from.clock.run(() => handlers.onClose()))
         return
       }
-      const listening = this.#listening.get(`${to}/${door}`)
+      const listening = this.#listening.get(`${to}/${listener}`)
       if (listening === undefined) {
         this.counts.refused++
-        this.trace.note('refused', from.name, to, door)
+        this.trace.note('refused', from.name, to, listener)
         from.clock.run(() => {
           handlers.onRefused()
           handlers.onClose()
@@ -125,7 +125,7 @@ export class Network implements Wires {
       this.#cuts.set(way, left)
       if (left > 0) return
       for (const socket of [...this.#sockets])
-        if (socket.host.name === from && socket.peer.host.name === to) socket.mended()
+        if (socket.host.name === from && socket.peer.host.name === to) socket.healed()
     }
   }
 

@@ -20,7 +20,7 @@ import { DataDirectory } from './data-directory.ts'
 import type { MembershipWatch } from './membership-watch.ts'
 import type { Network } from './network.ts'
 import { observed } from './observed.ts'
-import type { Oracle, Sighting } from './oracle.ts'
+import type { Observation, Oracle } from './oracle.ts'
 import type { Installation, Surroundings } from './program.ts'
 import type { Installations } from './programs.ts'
 import type { Host } from './socket.ts'
@@ -47,7 +47,7 @@ export interface World {
   readonly onFailure: (error: unknown) => void
 }
 
-export type Moment = 'toldVote' | 'writing' | 'elected' | 'acknowledged' | 'raised'
+export type Moment = 'sentVote' | 'writing' | 'elected' | 'acknowledged' | 'raised'
 
 /** The wall-clock time at simulated time 0. */
 export const EPOCH_MS = 1_700_000_000_000
@@ -60,7 +60,7 @@ export interface StorageWork {
   readonly repairs: number
 }
 
-interface Life {
+interface ProcessState {
   readonly number: number
   readonly host: Host
   readonly installation: Installation
@@ -68,7 +68,7 @@ interface Life {
   core: NodeCore | undefined
   storage: NodeStorage | undefined
   isStopping: boolean
-  seen: Sighting
+  seen: Observation
   /** The membership at the last `observe`. */
   membership: Membership | undefined
   /** The clock's `turns` at the last `observe`. */
@@ -87,30 +87,30 @@ export class SimulatedNode {
   #wallOffsetMsMax = 0
   #isClockToBeSet = false
   #wipes = 0
-  #lives = 0
+  #starts = 0
   #work: StorageWork = { checkpoints: 0, installs: 0, repairs: 0 }
-  #life: Life | undefined
+  #current: ProcessState | undefined
 
   constructor(id: string, world: World, random: Random, release: Release) {
     this.id = id
     this.release = release
     this.#world = world
     this.#random = random
-    const run = (callback: () => void) => this.#life?.host.clock.run(callback)
+    const run = (callback: () => void) => this.#current?.host.clock.run(callback)
     this.disk = new DataDirectory(id, world.scheduler, random.fork(), run)
   }
 
   get isUp(): boolean {
-    return this.#life !== undefined
+    return this.#current !== undefined
   }
 
   get isPaused(): boolean {
-    return this.#life?.host.clock.paused === true
+    return this.#current?.host.clock.paused === true
   }
 
   /** Undefined while the storage is not open, and once a stop has begun. */
   get core(): NodeCore | undefined {
-    return this.#life?.isStopping === true ? undefined : this.#life?.core
+    return this.#current?.isStopping === true ? undefined : this.#current?.core
   }
 
   get #installation(): Installation {
@@ -119,31 +119,33 @@ export class SimulatedNode {
 
   /** The machine version in effect on this node; 0 while the process is down. */
   get machineVersion(): number {
-    const { core } = this.#life ?? {}
+    const { core } = this.#current ?? {}
     // The machine of the last release has no such property.
     return core === undefined ? 0 : (core.group.machine.version ?? FIRST_MACHINE_VERSION)
   }
 
   /** True if the process runs another program than the installed one, or does not know all addresses. */
   get isOutdated(): boolean {
-    const life = this.#life
-    if (life === undefined) return false
-    return life.installation !== this.#installation || Object.keys(life.config.cluster).length < this.#world.ids.length
+    const state = this.#current
+    if (state === undefined) return false
+    return (
+      state.installation !== this.#installation || Object.keys(state.config.cluster).length < this.#world.ids.length
+    )
   }
 
   /** Whether the node believes that it leads. It may have been deposed already. */
   get claimsToLead(): boolean {
-    return this.#life?.core?.group.role.role === 'leader'
+    return this.#current?.core?.group.role.role === 'leader'
   }
 
   /** Starts the process. It listens once its storage is open. */
   start(): void {
-    if (this.#life !== undefined) return
+    if (this.#current !== undefined) return
     const { scheduler, swarm, trace } = this.#world
     const speed = 1 + this.#random.between(-swarm.clockSkew, swarm.clockSkew)
     const clock = new NodeClock(scheduler, this.#random.below(1e6), speed)
-    const life: Life = {
-      number: ++this.#lives,
+    const state: ProcessState = {
+      number: ++this.#starts,
       host: { name: this.id, clock, alive: true, installation: this.#installation },
       installation: this.#installation,
       config: this.#configure(),
@@ -154,36 +156,36 @@ export class SimulatedNode {
       membership: undefined,
       turns: 0,
     }
-    this.#life = life
+    this.#current = state
     if (this.#isClockToBeSet) this.#wallOffsetMs = this.#wallOffsetMsMax
-    trace.note('start', this.id, life.number)
-    this.#open(life).catch((error: unknown) => this.#fail(life, error))
+    trace.note('start', this.id, state.number)
+    this.#open(state).catch((error: unknown) => this.#fail(state, error))
   }
 
   /** Kills the process; with `silent`, its machine too. The disk keeps the synced data and perhaps some of the rest. */
   crash(silent = false): void {
-    const life = this.#life
-    if (life === undefined) return
-    this.#end(life, silent)
+    const state = this.#current
+    if (state === undefined) return
+    this.#end(state, silent)
     const bytesLost = this.disk.crash()
     this.#world.trace.note('crash', this.id, silent ? 'silent' : '', bytesLost)
   }
 
   /** Stops the process gracefully, and resolves when it has exited. */
   async stop(): Promise<void> {
-    const life = this.#life
-    if (life?.core === undefined || life.storage === undefined || life.isStopping || life.host.clock.paused) return
-    life.isStopping = true
+    const state = this.#current
+    if (state?.core === undefined || state.storage === undefined || state.isStopping || state.host.clock.paused) return
+    state.isStopping = true
     this.#world.trace.note('stop', this.id)
-    this.#world.network.deafen(life.host)
-    await life.core.stop()
-    await life.storage.close()
-    if (this.#life === life) this.#end(life, false)
+    this.#world.network.stopListening(state.host)
+    await state.core.stop()
+    await state.storage.close()
+    if (this.#current === state) this.#end(state, false)
   }
 
   /** Shifts the wall clock, except while a process that has lost its boot counter derives a new one from the clock. */
   jump(ms: number): void {
-    if (this.#isClockToBeSet && this.#life !== undefined) return
+    if (this.#isClockToBeSet && this.#current !== undefined) return
     this.#wallOffsetMs += ms
     this.#wallOffsetMsMax = Math.max(this.#wallOffsetMsMax, this.#wallOffsetMs)
     this.#world.trace.note('jump', this.id, ms)
@@ -202,13 +204,13 @@ export class SimulatedNode {
     this.#wipes++
     this.disk.wipe()
     this.setClock()
-    this.#world.oracle.book(this.id).reset(0)
+    this.#world.oracle.record(this.id).reset(0)
     this.#world.trace.note('wipe', this.id)
   }
 
   /** Whether this node's current incarnation is among the voters. False while its storage is not open. */
   isAmong(voters: readonly Member[]): boolean {
-    const incarnation = this.#life?.storage?.identity.incarnation
+    const incarnation = this.#current?.storage?.identity.incarnation
     return voters.some((voter) => voter.id === this.id && voter.incarnation === incarnation)
   }
 
@@ -218,57 +220,57 @@ export class SimulatedNode {
   }
 
   pause(): void {
-    this.#life?.host.clock.pause()
+    this.#current?.host.clock.pause()
     this.#world.trace.note('pause', this.id)
   }
 
   resume(): void {
-    this.#life?.host.clock.resume()
+    this.#current?.host.clock.resume()
     this.#world.trace.note('resume', this.id)
   }
 
   /** Reports this node's state to the oracle. Called after each step. */
-  look(): void {
-    const life = this.#life
-    if (life?.core === undefined || life.host.clock.turns === life.turns) return
-    life.turns = life.host.clock.turns
-    const { role, term, commitIndex, appliedIndex, firstIndex, membership } = life.core.group.driver.status()
-    if (membership !== life.membership) this.#seeMembers(life, membership, role === 'leader' ? term : undefined)
-    const { seen } = life
+  observe(): void {
+    const state = this.#current
+    if (state?.core === undefined || state.host.clock.turns === state.turns) return
+    state.turns = state.host.clock.turns
+    const { role, term, commitIndex, appliedIndex, firstIndex, membership } = state.core.group.driver.status()
+    if (membership !== state.membership) this.#seeMembers(state, membership, role === 'leader' ? term : undefined)
+    const { seen } = state
     const same = seen.role === role && seen.term === term && seen.commitIndex === commitIndex
     if (same && seen.appliedIndex === appliedIndex) return
-    const sighting = { role, term, commitIndex, appliedIndex, firstIndex }
-    life.seen = sighting
+    const observation = { role, term, commitIndex, appliedIndex, firstIndex }
+    state.seen = observation
     this.#world.trace.note('see', this.id, role, `term ${term}`, commitIndex, appliedIndex)
-    this.#world.oracle.see(this.id, life.number, seen, sighting, life.core.group.machine)
+    this.#world.oracle.see(this.id, state.number, seen, observation, state.core.group.machine)
     if (role === 'leader' && seen.role !== 'leader') this.#world.onMoment(this, 'elected')
     else if (role === 'leader' && appliedIndex > seen.appliedIndex) this.#world.onMoment(this, 'acknowledged')
   }
 
-  #seeMembers(life: Life, membership: Membership | undefined, leadsInTerm: Term | undefined): void {
+  #seeMembers(state: ProcessState, membership: Membership | undefined, leadsInTerm: Term | undefined): void {
     const { members } = this.#world
-    const { membership: before, seen } = life
-    life.membership = membership
+    const { membership: before, seen } = state
+    state.membership = membership
     if (membership === undefined) return
     members.holds(membership)
     // A node that led at the last step and still leads, or that bootstraps the cluster, wrote this membership itself.
     const isOwn = before === undefined || (seen.role === 'leader' && seen.term === leadsInTerm)
-    if (leadsInTerm !== undefined && isOwn) members.writes(life.host, before, membership)
+    if (leadsInTerm !== undefined && isOwn) members.writes(state.host, before, membership)
   }
 
   /** The storage operations of all processes of this node. */
   get work(): StorageWork {
-    const { core } = this.#life ?? {}
+    const { core } = this.#current ?? {}
     return core === undefined ? this.#work : added(this.#work, core)
   }
 
-  #end(life: Life, silent: boolean): void {
+  #end(state: ProcessState, silent: boolean): void {
     this.#work = this.work
-    this.#life = undefined
-    life.host.clock.kill()
-    this.#world.network.died(life.host, silent)
+    this.#current = undefined
+    state.host.clock.kill()
+    this.#world.network.died(state.host, silent)
     // Its timers keep the process in the event heap for a while. This lets its state be garbage collected.
-    life.core = undefined
+    state.core = undefined
   }
 
   #configure(): NodeConfig {
@@ -295,22 +297,22 @@ export class SimulatedNode {
   }
 
   /** An injected disk failure ends the process, as it should (trap 21). Any other error fails the run. */
-  #fail(life: Life, error: unknown): void {
-    if (this.#life !== life) return
-    const { DamagedLogError, StorageFailedError, machineVersion } = life.installation.program
+  #fail(state: ProcessState, error: unknown): void {
+    if (this.#current !== state) return
+    const { DamagedLogError, StorageFailedError, machineVersion } = state.installation.program
     const isExpected =
       (this.disk.isFailing && error instanceof StorageFailedError) ||
-      (this.disk.isRotten && error instanceof DamagedLogError)
+      (this.disk.isCorrupt && error instanceof DamagedLogError)
     if (isExpected) this.#world.onDiskFailure(this)
-    else if (machineVersion < this.#world.members.machineVersion && tellsOfNewerRules(error))
+    else if (machineVersion < this.#world.members.machineVersion && isNewerVersionError(error))
       this.#world.onOutdated(this)
     else this.#world.onFailure(error)
   }
 
-  async #open(life: Life): Promise<void> {
+  async #open(state: ProcessState): Promise<void> {
     const { ids, network, swarm } = this.#world
-    const { clock } = life.host
-    const { program } = life.installation
+    const { clock } = state.host
+    const { program } = state.installation
     const wallNow = () => Math.floor(EPOCH_MS + this.#world.scheduler.now() + this.#wallOffsetMs)
     const storage = await this.disk.open({
       program,
@@ -319,41 +321,41 @@ export class SimulatedNode {
       segmentBytes: swarm.segmentBytes,
       alone: ids.length === 1,
       onFailure: (error) => {
-        if (life.core === undefined) this.#fail(life, error)
-        else life.core.fail(error)
+        if (state.core === undefined) this.#fail(state, error)
+        else state.core.fail(error)
       },
     })
-    if (this.#life === life) this.#isClockToBeSet = false
+    if (this.#current === state) this.#isClockToBeSet = false
     const recovered = await program.readCheckpoint(storage.checkpoints)
-    if (this.#life !== life) return
+    if (this.#current !== state) return
     const random = this.#random.fork()
-    const dice = () => random.fraction()
-    life.storage = observed<NodeStorage>(storage, { wal: this.#watched(storage.wal) })
+    const draw = () => random.fraction()
+    state.storage = observed<NodeStorage>(storage, { wal: this.#watched(storage.wal) })
     const { core, takeClient, takePeer } = program.assemble({
-      config: life.config,
-      storage: life.storage,
+      config: state.config,
+      storage: state.storage,
       recovered,
-      links: this.#links(life, dice),
-      onSend: (message, send) => this.#send(life, message, send),
+      links: this.#links(state, draw),
+      onSend: (message, send) => this.#send(state, message, send),
       clock,
       wallNow,
-      random: dice,
+      random: draw,
       mintNonce: () => random.below(2 ** 20),
       mintClusterId: () => `cluster-${random.uint32()}`,
       ...(swarm.upgrade && { raiseAfterMs: swarm.upgrade.raiseAfterMs }),
       onFailed: (failure) => {
         // As in production: the core stops at once, and then the process exits.
         void core.stop()
-        this.#fail(life, failure)
+        this.#fail(state, failure)
       },
     })
-    life.core = core
-    network.listen(life.host, 'client', takeClient)
-    network.listen(life.host, 'peer', takePeer)
+    state.core = core
+    network.listen(state.host, 'client', takeClient)
+    network.listen(state.host, 'peer', takePeer)
     core.start()
   }
 
-  #links({ config, host }: Life, random: () => number): Surroundings['links'] {
+  #links({ config, host }: ProcessState, random: () => number): Surroundings['links'] {
     const { network } = this.#world
     const { id, cluster, clusterName, secret, logger, peerBufferBytesMax, handshakeTimeoutMs } = config
     const peers = Object.keys(cluster).filter((peer) => peer !== id)
@@ -372,30 +374,30 @@ export class SimulatedNode {
     }
   }
 
-  #send(life: Life, message: Message, send: () => void): void {
-    if (this.#life !== life) return
+  #send(state: ProcessState, message: Message, send: () => void): void {
+    if (this.#current !== state) return
     const { trace, onMoment } = this.#world
     trace.message('send', message)
     send()
-    if (message.type === 'voteResponse' && message.granted && !message.pre) onMoment(this, 'toldVote')
+    if (message.type === 'voteResponse' && message.granted && !message.pre) onMoment(this, 'sentVote')
   }
 
   /** Wraps the log, and reports its writes to the oracle. */
   #watched(wal: Wal): Wal {
     const { oracle, onMoment } = this.#world
-    const book = oracle.book(this.id)
+    const record = oracle.record(this.id)
     return observed<Wal>(wal, {
       group: (group: GroupId) => {
         const log = wal.group(group)
-        book.recovered(log.recovered())
+        record.recovered(log.recovered())
         return observed(log, {
           append: (batch: Parameters<LogStorage['append']>[0]) => {
-            book.appended(batch.entries)
+            record.appended(batch.entries)
             onMoment(this, 'writing')
             return log.append(batch)
           },
           reset: (base: Parameters<LogStorage['reset']>[0]) => {
-            book.reset(base.index)
+            record.reset(base.index)
             return log.reset(base)
           },
         })
@@ -405,7 +407,7 @@ export class SimulatedNode {
 }
 
 /** True for the errors by which a program rejects a log or a checkpoint of a newer machine version. */
-function tellsOfNewerRules(error: unknown): boolean {
+function isNewerVersionError(error: unknown): boolean {
   return error instanceof Error && /^(membership: format|version) \d+ .*is unknown/.test(error.message)
 }
 

@@ -10,7 +10,7 @@ import { contentHash } from '../simulation/log-model.ts'
 import { Violation } from '../simulation/violation.ts'
 
 /** The Raft state of a node at one moment. */
-export interface Sighting {
+export interface Observation {
   readonly role: Role
   readonly term: Term
   readonly commitIndex: LogIndex
@@ -23,7 +23,7 @@ export interface Sighting {
 const HASH_EVERY = 16
 
 /** The entries that one node has written, by index. */
-export class LogBook {
+export class LogRecord {
   readonly #entries = new Map<LogIndex, { readonly term: Term; readonly hash: number }>()
   #lastIndex = 0
 
@@ -55,7 +55,7 @@ export class LogBook {
 }
 
 export class Oracle {
-  readonly #books = new Map<string, LogBook>()
+  readonly #records = new Map<string, LogRecord>()
   readonly #leaders = new Map<Term, string>()
   readonly #committed = new Map<LogIndex, { readonly term: Term; readonly hash: number; readonly by: string }>()
   readonly #states = new Map<LogIndex, { readonly hash: string; readonly by: string }>()
@@ -67,22 +67,22 @@ export class Oracle {
     return this.#leaders.size
   }
 
-  book(id: string): LogBook {
-    const known = this.#books.get(id)
+  record(id: string): LogRecord {
+    const known = this.#records.get(id)
     if (known !== undefined) return known
-    const book = new LogBook()
-    this.#books.set(id, book)
-    return book
+    const record = new LogRecord()
+    this.#records.set(id, record)
+    return record
   }
 
-  see(id: string, life: number, before: Sighting, now: Sighting, machine: Machine): void {
+  see(id: string, processNumber: number, before: Observation, now: Observation, machine: Machine): void {
     const { role, term, commitIndex, appliedIndex, firstIndex } = now
     const fell = term < before.term || commitIndex < before.commitIndex || appliedIndex < before.appliedIndex
     if (fell || appliedIndex > commitIndex) {
       const what = `${id}: ${JSON.stringify(now)} after ${JSON.stringify(before)}`
       throw new Violation('term, commit and applied index never decrease', what)
     }
-    if (role === 'leader') this.#leads(`${id}/${life}`, term)
+    if (role === 'leader') this.#leads(`${id}/${processNumber}`, term)
     // A committed entry may not be submitted to the log yet, but an applied one is. Entries that a checkpoint replaced
     // were never applied here; the comparison of later states covers them.
     for (let index = Math.max(before.appliedIndex + 1, firstIndex); index <= appliedIndex; index++)
@@ -116,7 +116,7 @@ export class Oracle {
   }
 
   #applies(id: string, index: LogIndex): void {
-    const own = this.book(id).at(index)
+    const own = this.record(id).at(index)
     const known = this.#committed.get(index)
     // A crash may undo a reset of the log. The old entries are then back, but no longer recorded here.
     if (own === undefined) return

@@ -13,8 +13,14 @@ const found: readonly (readonly [bug: string, seed: number])[] = [
   ['a cluster was never bootstrapped once a crash had torn the first write of a member', 345],
   ['a cluster was never bootstrapped once a crash had torn the first write of a member', 949],
   // test/gateway/gateway.test.ts
-  ['deliveries to a session whose attach entry a checkpoint replaced were lost until their visibility timeout', 302_313],
-  ['deliveries to a session whose attach entry a checkpoint replaced were lost until their visibility timeout', 401_886],
+  [
+    'deliveries to a session whose attach entry a checkpoint replaced were lost until their visibility timeout',
+    302_313,
+  ],
+  [
+    'deliveries to a session whose attach entry a checkpoint replaced were lost until their visibility timeout',
+    401_886,
+  ],
   ['a leader rejected publishes because of a disk report that a peer had sent over a closed link', 500_243],
   // test/client/consume/consumer-faults.test.ts
   [

@@ -56,6 +56,11 @@ async function load(): Promise<Program> {
   return {
     ...parts,
     machineVersion: FIRST_MACHINE_VERSION,
+    openStorage: (options) => {
+      // The keys are the release's names for these options, and must not follow a rename.
+      const releasedNames = { mintIncarnation: options.mintIncarnation }
+      return parts.openStorage({ ...options, ...releasedNames })
+    },
     assemble: ({ links, onSend, ...options }) => {
       let mesh: ReleasedMesh | undefined
       const makeMesh = (handlers: object): ReleasedMesh => {
@@ -63,7 +68,8 @@ async function load(): Promise<Program> {
         mesh = made
         return observed(made, { sendRaft: (message: Message) => onSend(message, () => made.sendRaft(message)) })
       }
-      const core = new NodeCore({ ...options, makeMesh })
+      const releasedNames = { mintClusterId: options.mintClusterId, mintNonce: options.mintNonce }
+      const core = new NodeCore({ ...options, ...releasedNames, makeMesh })
       return { core, takeClient: (socket) => core.adopt(socket), takePeer: (socket) => mesh?.accept(socket) }
     },
   }

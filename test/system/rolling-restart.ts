@@ -32,7 +32,7 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
   const scheduler = new Scheduler(3)
   const trace = new Trace(() => scheduler.now(), print)
   const network = new Network(scheduler, random.fork(), trace)
-  network.weather = { delayMs: [0.05, random.pick([0.5, 5])], spikeChance: random.pick([0, 0.02]), spikeMs: 30 }
+  network.conditions = { delayMs: [0.05, random.pick([0.5, 5])], spikeChance: random.pick([0, 0.02]), spikeMs: 30 }
   const result: RollingRestart = { failures: [], calls: {}, slowestMs: {} }
   const ids = ['n1', 'n2', 'n3']
   const world: World = {
@@ -53,15 +53,15 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
 
   /** Runs `begin` as an event after `afterMs`, and then advances simulated time until `isDone`. */
   async function step(afterMs: number, begin: () => void, isDone: () => boolean): Promise<void> {
-    const look = () => {
-      for (const node of nodes) node.look()
+    const check = () => {
+      for (const node of nodes) node.observe()
     }
     let hasBegun = false
     scheduler.after(afterMs, () => {
       hasBegun = true
       begin()
     })
-    await scheduler.runUntil(scheduler.now() + STEP_MS_MAX, look, () => hasBegun && isDone())
+    await scheduler.runUntil(scheduler.now() + STEP_MS_MAX, check, () => hasBegun && isDone())
     if (!isDone()) throw new Error(`seed ${seed}: never true: ${isDone}; ${result.failures}`)
   }
 
@@ -116,6 +116,6 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
 
 /** Keeps only the sizes of caches and checkpoints random. */
 function calm(swarm: Swarm): Swarm {
-  const patience = { nodeGraceMs: 10_000, sessionLeaseMs: 60_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
-  return { ...swarm, ...patience, disk: fastDisk, clockSkew: 0, upgrade: undefined }
+  const timeouts = { nodeGraceMs: 10_000, sessionLeaseMs: 60_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
+  return { ...swarm, ...timeouts, disk: fastDisk, clockSkew: 0, upgrade: undefined }
 }

@@ -11,14 +11,14 @@ import { Scheduler } from '../simulation/scheduler.ts'
 import { Trace } from '../simulation/trace.ts'
 import { Violation } from '../simulation/violation.ts'
 import { Random } from '../support/random.ts'
-import type { Beat, Scene } from './actors.ts'
+import type { ActorContext, SteadySettings } from './actors.ts'
 import { drawFeatures, type Features } from './features.ts'
-import { playFinale, playTrial } from './final-checks/index.ts'
-import type { Stage } from './final-checks/context.ts'
+import type { CheckContext } from './final-checks/context.ts'
+import { runFinalCheck, runTrial } from './final-checks/index.ts'
 import { Ledger } from './ledger.ts'
 import { MembershipWatch } from './membership-watch.ts'
 import { Nemesis, type NemesisCounts } from './nemesis/nemesis.ts'
-import { fairWeather, Network } from './network.ts'
+import { Network, normalConditions } from './network.ts'
 import { EPOCH_MS, SimulatedNode, type World } from './node.ts'
 import { Oracle } from './oracle.ts'
 import { Pending } from './pending.ts'
@@ -52,7 +52,7 @@ export interface RunCounts extends NemesisCounts {
 }
 
 /** A cluster without faults bootstraps, and its queues are declared, within this time. */
-const foundedWithinMs = 10_000
+const bootstrapWithinMs = 10_000
 /**
  * After all faults have ended, the cluster must recover within this time, and deliver and settle everything within the
  * same time again. The sum is less than the long session lease, so no session's expiry is waited for.
@@ -60,9 +60,9 @@ const foundedWithinMs = 10_000
 const healedWithinMs = 25_000
 /** The number of messages that a healed cluster must confirm, and how they are published. */
 const pulses = 3
-const pulse: Beat = { everyMs: 400, bodyBytes: 8 }
+const pulse: SteadySettings = { everyMs: 400, bodyBytes: 8 }
 /** A leader whose disk was full checks its free space again within this time, including clock skew. */
-const diskLookMs = 1_200
+const diskPollMs = 1_200
 const servedWithinMs = 10_000
 const traceLinesOfFailure = 80
 const checkEveryMs = 500
@@ -83,7 +83,7 @@ class Run {
   readonly #oracle: Oracle
   readonly #ledger: Ledger
   readonly #pending: Pending
-  readonly #scene: Scene
+  readonly #shared: ActorContext
   readonly #nodes: SimulatedNode[]
   readonly #nemesis: Nemesis
   readonly #workload: Workload
@@ -119,14 +119,14 @@ class Run {
       oracle: this.#oracle,
       members,
       trace,
-      onMoment: (node, moment) => this.#nemesis.strike(node, moment),
+      onMoment: (node, moment) => this.#nemesis.atCriticalMoment(node, moment),
       onDiskFailure: (node) => this.#nemesis.replace(node, 'disk'),
       onOutdated: (node) => this.#nemesis.replace(node, 'release'),
       onFailure: this.#fail,
     }
     const { first = [] } = swarm.upgrade ?? {}
     this.#nodes = ids.map((id, i) => new SimulatedNode(id, world, random.fork(), first[i] ?? 'present'))
-    const enlist = () => {
+    const addNode = () => {
       const id = `n${ids.length + 1}`
       ids.push(id)
       const node = new SimulatedNode(id, world, this.#random.fork(), 'present')
@@ -140,7 +140,7 @@ class Run {
     const wallMs = () => EPOCH_MS + scheduler.now()
     const areClocksRight = swarm.faults.every(({ kind }) => kind !== 'wallJump') && this.#features.trial !== 'clocks'
     this.#ledger = new Ledger(areClocksRight ? wallMs : undefined)
-    this.#scene = {
+    this.#shared = {
       work: swarm.work,
       features: this.#features,
       wallMs,
@@ -160,9 +160,9 @@ class Run {
         }
       },
     }
-    this.#workload = new Workload({ scene: this.#scene, network, random: workloadRandom, clockSkew: swarm.clockSkew })
-    const realm = { swarm, scheduler, network, trace, random: nemesisRandom, nodes: this.#nodes }
-    this.#nemesis = new Nemesis({ ...realm, workload: this.#workload, enlist, onFailure: this.#fail })
+    this.#workload = new Workload({ shared: this.#shared, network, random: workloadRandom, clockSkew: swarm.clockSkew })
+    const target = { swarm, scheduler, network, trace, random: nemesisRandom, nodes: this.#nodes }
+    this.#nemesis = new Nemesis({ ...target, workload: this.#workload, addNode, onFailure: this.#fail })
   }
 
   readonly #fail = (error: unknown): void => {
@@ -174,7 +174,7 @@ class Run {
     process.on('uncaughtException', this.#fail)
     process.on('unhandledRejection', this.#fail)
     try {
-      await this.#play()
+      await this.#execute()
     } catch (error) {
       failure = failureOf(error, this.#trace, traceLinesOfFailure)
     } finally {
@@ -185,64 +185,64 @@ class Run {
     return { seed: this.#seed, traceHash: hash, counts: this.#counts(), healedMs: this.#healedMs, failure }
   }
 
-  async #play(): Promise<void> {
+  async #execute(): Promise<void> {
     for (const node of this.#nodes) node.start()
     this.#workload.start()
-    if (this.#swarm.foundedInPeace) {
-      await this.#advance(foundedWithinMs, () => this.#workload.isFounded)
-      if (!this.#workload.isFounded) throw new Violation('a cluster without faults bootstraps', this.#describe())
+    if (this.#swarm.bootstrapsFirst) {
+      await this.#advance(bootstrapWithinMs, () => this.#workload.isBootstrapped)
+      if (!this.#workload.isBootstrapped) throw new Violation('a cluster without faults bootstraps', this.#describe())
     }
     this.#nemesis.start()
     const { elections } = this.#oracle
     await this.#advance(this.#swarm.faultMs)
-    const isPeaceful = this.#swarm.faults.length === 0 && this.#swarm.upgrade === undefined
-    if (isPeaceful && this.#oracle.elections > elections) {
+    const isFaultFree = this.#swarm.faults.length === 0 && this.#swarm.upgrade === undefined
+    if (isFaultFree && this.#oracle.elections > elections) {
       throw new Violation('no election happens without need', this.#describe())
     }
     await this.#heal()
-    this.#judge()
-    const stage: Stage = {
+    this.#checkResults()
+    const context: CheckContext = {
       network: this.#network,
       trace: this.#trace,
       nodes: this.#nodes,
       random: this.#random.fork(),
-      scene: this.#scene,
+      shared: this.#shared,
       workload: this.#workload,
       leader: () => this.#leader(),
       run: (ms, until) => this.#advance(ms, until),
       conclude: () => this.#conclude(),
     }
     const { trial } = this.#features
-    if (trial !== undefined && this.#scene.isUpgraded()) await playTrial(trial, stage)
-    await playFinale(this.#swarm.finale, stage)
+    if (trial !== undefined && this.#shared.isUpgraded()) await runTrial(trial, context)
+    await runFinalCheck(this.#swarm.finalCheck, context)
   }
 
   /** Waits until all pending work is done, and checks the ledger again. */
   async #conclude(): Promise<void> {
     await this.#advance(servedWithinMs, () => this.#isDone())
     if (!this.#isDone()) throw new Violation('a healed cluster serves', this.#describe())
-    this.#judge()
+    this.#checkResults()
   }
 
   /** Ends all faults. From here on the cluster must recover by itself, and finish its work. */
   async #heal(): Promise<void> {
     this.#trace.note('heal', '')
     this.#nemesis.stop()
-    this.#network.weather = fairWeather
-    this.#scene.isBusy = false
-    this.#scene.isCalm = true
+    this.#network.conditions = normalConditions
+    this.#shared.isBusy = false
+    this.#shared.isCalm = true
     for (const node of this.#nodes) {
-      node.disk.pace = fastDisk
+      node.disk.latency = fastDisk
       // The process is about to exit because of the failure. The restarted process finds a working disk.
       if (node.disk.isFailing) node.crash()
       node.start()
     }
     const began = this.#scheduler.now()
-    await this.#advance(healedWithinMs, () => this.#workload.isFounded)
-    await this.#advance(healedWithinMs, () => this.#isWhole())
-    await this.#advance(healedWithinMs, () => this.#isWhole() && this.#isDone())
+    await this.#advance(healedWithinMs, () => this.#workload.isBootstrapped)
+    await this.#advance(healedWithinMs, () => this.#isHealthy())
+    await this.#advance(healedWithinMs, () => this.#isHealthy() && this.#isDone())
     this.#healedMs = this.#scheduler.now() - began
-    if (!this.#isWhole() || !this.#isDone()) {
+    if (!this.#isHealthy() || !this.#isDone()) {
       throw new Violation('all work finishes after the faults end', this.#describe())
     }
     await this.#servesAgain()
@@ -250,11 +250,11 @@ class Run {
 
   /** Checks that new messages are confirmed and delivered. */
   async #servesAgain(): Promise<void> {
-    await this.#advance(diskLookMs)
+    await this.#advance(diskPollMs)
     const { acked, unknown, refused } = this.#ledger
-    const stopPulse = this.#workload.startPulse('pulse', pulse)
+    const stopPublisher = this.#workload.startPublisher('pulse', pulse)
     await this.#advance(servedWithinMs, () => this.#ledger.acked >= acked + pulses)
-    stopPulse()
+    stopPublisher()
     await this.#advance(servedWithinMs, () => this.#isDone())
     const failed = this.#ledger.unknown + this.#ledger.refused - unknown - refused
     if (this.#ledger.acked < acked + pulses || failed > 0 || !this.#isDone()) {
@@ -263,8 +263,8 @@ class Run {
   }
 
   /** Whether there is a leader, and every node is a voter that is not in doubt. */
-  #isWhole(): boolean {
-    if (!this.#workload.isFounded || !this.#nemesis.isDone) return false
+  #isHealthy(): boolean {
+    if (!this.#workload.isBootstrapped || !this.#nemesis.isDone) return false
     const leader = this.#leader()
     const { membership } = leader?.group.driver.status() ?? {}
     if (membership === undefined || membership.votersOutgoing.length > 0) return false
@@ -291,15 +291,15 @@ class Run {
     })
   }
 
-  #judge(): void {
-    this.#ledger.judge()
-    const isUpgraded = this.#scene.isUpgraded()
+  #checkResults(): void {
+    this.#ledger.checkPublishes()
+    const isUpgraded = this.#shared.isUpgraded()
     for (const { id, core } of this.#nodes) {
       if (core === undefined) continue
       this.#oracle.compare(id, core.group.machine)
       const { machine } = core.group
-      for (const queue of this.#ledger.queues) this.#ledger.judgeStats(queue, machine.queueStats(queue)!)
-      if (isUpgraded) this.#ledger.judgeDeadLetters(machine.deadLetters('meshmq.dead-letters'))
+      for (const queue of this.#ledger.queues) this.#ledger.checkStats(queue, machine.queueStats(queue)!)
+      if (isUpgraded) this.#ledger.checkDeadLetters(machine.deadLetters('meshmq.dead-letters'))
     }
   }
 
@@ -321,7 +321,7 @@ class Run {
   #checkedAt = 0
 
   readonly #checkStep = (): void => {
-    for (const node of this.#nodes) node.look()
+    for (const node of this.#nodes) node.observe()
     if (this.#scheduler.now() < this.#checkedAt + checkEveryMs) return
     this.#checkedAt = this.#scheduler.now()
     this.#pending.check()

@@ -54,7 +54,7 @@ export class SimulatedSocket implements PeerSocket {
   #paused = false
   #heard = false
   /** In flight from this end to the peer, in order. */
-  #underWay: { readonly item: Item; readonly arrival: number }[] = []
+  #inFlight: { readonly item: Item; readonly arrival: number }[] = []
   #lastArrival = 0
   /** True if the direction was cut when an item was due to arrive. */
   #stalled = false
@@ -146,7 +146,7 @@ export class SimulatedSocket implements PeerSocket {
   watch(intervalMs: number): void {
     const { clock } = this.host
     this.#heard = true
-    const look = (): void => {
+    const check = (): void => {
       if (this.#state === 'closed') return
       if (!this.#heard && !this.#paused) return this.terminate()
       this.#heard = false
@@ -154,7 +154,7 @@ export class SimulatedSocket implements PeerSocket {
       arm()
     }
     // As in production: after a stall, the frames that have arrived are read before the check.
-    const arm = () => clock.setTimer(intervalMs, () => clock.defer(look))
+    const arm = () => clock.setTimer(intervalMs, () => clock.defer(check))
     arm()
   }
 
@@ -184,7 +184,7 @@ export class SimulatedSocket implements PeerSocket {
   }
 
   /** The direction from this end to the peer is no longer cut. */
-  mended(): void {
+  healed(): void {
     if (!this.#stalled) return
     this.#stalled = false
     const { random, scheduler } = this.#network
@@ -198,7 +198,7 @@ export class SimulatedSocket implements PeerSocket {
     const { scheduler } = this.#network
     const arrival = Math.max(scheduler.now() + this.#network.delay(), this.#lastArrival)
     this.#lastArrival = arrival
-    this.#underWay.push({ item, arrival })
+    this.#inFlight.push({ item, arrival })
     scheduler.after(arrival - scheduler.now(), () => this.#arrive())
   }
 
@@ -212,12 +212,12 @@ export class SimulatedSocket implements PeerSocket {
     }
     const now = this.#network.scheduler.now()
     let arrived = 0
-    while (arrived < this.#underWay.length && this.#underWay[arrived]!.arrival <= now) arrived++
-    if (arrived > 0) for (const { item } of this.#underWay.splice(0, arrived)) peer.#take(item)
+    while (arrived < this.#inFlight.length && this.#inFlight[arrived]!.arrival <= now) arrived++
+    if (arrived > 0) for (const { item } of this.#inFlight.splice(0, arrived)) peer.#take(item)
   }
 
   #loseAll(): void {
-    for (const { item } of this.#underWay.splice(0)) this.#lose(item)
+    for (const { item } of this.#inFlight.splice(0)) this.#lose(item)
   }
 
   #lose(item: Item): void {

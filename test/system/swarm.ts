@@ -4,10 +4,10 @@
  *
  * Later draws decide only when a fault occurs and which process it hits.
  */
-import { type DiskPace, fastDisk } from '../simulation/disk.ts'
+import { type DiskLatency, fastDisk } from '../simulation/disk.ts'
 import { drawFaults, type Fault } from '../simulation/fault.ts'
 import type { Random } from '../support/random.ts'
-import type { Weather } from './network.ts'
+import type { Conditions } from './network.ts'
 
 /** Faults that begin at random times and last for a while. */
 export const faultKinds = [
@@ -32,7 +32,7 @@ export const faultKinds = [
   'wallJump',
   'wipeOne',
   'damageOne',
-  'rotLive',
+  'corruptLive',
   'fillDisk',
   'removeOne',
   'transfer',
@@ -42,8 +42,8 @@ export const faultKinds = [
 export type FaultKind = (typeof faultKinds)[number]
 
 /** Chances that a node is crashed or isolated at each critical moment. */
-export interface Ambush {
-  readonly toldVote: number
+export interface CriticalFaults {
+  readonly sentVote: number
   readonly writing: number
   readonly elected: number
   readonly acknowledged: number
@@ -73,8 +73,16 @@ export interface Upgrade {
 }
 
 /** The checks that can follow the fault phase (final-checks/). */
-export const finaleKinds = ['calm', 'rejoin', 'deadLeader', 'abandon', 'reconnect', 'bereave', 'leapfrog'] as const
-export type FinaleKind = (typeof finaleKinds)[number]
+export const finalCheckKinds = [
+  'calm',
+  'rejoin',
+  'deadLeader',
+  'deadClients',
+  'reconnect',
+  'deadConsumers',
+  'install',
+] as const
+export type FinalCheckKind = (typeof finalCheckKinds)[number]
 
 export interface Work {
   readonly publishers: number
@@ -107,12 +115,12 @@ export interface Work {
 export interface Swarm {
   readonly nodes: number
   /** False: faults begin while the cluster bootstraps and the queues are declared. */
-  readonly foundedInPeace: boolean
+  readonly bootstrapsFirst: boolean
   readonly faultMs: number
-  readonly weather: Weather
-  readonly disk: DiskPace
+  readonly conditions: Conditions
+  readonly disk: DiskLatency
   readonly faults: readonly Fault<FaultKind>[]
-  readonly ambush: Ambush
+  readonly criticalFaults: CriticalFaults
   readonly downMs: readonly [low: number, high: number]
   readonly tickMs: number
   readonly nodeGraceMs: number
@@ -125,7 +133,7 @@ export interface Swarm {
   readonly trailingLogBytesMax: number
   readonly clockSkew: number
   readonly work: Work
-  readonly finale: FinaleKind
+  readonly finalCheck: FinalCheckKind
   /** Undefined: all nodes always run the present program. */
   readonly upgrade: Upgrade | undefined
 }
@@ -137,14 +145,19 @@ export const topics = ['a.x', 'a.y', 'b.x', 'c'] as const
 const upgradeChance = 0.4
 
 /** The parameters that each final check needs. Without them it would take long, or prove nothing. */
-const finaleNeeds: Readonly<Record<FinaleKind, (swarm: Omit<Swarm, 'upgrade'>) => Partial<Omit<Swarm, 'upgrade'>>>> = {
+const finalCheckSettings: Readonly<
+  Record<FinalCheckKind, (swarm: Omit<Swarm, 'upgrade'>) => Partial<Omit<Swarm, 'upgrade'>>>
+> = {
   calm: () => ({}),
   rejoin: () => ({}),
   deadLeader: () => ({}),
-  abandon: () => ({ sessionLeaseMs: 3_000 }),
+  deadClients: () => ({ sessionLeaseMs: 3_000 }),
   reconnect: () => ({ detachGraceMs: 1_000 }),
-  bereave: ({ work }) => ({ sessionLeaseMs: 60_000, work: { ...work, visibilityTimeoutMs: 30_000, lateChance: 0 } }),
-  leapfrog: ({ work }) => ({
+  deadConsumers: ({ work }) => ({
+    sessionLeaseMs: 60_000,
+    work: { ...work, visibilityTimeoutMs: 30_000, lateChance: 0 },
+  }),
+  install: ({ work }) => ({
     checkpointBytes: 4_096,
     trailingLogBytesMax: 0,
     leaderlessCloseMs: 5_000,
@@ -158,8 +171,8 @@ export function drawSwarm(random: Random): Swarm {
   const upgrade = random.chance(upgradeChance) ? drawUpgrade(random, swarm) : undefined
   const hasTuner = random.chance(upgrade === undefined ? 0.1 : 0.7)
   const work = { ...swarm.work, hasTuner }
-  const ambush = { ...swarm.ambush, raised: upgrade === undefined ? 0 : random.pick([0, 0.5, 1]) }
-  return { ...swarm, ...finaleNeeds[swarm.finale]({ ...swarm, work }), upgrade, ambush }
+  const criticalFaults = { ...swarm.criticalFaults, raised: upgrade === undefined ? 0 : random.pick([0, 0.5, 1]) }
+  return { ...swarm, ...finalCheckSettings[swarm.finalCheck]({ ...swarm, work }), upgrade, criticalFaults }
 }
 
 function drawUpgrade(random: Random, { nodes, faultMs }: Pick<Swarm, 'nodes' | 'faultMs'>): Upgrade {
@@ -182,18 +195,18 @@ function drawAny(random: Random): Omit<Swarm, 'upgrade'> {
   const work = drawWork(random)
   const nodes = random.chance(0.03) ? 1 : random.pick([3, 3, 3, 5])
   // Some runs have no faults at all. The leader must then never change.
-  const isPeaceful = random.chance(0.04)
-  const noAmbush: Ambush = { toldVote: 0, writing: 0, elected: 0, acknowledged: 0, raised: 0 }
+  const isFaultFree = random.chance(0.04)
+  const noCriticalFaults: CriticalFaults = { sentVote: 0, writing: 0, elected: 0, acknowledged: 0, raised: 0 }
   return {
     nodes,
-    foundedInPeace: random.chance(0.85) || isPeaceful,
+    bootstrapsFirst: random.chance(0.85) || isFaultFree,
     faultMs: random.between(6_000, 16_000),
-    weather: drawWeather(random),
+    conditions: drawConditions(random),
     disk: drawDisk(random),
-    faults: isPeaceful
+    faults: isFaultFree
       ? []
       : drawFaults(random, faultKinds, { most: 4, leaderChance: 0.5, everyMs: [800, 2_000, 5_000] }),
-    ambush: isPeaceful ? noAmbush : drawAmbush(random),
+    criticalFaults: isFaultFree ? noCriticalFaults : drawCriticalFaults(random),
     downMs: random.pick([[5, 50] as const, [50, 600] as const, [500, 4000] as const]),
     tickMs: 50,
     nodeGraceMs: random.pick([500, 2_000, 10_000]),
@@ -207,7 +220,7 @@ function drawAny(random: Random): Omit<Swarm, 'upgrade'> {
     trailingLogBytesMax: random.pick([0, 10_000, 256 * 1024 * 1024]),
     clockSkew: random.pick([0, 0.001, 0.05]),
     work,
-    finale: nodes === 1 ? 'calm' : random.pick(finaleKinds),
+    finalCheck: nodes === 1 ? 'calm' : random.pick(finalCheckKinds),
   }
 }
 
@@ -238,7 +251,7 @@ function drawWork(random: Random): Work {
   }
 }
 
-function drawWeather(random: Random): Weather {
+function drawConditions(random: Random): Conditions {
   const low = random.pick([0.05, 0.3, 2])
   return {
     delayMs: [low, low * random.pick([1.5, 5, 20])],
@@ -247,7 +260,7 @@ function drawWeather(random: Random): Weather {
   }
 }
 
-function drawDisk(random: Random): DiskPace {
+function drawDisk(random: Random): DiskLatency {
   if (random.chance(0.3)) return fastDisk
   const low = random.pick([0.05, 0.3, 2])
   return {
@@ -257,10 +270,10 @@ function drawDisk(random: Random): DiskPace {
   }
 }
 
-function drawAmbush(random: Random): Ambush {
+function drawCriticalFaults(random: Random): CriticalFaults {
   const rarely = () => random.pick([0, 0, 0.05, 0.2])
   return {
-    toldVote: rarely(),
+    sentVote: rarely(),
     writing: random.pick([0, 0, 0.002, 0.01]),
     elected: rarely(),
     acknowledged: random.pick([0, 0, 0.002, 0.01]),

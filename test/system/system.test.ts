@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { describeFailure, Report } from '../simulation/report.ts'
 import type { RunResult } from '../simulation/result.ts'
-import { floorsPerThousand } from './minimum-coverage.ts'
+import { minimumCoverage } from './minimum-coverage.ts'
 import { type RunCounts, runSeed } from './run.ts'
 
 /** Distinct from the seeds of `npm run system`, which begin at 1. */
@@ -12,7 +12,7 @@ describe('a simulated cluster with its clients', () => {
   it(`keeps every guarantee and finishes all work, for ${seeds} seeds`, {
     timeout: 180_000,
   }, async () => {
-    const report = new Report<RunResult<RunCounts>>(floorsPerThousand)
+    const report = new Report<RunResult<RunCounts>>(minimumCoverage)
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) report.add(await runSeed(seed))
     expect(report.failures.map((result) => describeFailure(result, 'system'))).toEqual([])
     // The minimum coverage applies to 1,000 seeds. So few seeds only have to show some activity.

@@ -2,59 +2,59 @@
 import type { Random } from '../support/random.ts'
 import {
   type Actor,
+  type ActorContext,
   Administrator,
-  type Beat,
-  Founder,
   Publisher,
-  Pulse,
+  QueueCreator,
   queueName,
   Requester,
   Responder,
-  type Scene,
+  SteadyPublisher,
+  type SteadySettings,
   Tuner,
 } from './actors.ts'
 import { SimulatedClient } from './client.ts'
-import { Consumer, ExclusiveSubscriber, Receiver, Taker } from './consumers.ts'
+import { Consumer, ExclusiveSubscriber, QueueConsumer, Receiver } from './consumers.ts'
 import type { Network } from './network.ts'
 import { Limiter, Redriver } from './operators.ts'
 
-type Cast = (process: SimulatedClient, random: Random) => Actor
+type CreateActor = (process: SimulatedClient, random: Random) => Actor
 
 interface Role {
   readonly name: string
-  readonly cast: Cast
-  plays: number
+  readonly create: CreateActor
+  starts: number
   actor: Actor | undefined
 }
 
 export interface WorkloadOptions {
-  readonly scene: Scene
+  readonly shared: ActorContext
   readonly network: Network
   readonly random: Random
   readonly clockSkew: number
 }
 
 export class Workload {
-  isFounded = false
+  isBootstrapped = false
   readonly #options: WorkloadOptions
   readonly #roles: Role[] = []
 
   constructor(options: WorkloadOptions) {
     this.#options = options
-    const { ledger, work } = options.scene
+    const { ledger, work } = options.shared
     for (const [i, patterns] of work.queues.entries()) ledger.addQueue(queueName(i), patterns)
   }
 
   /** Declares the queues, and then starts all other clients. */
   start(): void {
-    const { scene } = this.#options
-    const founder = this.#add('setup', (process, random) => {
-      return new Founder(process, scene, random, () => {
-        this.isFounded = true
-        this.#castAll()
+    const { shared } = this.#options
+    const creator = this.#add('declare', (process, random) => {
+      return new QueueCreator(process, shared, random, () => {
+        this.isBootstrapped = true
+        this.#startAll()
       })
     })
-    this.#play(founder)
+    this.#start(creator)
   }
 
   /** A process dies; another one takes its role after `downMs`. */
@@ -64,24 +64,24 @@ export class Workload {
   }
 
   /** Kills all consumers of shared queues. New processes take their roles after `downMs`. */
-  crashTakers(downMs: number): void {
-    for (const role of this.#roles) if (role.actor instanceof Taker) this.#crash(role, downMs)
+  crashConsumers(downMs: number): void {
+    for (const role of this.#roles) if (role.actor instanceof QueueConsumer) this.#crash(role, downMs)
   }
 
   #crash(role: Role, downMs: number): void {
     if (role.actor === undefined) return
-    const { network, scene } = this.#options
+    const { network, shared } = this.#options
     const { process } = role.actor
     network.trace.note('crash', process.name)
     process.kill()
-    scene.pending.died(process)
+    shared.pending.died(process)
     role.actor = undefined
-    network.scheduler.after(downMs, () => this.#play(role))
+    network.scheduler.after(downMs, () => this.#start(role))
   }
 
   /** Pauses a process. The returned function resumes it. */
   pauseOne(): (() => void) | undefined {
-    const { network, scene } = this.#options
+    const { network, shared } = this.#options
     const process = this.#anyRole()?.actor?.process
     if (process === undefined || process.host.clock.paused) return undefined
     const since = network.scheduler.now()
@@ -90,7 +90,7 @@ export class Workload {
     return () => {
       if (!process.host.alive) return
       network.trace.note('resume', process.name)
-      scene.pending.extend(process, network.scheduler.now() - since)
+      shared.pending.extend(process, network.scheduler.now() - since)
       process.host.clock.resume()
     }
   }
@@ -101,12 +101,12 @@ export class Workload {
   }
 
   /** Starts a publisher that runs while the others are idle, under a new `name`. The returned function stops it. */
-  startPulse(name: string, beat: Beat): () => void {
-    const { scene } = this.#options
-    let pulse: Pulse | undefined
-    this.#play(
+  startPublisher(name: string, settings: SteadySettings): () => void {
+    const { shared } = this.#options
+    let pulse: SteadyPublisher | undefined
+    this.#start(
       this.#add(name, (process, random) => {
-        pulse = new Pulse(process, scene, random, beat)
+        pulse = new SteadyPublisher(process, shared, random, settings)
         return pulse
       }),
     )
@@ -115,9 +115,9 @@ export class Workload {
 
   /** Starts a client that creates dead letters and redrives them slowly. */
   startRedriver(): Redriver {
-    const { scene } = this.#options
-    const role = this.#add('redriver', (process, random) => new Redriver(process, scene, random))
-    this.#play(role)
+    const { shared } = this.#options
+    const role = this.#add('redriver', (process, random) => new Redriver(process, shared, random))
+    this.#start(role)
     return role.actor as Redriver
   }
 
@@ -128,53 +128,53 @@ export class Workload {
 
   /** Kills all processes without replacing them. */
   killAll(): void {
-    const { scene } = this.#options
+    const { shared } = this.#options
     for (const role of this.#roles) {
       if (role.actor === undefined) continue
       role.actor.process.kill()
-      scene.pending.died(role.actor.process)
+      shared.pending.died(role.actor.process)
       role.actor = undefined
     }
   }
 
-  #castAll(): void {
-    const { scene } = this.#options
-    const { work } = scene
-    const add = (name: string, count: number, cast: Cast) => {
-      for (let i = 1; i <= count; i++) this.#play(this.#add(`${name}${i}`, cast))
+  #startAll(): void {
+    const { shared } = this.#options
+    const { work } = shared
+    const add = (name: string, count: number, create: CreateActor) => {
+      for (let i = 1; i <= count; i++) this.#start(this.#add(`${name}${i}`, create))
     }
-    add('p', work.publishers, (process, random) => new Publisher(process, scene, random))
+    add('p', work.publishers, (process, random) => new Publisher(process, shared, random))
     for (const [i, patterns] of work.queues.entries()) {
       const queue = queueName(i)
       // A subscription receives only the messages that match its pattern, so each pattern has its own.
       for (const [k, pattern] of patterns.entries()) {
         add(`${queue}${k === 0 ? 'c' : 'd'}`, work.consumersPerQueue, (process, random) => {
-          return new Consumer(process, scene, random, queue, pattern)
+          return new Consumer(process, shared, random, queue, pattern)
         })
       }
     }
-    add('x', work.exclusives, (process, random) => new ExclusiveSubscriber(process, scene, random))
-    add('r', work.requesters > 0 ? 2 : 0, (process, random) => new Responder(process, scene, random))
-    add('s', work.requesters, (process, random) => new Requester(process, scene, random))
-    add('admin', work.admins, (process, random) => new Administrator(process, scene, random))
-    add('tuner', work.hasTuner ? 1 : 0, (process, random) => new Tuner(process, scene, random))
-    add('limiter', scene.features.hasLimits ? 1 : 0, (process, random) => new Limiter(process, scene, random))
-    for (const queue of scene.ledger.queues) {
-      add(`${queue}r`, work.receiversPerQueue, (process, random) => new Receiver(process, scene, random, queue))
+    add('x', work.exclusives, (process, random) => new ExclusiveSubscriber(process, shared, random))
+    add('r', work.requesters > 0 ? 2 : 0, (process, random) => new Responder(process, shared, random))
+    add('s', work.requesters, (process, random) => new Requester(process, shared, random))
+    add('admin', work.admins, (process, random) => new Administrator(process, shared, random))
+    add('tuner', work.hasTuner ? 1 : 0, (process, random) => new Tuner(process, shared, random))
+    add('limiter', shared.features.hasLimits ? 1 : 0, (process, random) => new Limiter(process, shared, random))
+    for (const queue of shared.ledger.queues) {
+      add(`${queue}r`, work.receiversPerQueue, (process, random) => new Receiver(process, shared, random, queue))
     }
   }
 
-  #add(name: string, cast: Cast): Role {
-    const role: Role = { name, cast, plays: 0, actor: undefined }
+  #add(name: string, create: CreateActor): Role {
+    const role: Role = { name, create, starts: 0, actor: undefined }
     this.#roles.push(role)
     return role
   }
 
-  #play(role: Role): void {
+  #start(role: Role): void {
     const { network, random, clockSkew } = this.#options
-    const process = new SimulatedClient(`${role.name}.${++role.plays}`, network, random.fork(), clockSkew)
-    process.onReturn = () => this.#options.scene.ledger.returned()
-    role.actor = role.cast(process, random.fork())
+    const process = new SimulatedClient(`${role.name}.${++role.starts}`, network, random.fork(), clockSkew)
+    process.onReturn = () => this.#options.shared.ledger.returned()
+    role.actor = role.create(process, random.fork())
     role.actor.start()
   }
 

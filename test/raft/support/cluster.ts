@@ -8,7 +8,7 @@
 import type { Entry, EntryType, HardState, LogIndex, Message, NodeId, RaftOptions } from '../../../raft/index.ts'
 import { Random } from '../../support/random.ts'
 import { NO_HARD_STATE, readLog } from './entries.ts'
-import { Judge } from './safety-checker.ts'
+import { SafetyChecker } from './safety-checker.ts'
 import { putReady, TestNode } from './test-node.ts'
 
 export interface ClusterOptions {
@@ -28,7 +28,7 @@ export class Cluster {
   /** Drops a message if it returns true. */
   drop: (message: Message) => boolean = () => false
   readonly #cuts = new Set<string>()
-  readonly #judge = new Judge(this.nodes)
+  readonly #checker = new SafetyChecker(this.nodes)
   readonly #random: Random
 
   readonly #options: ClusterOptions
@@ -44,9 +44,11 @@ export class Cluster {
     const { log, hardState } = this.#options.logs?.[id] ?? { log: [], hardState: NO_HARD_STATE }
     const random = () => this.#random.fraction()
     const tuning = this.#options.tuning ?? {}
-    const mintClusterId = () => `cluster-of-${id}`
-    const options = { id, incarnation: `${id}.1`, memberIds, random, mintClusterId, tuning }
-    const node = new TestNode(options, log, hardState)
+    const node = new TestNode(
+      { id, incarnation: `${id}.1`, memberIds, random, mintClusterId: () => `cluster-of-${id}`, tuning },
+      log,
+      hardState,
+    )
     this.nodes.set(id, node)
     return node
   }
@@ -90,7 +92,7 @@ export class Cluster {
   }
 
   /** Reports to every other member that the port of `id` refuses connections. */
-  tellDown(id: NodeId): void {
+  reportDown(id: NodeId): void {
     for (const node of this.nodes.values()) if (node.id !== id && node.isUp) node.core.peerDown(id)
   }
 
@@ -124,7 +126,7 @@ export class Cluster {
       let isBusy = false
       for (const node of this.nodes.values()) {
         if (!node.isUp) continue
-        isBusy = this.carryOut(node.id) || isBusy
+        isBusy = this.processReady(node.id) || isBusy
         if (!node.isDiskHeld) isBusy = this.sync(node.id) || isBusy
       }
       isBusy = this.deliver() || isBusy
@@ -134,22 +136,22 @@ export class Cluster {
   }
 
   /** Takes one Ready, and does everything but the sync. */
-  carryOut(id: NodeId): boolean {
+  processReady(id: NodeId): boolean {
     const node = this.node(id)
     if (!node.core.hasReady()) return false
     const ready = node.core.ready()
     this.#transmit(ready.messages)
     node.unsynced.push(ready)
     if (ready.committed !== undefined) {
-      node.isFounded = true
+      node.isBootstrapped = true
       this.#apply(node, ready.committed.last)
     }
     node.reads.push(...ready.reads)
     if (ready.trusted === node.doubt) node.doubt = 0
-    if (ready.forgotten !== undefined) node.admitDoubt()
+    if (ready.dataLoss !== undefined) node.beginDoubt()
     if (ready.leadership !== undefined) {
       node.roles.push(ready.leadership)
-      if (ready.leadership.role === 'leader') this.#judge.checkLeader(node, ready.leadership.term)
+      if (ready.leadership.role === 'leader') this.#checker.checkLeader(node, ready.leadership.term)
     }
     node.offer = ready.install ?? node.offer
     node.loads.push(...ready.loads)
@@ -200,7 +202,7 @@ export class Cluster {
     const { base, log } = node.writtenLog
     for (let index = node.applied.length + 1; index <= last; index++) {
       const entry = log[index - base.index - 1]!
-      this.#judge.checkCommitted(node, entry)
+      this.#checker.checkCommitted(node, entry)
       node.applied.push(entry)
     }
     node.core.applied(last)
@@ -256,7 +258,7 @@ export class Cluster {
   install(id: NodeId): boolean {
     const node = this.node(id)
     if (node.checkpoint === undefined || !node.core.installed(node.checkpoint.mark)) return false
-    for (const entry of node.checkpoint.state) this.#judge.checkCommitted(node, entry)
+    for (const entry of node.checkpoint.state) this.#checker.checkCommitted(node, entry)
     node.applied = [...node.checkpoint.state]
     return true
   }
@@ -265,17 +267,17 @@ export class Cluster {
 
   /** Log matching (§5.3): logs that agree at an index agree at every earlier index that both still hold. */
   checkLogs(): void {
-    this.#judge.checkLogs()
+    this.#checker.checkLogs()
   }
 
   /** How many entries any member has applied. */
   get committedCount(): number {
-    return this.#judge.committed.length
+    return this.#checker.committed.length
   }
 
   /** The entries of one type that any member has applied. */
   committedOf(type: EntryType): Entry[] {
-    return this.#judge.committed.filter((entry) => entry.type === type)
+    return this.#checker.committed.filter((entry) => entry.type === type)
   }
 
   /** The leader of the highest term among members that are up. */

@@ -8,9 +8,9 @@ import { ManualClock, MemoryStorage, Mesh, RecordingMachine } from './ports.ts'
 
 export const IDS = ['n1', 'n2', 'n3']
 
-function diceOf(id: string): () => number {
-  const dice = new Random(id.charCodeAt(1))
-  return () => dice.fraction()
+function randomOf(id: string): () => number {
+  const random = new Random(id.charCodeAt(1))
+  return () => random.fraction()
 }
 
 export class DriverNode {
@@ -26,7 +26,7 @@ export class DriverNode {
     clock: ManualClock,
     mesh: Mesh,
     storage = new MemoryStorage(),
-    random = diceOf(id),
+    random = randomOf(id),
     more: Partial<RaftDriverOptions> = {},
   ) {
     this.id = id

@@ -38,7 +38,7 @@ export function recoveredLog(hardState: HardState, entries: readonly Entry[], ba
 }
 
 /** `log` holds the entries after `base`. */
-export function appendCutting(log: Entry[], entries: readonly Entry[], base = NO_BASE): void {
+export function appendTruncating(log: Entry[], entries: readonly Entry[], base = NO_BASE): void {
   for (const entry of entries) {
     if (entry.index <= base.index)
       throw new Error(`storage got entry ${entry.index}, its log begins after ${base.index}`)

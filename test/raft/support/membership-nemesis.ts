@@ -14,31 +14,31 @@ const NODES_MAX = 7
 
 export class MembershipNemesis {
   readonly #cluster: Cluster
-  readonly #dice: Random
+  readonly #random: Random
   /** How often each move was made. The test checks that all of them were. */
-  readonly moves = { added: 0, promoted: 0, removed: 0, transferred: 0, wiped: 0, forgot: 0, brokeWord: 0 }
-  #lives = 1
+  readonly moves = { added: 0, promoted: 0, removed: 0, transferred: 0, wiped: 0, lostEntries: 0, lostVote: 0 }
+  #incarnations = 1
 
-  constructor(cluster: Cluster, dice: Random) {
+  constructor(cluster: Cluster, random: Random) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
   }
 
   #chance(probability: number): boolean {
-    return this.#dice.fraction() < probability
+    return this.#random.fraction() < probability
   }
 
   #any<T>(of: readonly T[]): T | undefined {
-    return of[this.#dice.below(of.length)]
+    return of[this.#random.below(of.length)]
   }
 
   step(): void {
     const leader = this.#any([...this.#cluster.nodes.values()].filter((node) => node.isUp && isLeading(node)))
     if (leader !== undefined) this.#command(leader)
     const node = this.#any([...this.#cluster.nodes.values()])!
-    if (this.#chance(0.01) && this.#mayForget(node)) this.#wipe(node)
-    if (this.#chance(0.03) && this.#mayForget(node)) this.#forget(node)
-    for (const each of this.#cluster.nodes.values()) if (this.#chance(0.2)) this.#breakWord(each)
+    if (this.#chance(0.01) && this.#mayLoseData(node)) this.#wipe(node)
+    if (this.#chance(0.03) && this.#mayLoseData(node)) this.#loseEntries(node)
+    for (const each of this.#cluster.nodes.values()) if (this.#chance(0.2)) this.#loseVote(each)
   }
 
   #command(leader: TestNode): void {
@@ -53,8 +53,8 @@ export class MembershipNemesis {
   /** Adds a new node, one that was removed, or one that has lost its directory. */
   #add(leader: TestNode, membership: Membership): void {
     const { nodes, ids } = this.#cluster
-    const strangers = [...nodes.values()].filter((node) => !isListed(membership, node))
-    const node = this.#any(strangers) ?? (ids.length < NODES_MAX ? this.#cluster.add(`n${ids.length + 1}`) : undefined)
+    const nonMembers = [...nodes.values()].filter((node) => !isListed(membership, node))
+    const node = this.#any(nonMembers) ?? (ids.length < NODES_MAX ? this.#cluster.add(`n${ids.length + 1}`) : undefined)
     if (node === undefined) return
     const member = { id: node.id, incarnation: node.incarnation }
     if (typeof leader.core.changeMembership({ type: 'addLearner', member }) !== 'string') this.moves.added++
@@ -76,32 +76,32 @@ export class MembershipNemesis {
 
   #wipe(node: TestNode): void {
     this.#cluster.crash(node.id)
-    node.wipe(`${node.id}.${++this.#lives}`)
+    node.wipe(`${node.id}.${++this.#incarnations}`)
     this.moves.wiped++
   }
 
-  #forget(node: TestNode): void {
+  #loseEntries(node: TestNode): void {
     this.#cluster.crash(node.id)
-    node.forget(node.base.index + this.#dice.below(node.log.length + 1))
-    this.moves.forgot++
+    node.loseData(node.base.index + this.#random.below(node.log.length + 1))
+    this.moves.lostEntries++
   }
 
   /**
    * Makes a node lose its vote at the worst moment: it has just voted for a member that does not lead yet, and restarts
    * at once.
    */
-  #breakWord(node: TestNode): void {
+  #loseVote(node: TestNode): void {
     const { vote } = node.hardState
     const isFresh = vote !== '' && vote !== node.id && node.isUp && node.status.leader === undefined
-    if (!isFresh || !this.#mayForget(node)) return
+    if (!isFresh || !this.#mayLoseData(node)) return
     this.#cluster.crash(node.id)
-    node.forget(node.status.lastIndex)
+    node.loseData(node.status.lastIndex)
     this.#cluster.restart(node.id)
-    this.moves.brokeWord++
+    this.moves.lostVote++
   }
 
   /** Whether, in every list of voters that any member uses, a majority would still have lost nothing. */
-  #mayForget(victim: TestNode): boolean {
+  #mayLoseData(victim: TestNode): boolean {
     for (const { status } of this.#cluster.nodes.values()) {
       const { membership } = status
       if (membership === undefined) continue
@@ -119,14 +119,14 @@ export class MembershipNemesis {
   }
 
   /** Brings back the members that have lost their directories, one step at a time. */
-  mend(): void {
+  replaceWiped(): void {
     const { leader, nodes } = this.#cluster
     if (leader === undefined || !leader.status.established) return
     const membership = leader.status.membership!
     const [voters, learners] = [membership.voters, membership.learners]
-    const emptied = voters.map(({ id }) => this.#cluster.node(id)).find((node) => !isListed(membership, node))
-    if (emptied !== undefined) {
-      leader.core.changeMembership({ type: 'addLearner', member: { id: emptied.id, incarnation: emptied.incarnation } })
+    const wiped = voters.map(({ id }) => this.#cluster.node(id)).find((node) => !isListed(membership, node))
+    if (wiped !== undefined) {
+      leader.core.changeMembership({ type: 'addLearner', member: { id: wiped.id, incarnation: wiped.incarnation } })
     }
     for (const { id, incarnation } of learners) {
       const isReplacement = voters.some((voter) => voter.id === id)
@@ -155,7 +155,7 @@ function isListed({ voters, votersOutgoing, learners }: Membership, { id, incarn
  * Whether every quorum of the one membership shares a member with every quorum of the other. Tries all divisions of the
  * members.
  */
-export function doQuorumsMeet(one: Membership, other: Membership): boolean {
+export function doQuorumsOverlap(one: Membership, other: Membership): boolean {
   const keys = [...new Set([...votersOf(one), ...votersOf(other)])]
   for (let division = 0; division < 2 ** keys.length; division++) {
     const isOnOneSide = (key: string) => (division & (2 ** keys.indexOf(key))) !== 0

@@ -16,7 +16,7 @@ import type {
   StateMachine,
   Transport,
 } from '../../../raft/index.ts'
-import { appendCutting, type Base, NO_BASE, readLog, recoveredLog } from './entries.ts'
+import { appendTruncating, type Base, NO_BASE, readLog, recoveredLog } from './entries.ts'
 
 interface Timer {
   readonly atMs: number
@@ -70,7 +70,7 @@ export class ManualClock implements Clock {
   }
 
   /** Runs event-loop turns until nothing is deferred any more. */
-  async rest(): Promise<void> {
+  async runUntilIdle(): Promise<void> {
     for (let turns = 0; turns < 10_000; turns++) if (!(await this.turn())) return
     throw new Error('the drivers never become idle')
   }
@@ -79,7 +79,7 @@ export class ManualClock implements Clock {
   async pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 10) {
       this.jump(10)
-      await this.rest()
+      await this.runUntilIdle()
     }
   }
 }
@@ -110,7 +110,7 @@ export class MemoryStorage implements LogStorage {
     if (this.failure !== undefined) return Promise.reject(this.failure)
     this.batches.push(batch)
     if (batch.hardState !== undefined) this.hardState = batch.hardState
-    appendCutting(this.log, batch.entries, this.base)
+    appendTruncating(this.log, batch.entries, this.base)
     return this.#synced()
   }
 
@@ -189,7 +189,7 @@ export class RecordingMachine implements StateMachine {
   readonly roles: RoleChange[] = []
   readonly offers: InstallOffer[] = []
   readonly trusted: number[] = []
-  readonly forgotten: string[] = []
+  readonly dataLosses: string[] = []
   onApply: (entry: Entry) => void = () => {}
 
   apply(entry: Entry): void {
@@ -210,6 +210,6 @@ export class RecordingMachine implements StateMachine {
   }
 
   onForgotten(why: string): void {
-    this.forgotten.push(why)
+    this.dataLosses.push(why)
   }
 }

@@ -6,7 +6,7 @@ import { decodeMembership, type Entry, EntryType, type Member, type NodeId, type
 import { textOf } from './entries.ts'
 import type { TestNode } from './test-node.ts'
 
-export class Judge {
+export class SafetyChecker {
   readonly #nodes: ReadonlyMap<NodeId, TestNode>
   readonly #leaders = new Map<Term, NodeId>()
   readonly #committed: Entry[] = []
@@ -77,10 +77,10 @@ export class Judge {
    * or a later one under which the entry was counted.
    */
   #isOnQuorum(node: TestNode, entry: Entry): boolean {
-    const forgotten = node.checkpoint === undefined ? [] : [node.checkpoint.mark.membership]
-    const known = forgotten[0]?.index ?? 0
+    const compacted = node.checkpoint === undefined ? [] : [node.checkpoint.mark.membership]
+    const known = compacted[0]?.index ?? 0
     const held = node.written.filter(({ type, index }) => type === EntryType.membership && index > known)
-    const memberships = [...forgotten, ...held]
+    const memberships = [...compacted, ...held]
     const newest = memberships.findLastIndex(({ index }) => index <= entry.index)
     const hasMajority = (list: readonly Member[]) => {
       const holders = list.filter((member) => this.#nodes.get(member.id)?.hasSynced(member, entry) === true)

@@ -4,7 +4,7 @@
 
 import type { Entry, HardState, LogIndex, NodeId, PersistToken, Ready, Term } from '../../../raft/index.ts'
 import { EntryType, encodeMembership, type Message, Raft, type RaftOptions } from '../../../raft/index.ts'
-import { appendCutting, type Base, NO_BASE, recoveredLog, textEntry } from './entries.ts'
+import { appendTruncating, type Base, NO_BASE, recoveredLog, textEntry } from './entries.ts'
 
 export const TRIO = ['n1', 'n2', 'n3'] as const
 
@@ -12,7 +12,7 @@ export const TRIO = ['n1', 'n2', 'n3'] as const
  * A log whose entry 1 bootstraps the cluster of `ids`, all with the incarnation `id.1`. The other entries are commands of
  * these terms.
  */
-export function foundedLog(ids: readonly NodeId[], terms: readonly Term[]): Entry[] {
+export function bootstrappedLog(ids: readonly NodeId[], terms: readonly Term[]): Entry[] {
   const voters = ids.map((id) => ({ id, incarnation: `${id}.1` }))
   const data = encodeMembership({ clusterId: 'cluster', voters, votersOutgoing: [], learners: [] })
   return terms.map((term, at) => {
@@ -25,12 +25,12 @@ export function foundedLog(ids: readonly NodeId[], terms: readonly Term[]): Entr
 /** The same bootstrapped log for each of `ids`, with a hard state of its last term. */
 export function logsOf(terms: readonly number[], ids: readonly string[] = TRIO) {
   const hardState = { term: terms.at(-1) ?? 0, vote: '', commit: 0 }
-  return Object.fromEntries(ids.map((id) => [id, { log: foundedLog(ids, terms), hardState }]))
+  return Object.fromEntries(ids.map((id) => [id, { log: bootstrappedLog(ids, terms), hardState }]))
 }
 
-type Doubtless = 'doubt' | 'trusted' | 'asked'
+type DoubtField = 'doubt' | 'trusted' | 'asked'
 type Body<M> = M extends Message
-  ? Omit<M, 'from' | 'to' | 'fromIncarnation' | 'toIncarnation' | Doubtless> & Partial<Pick<M, Doubtless & keyof M>>
+  ? Omit<M, 'from' | 'to' | 'fromIncarnation' | 'toIncarnation' | DoubtField> & Partial<Pick<M, DoubtField & keyof M>>
   : never
 /** A message as tests write it. Its sender has no doubt unless the test says so. */
 export type Unsent = Body<Message>
@@ -81,7 +81,7 @@ export class Solo {
   constructor(options: SoloOptions = {}) {
     this.ids = options.ids ?? TRIO
     this.id = options.id ?? 'n1'
-    const whole = foundedLog(this.ids, options.terms ?? [1])
+    const whole = bootstrappedLog(this.ids, options.terms ?? [1])
     const at = options.base ?? 0
     this.base = at === 0 ? NO_BASE : { index: at, term: whole[at - 1]!.term }
     this.log = whole.slice(at)
@@ -96,10 +96,10 @@ export class Solo {
       doubt: options.doubt ?? 0,
       founded: options.founded ?? false,
       random: () => options.random ?? 0,
-      mintClusterId: () => 'minted',
+      mintClusterId: () => 'generated',
       tuning: options.tuning ?? {},
     })
-    this.carryOut()
+    this.processReady()
   }
 
   get status() {
@@ -107,7 +107,7 @@ export class Solo {
   }
 
   /** Takes all Readies. Messages that must wait for a sync wait for sync(). */
-  carryOut(): void {
+  processReady(): void {
     while (this.core.hasReady()) {
       const ready = this.core.ready()
       this.readies.push(ready)
@@ -116,7 +116,7 @@ export class Solo {
         this.base = ready.reset
         this.log.length = 0
       }
-      appendCutting(this.log, ready.entries, this.base)
+      appendTruncating(this.log, ready.entries, this.base)
       if (ready.committed !== undefined) {
         this.committed.push(ready.committed.last)
         this.core.applied(ready.committed.last)
@@ -127,17 +127,17 @@ export class Solo {
 
   /** Completes all writes, and everything that follows from them. */
   sync(): void {
-    this.carryOut()
+    this.processReady()
     while (this.#waiting.length > 0) {
       const { token, messages } = this.#waiting.shift()!
       this.sentAfterSync.push(...messages)
       if (token !== undefined) this.core.persisted(token)
-      this.carryOut()
+      this.processReady()
     }
   }
 
   /** Delivers a message of the member `from` and syncs. Returns all responses, whether they waited for the sync or not. */
-  hears(from: NodeId, body: Unsent): Message[] {
+  receive(from: NodeId, body: Unsent): Message[] {
     this.take()
     this.core.step(sentBy(from, this.id, body))
     this.sync()
@@ -145,10 +145,10 @@ export class Solo {
   }
 
   /** Delivers without syncing. Returns the messages that were sent at once. */
-  hearsUnsynced(from: NodeId, body: Unsent): Message[] {
+  receiveUnsynced(from: NodeId, body: Unsent): Message[] {
     this.take()
     this.core.step(sentBy(from, this.id, body))
-    this.carryOut()
+    this.processReady()
     return this.take()
   }
 
@@ -171,8 +171,8 @@ export class Solo {
     while (this.status.role === 'follower') this.ticks(1)
     const { term } = this.status
     const vote = { type: 'voteResponse', granted: true } as const
-    for (const from of this.others) this.hears(from, { ...vote, pre: true, term: term + 1 })
-    for (const from of this.others) this.hears(from, { ...vote, pre: false, term: term + 1 })
+    for (const from of this.others) this.receive(from, { ...vote, pre: true, term: term + 1 })
+    for (const from of this.others) this.receive(from, { ...vote, pre: false, term: term + 1 })
     if (this.status.role !== 'leader') throw new Error('the election was not won')
   }
 
@@ -187,7 +187,7 @@ export class Solo {
   /** Delivers the peer's acknowledgement of everything up to `index`. */
   accepts(from: NodeId, index: LogIndex): Message[] {
     const { term } = this.status
-    return this.hears(from, { type: 'appendResponse', term, success: true, index, hintIndex: 0, hintTerm: 0 })
+    return this.receive(from, { type: 'appendResponse', term, success: true, index, hintIndex: 0, hintTerm: 0 })
   }
 }
 

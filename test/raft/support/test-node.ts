@@ -22,7 +22,7 @@ import {
   type SnapshotMark,
   type Term,
 } from '../../../raft/index.ts'
-import { appendCutting, type Base, NO_BASE, NO_HARD_STATE, recoveredLog, textOf } from './entries.ts'
+import { appendTruncating, type Base, NO_BASE, NO_HARD_STATE, recoveredLog, textOf } from './entries.ts'
 
 /** A state machine's state at a mark. */
 export interface TestCheckpoint {
@@ -47,9 +47,9 @@ export class TestNode {
   /** Not 0 if the disk has lost synced data, and the leader has not ended the doubt yet. */
   doubt = 0
   /** How often the core got proof of a data loss. */
-  admissions = 0
+  dataLossReports = 0
   /** Whether the directory has belonged to a cluster. This is kept in a store of its own. */
-  isFounded = false
+  isBootstrapped = false
   /** Durable, in a store of its own. */
   checkpoint: TestCheckpoint | undefined
   /** Written but not synced. */
@@ -79,9 +79,9 @@ export class TestNode {
   }
 
   #open(): Raft {
-    const { checkpoint, doubt, isFounded: founded } = this
+    const { checkpoint, doubt, incarnation } = this
     const recovered = recoveredLog(this.hardState, this.log, this.base)
-    const options = { ...this.#options, incarnation: this.incarnation, recovered, doubt, founded }
+    const options: RaftOptions = { ...this.#options, incarnation, recovered, doubt, founded: this.isBootstrapped }
     return new Raft(checkpoint === undefined ? options : { ...options, checkpoint: checkpoint.mark })
   }
 
@@ -103,7 +103,7 @@ export class TestNode {
 
   restart(): void {
     this.isUp = true
-    this.#meetCheckpoint()
+    this.#reconcileCheckpoint()
     this.applied = [...(this.checkpoint?.state ?? [])]
     this.reads = []
     this.roles = []
@@ -116,7 +116,7 @@ export class TestNode {
    * Does what storage does at a start. If the log lacks the entry of an installed checkpoint, the log is an older one
    * and is dropped.
    */
-  #meetCheckpoint(): void {
+  #reconcileCheckpoint(): void {
     const mark = this.checkpoint?.mark
     if (mark === undefined || this.holds(mark.index, mark.term)) return
     this.base = { index: mark.index, term: mark.term }
@@ -141,14 +141,14 @@ export class TestNode {
     this.checkpoint = undefined
     this.log.length = 0
     this.doubt = 0
-    this.isFounded = false
+    this.isBootstrapped = false
   }
 
   /**
    * Crashes the node. The disk loses the synced entries after `lastIndex`, and the terms and votes that it had recorded
    * since.
    */
-  forget(lastIndex: LogIndex): void {
+  loseData(lastIndex: LogIndex): void {
     this.crash()
     this.log.length = Math.min(this.log.length, Math.max(0, lastIndex - this.base.index))
     this.hardState = { term: this.log.at(-1)?.term ?? this.base.term, vote: '', commit: 0 }
@@ -173,8 +173,8 @@ export class TestNode {
   }
 
   /** The core got proof of a data loss. The new doubt is durable at once. */
-  admitDoubt(): void {
-    this.admissions++
+  beginDoubt(): void {
+    this.dataLossReports++
     this.doubt = ++doubtsSoFar
     this.core.beginDoubt(this.doubt)
   }
@@ -207,6 +207,6 @@ export class TestNode {
 /** Carries out the write of a Ready. Returns the base after which the log then continues. */
 export function putReady(log: Entry[], base: Base, { reset, entries }: Ready): Base {
   if (reset !== undefined) log.length = 0
-  appendCutting(log, entries, reset ?? base)
+  appendTruncating(log, entries, reset ?? base)
   return reset ?? base
 }

@@ -3,25 +3,25 @@ import { Violation } from '../../simulation/violation.ts'
 import { spareQueues } from '../actors.ts'
 import { REDRIVEN } from '../operators.ts'
 import { isMeshError } from '../program.ts'
-import { anyFollower, cutOff, type Finale, type Stage } from './context.ts'
+import { anyFollower, type CheckContext, cutOff, type FinalCheck } from './context.ts'
 
 /** All clients die at once, then leadership moves. Their sessions and exclusive queues must expire without any traffic. */
-export const leavesNobody: Finale = async (stage) => {
-  const { leader, run, trace, workload } = stage
-  const attached = () => attachedSessions(stage)
+export const killsAllClients: FinalCheck = async (context) => {
+  const { leader, run, trace, workload } = context
+  const attached = () => attachedSessions(context)
   const sessions = attached()
-  trace.note('abandon', '', sessions.length)
+  trace.note('deadClients', '', sessions.length)
   workload.killAll()
   await run(detachedWithinMs, () => attached().length === 0)
   if (attached().length > 0) throw new Violation('a closed socket detaches its session', attached().join(' '))
-  await handOver(stage)
+  await handOver(context)
   const left = () => sessions.filter((id) => leader()?.group.machine.session(id) !== undefined)
   await run(
     forgottenWithinMs,
-    () => leader() !== undefined && left().length === 0 && exclusiveQueues(stage).length === 0,
+    () => leader() !== undefined && left().length === 0 && exclusiveQueues(context).length === 0,
   )
   if (left().length > 0) throw new Violation('a session ends with its lease', left().join(' '))
-  const queues = exclusiveQueues(stage)
+  const queues = exclusiveQueues(context)
   if (queues.length > 0) throw new Violation('an exclusive queue ends with its session', queues.join(' '))
 }
 
@@ -30,18 +30,18 @@ const forgottenWithinMs = 8_000
 const detachedWithinMs = 3_000
 
 /** The sessions that are attached to any node, according to the leader. */
-function attachedSessions({ leader, nodes }: Stage): number[] {
+function attachedSessions({ leader, nodes }: CheckContext): number[] {
   const { machine } = leader()?.group ?? {}
   return nodes.flatMap(({ id }) => [...(machine?.sessionsOf(id) ?? [])].map(({ session }) => session))
 }
 
 /** The queues that no client has declared as durable. */
-function exclusiveQueues({ leader, scene }: Stage): readonly string[] {
-  const durable = [...scene.ledger.queues, ...spareQueues, REDRIVEN, 'meshmq.dead-letters']
+function exclusiveQueues({ leader, shared }: CheckContext): readonly string[] {
+  const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, 'meshmq.dead-letters']
   return (leader()?.group.machine.queueNames() ?? []).filter((name) => !durable.includes(name))
 }
 
-async function handOver({ leader, run }: Stage): Promise<void> {
+async function handOver({ leader, run }: CheckContext): Promise<void> {
   const former = leader()
   let isOver = false
   const over = () => {
@@ -56,33 +56,33 @@ async function handOver({ leader, run }: Stage): Promise<void> {
 }
 
 /** All client sockets break while consumers hold messages. Within the detach grace period nothing is redelivered. */
-export const breaksSockets: Finale = async (stage) => {
-  const { conclude, network, run, scene, trace, workload } = stage
-  const { redeliveries, unknown, refused } = scene.ledger
-  scene.holdMs = 400
-  const stop = workload.startPulse('holding', { everyMs: 60, bodyBytes: 8 })
+export const breaksSockets: FinalCheck = async (context) => {
+  const { conclude, network, run, shared, trace, workload } = context
+  const { redeliveries, unknown, refused } = shared.ledger
+  shared.holdMs = 400
+  const stop = workload.startPublisher('holding', { everyMs: 60, bodyBytes: 8 })
   await run(700)
   trace.note('break', 'clients')
   for (const machine of workload.machines) for (const node of network.partners(machine)) network.break(machine, node)
   await run(1_200)
   stop()
-  scene.holdMs = 0
+  shared.holdMs = 0
   await conclude()
-  const again = scene.ledger.redeliveries - redeliveries
+  const again = shared.ledger.redeliveries - redeliveries
   if (again > 0) throw new Violation('a message in flight is not redelivered after a reconnect', `${again} messages`)
-  const failed = scene.ledger.unknown + scene.ledger.refused - unknown - refused
+  const failed = shared.ledger.unknown + shared.ledger.refused - unknown - refused
   if (failed > 0) throw new Violation('a broken socket fails no publish', `${failed} of them`)
 }
 
 /** Consumers die with unsettled messages. Their replacements get them after the grace period, before any other timeout. */
-export const killsTakers: Finale = async ({ conclude, run, scene, trace, workload }) => {
-  scene.holdMs = 400
-  const stop = workload.startPulse('orphaned', { everyMs: 60, bodyBytes: 8 })
+export const killsConsumers: FinalCheck = async ({ conclude, run, shared, trace, workload }) => {
+  shared.holdMs = 400
+  const stop = workload.startPublisher('abandoned', { everyMs: 60, bodyBytes: 8 })
   await run(700)
   trace.note('crash', 'consumers')
-  workload.crashTakers(50)
+  workload.crashConsumers(50)
   stop()
-  scene.holdMs = 0
+  shared.holdMs = 0
   await conclude()
 }
 
@@ -90,29 +90,32 @@ export const killsTakers: Finale = async ({ conclude, run, scene, trace, workloa
  * A follower receives nothing for so long that it needs a checkpoint, while publishes of an attached client were
  * committed. The follower never applies those entries, and the client must get its confirms all the same.
  */
-export const leapsOver: Finale = async (stage) => {
-  const { conclude, leader, network, run, scene, trace, workload } = stage
-  const follower = anyFollower(stage)
-  const { acked } = scene.ledger
-  const stopPinned = workload.startPulse('pinned', { everyMs: 30, bodyBytes: 8, servers: [follower.id] })
-  await run(servedWithinMs, () => scene.ledger.acked >= acked + 3)
-  const mend = cutOff(stage, follower, 'in')
+export const forcesInstall: FinalCheck = async (context) => {
+  const { conclude, leader, network, run, shared, trace, workload } = context
+  const follower = anyFollower(context)
+  const { acked } = shared.ledger
+  const stopPinned = workload.startPublisher('pinned', { everyMs: 30, bodyBytes: 8, servers: [follower.id] })
+  await run(servedWithinMs, () => shared.ledger.acked >= acked + 3)
+  const heal = cutOff(context, follower, 'in')
   await run(80)
   stopPinned()
   await run(80)
   // Drops the frames that wait for the cut link. No new connection succeeds until the link is healed.
-  for (const { id } of stage.nodes) if (id !== follower.id) network.break(id, follower.id)
+  for (const { id } of context.nodes) if (id !== follower.id) network.break(id, follower.id)
   const known = follower.core?.group.driver.status().lastIndex ?? 0
-  const stopBulk = workload.startPulse('bulk', { everyMs: 15, bodyBytes: 1_000 })
+  const stopBulk = workload.startPublisher('bulk', { everyMs: 15, bodyBytes: 1_000 })
   await run(2_500, () => (leader()?.group.driver.status().firstIndex ?? 0) > known + 1)
   stopBulk()
   trace.note('install', follower.id, known)
-  mend()
+  heal()
   const target = leader()?.group.driver.status().commitIndex ?? 0
   await run(servedWithinMs, () => (follower.core?.group.driver.status().appliedIndex ?? 0) >= target)
-  await run(answeredWithinMs, () => scene.pending.openOf('pinned') === 0)
-  if (scene.pending.openOf('pinned') > 0) {
-    throw new Violation('an install leaves no client without its responses', `${follower.id}: ${scene.pending.describe()}`)
+  await run(answeredWithinMs, () => shared.pending.openOf('pinned') === 0)
+  if (shared.pending.openOf('pinned') > 0) {
+    throw new Violation(
+      'an install leaves no client without its responses',
+      `${follower.id}: ${shared.pending.describe()}`,
+    )
   }
   await conclude()
 }

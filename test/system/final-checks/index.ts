@@ -1,30 +1,30 @@
 /** The final checks, one of which ends each run. */
 import type { TrialKind } from '../features.ts'
-import type { FinaleKind } from '../swarm.ts'
-import { breaksSockets, killsTakers, leapsOver, leavesNobody } from './clients.ts'
-import { cutsFollowerOff, killsLeader, staysCalm } from './elections.ts'
-import type { Finale, Stage } from './context.ts'
+import type { FinalCheckKind } from '../swarm.ts'
+import { breaksSockets, forcesInstall, killsAllClients, killsConsumers } from './clients.ts'
+import type { CheckContext, FinalCheck } from './context.ts'
+import { cutsFollowerOff, killsLeader, staysIdle } from './elections.ts'
 import { trials } from './trials.ts'
 
-const finales: Readonly<Record<FinaleKind, Finale>> = {
-  calm: staysCalm,
+const finalChecks: Readonly<Record<FinalCheckKind, FinalCheck>> = {
+  calm: staysIdle,
   rejoin: cutsFollowerOff,
   deadLeader: killsLeader,
-  abandon: leavesNobody,
+  deadClients: killsAllClients,
   reconnect: breaksSockets,
-  bereave: killsTakers,
-  leapfrog: leapsOver,
+  deadConsumers: killsConsumers,
+  install: forcesInstall,
 }
 
 const settlingMs = 500
 
-export async function playTrial(kind: TrialKind, stage: Stage): Promise<void> {
-  stage.trace.note('trial', '', kind)
-  await trials[kind](stage)
+export async function runTrial(kind: TrialKind, context: CheckContext): Promise<void> {
+  context.trace.note('trial', '', kind)
+  await trials[kind](context)
 }
 
-export async function playFinale(kind: FinaleKind, stage: Stage): Promise<void> {
-  stage.trace.note('finalCheck', '', kind)
-  await stage.run(settlingMs)
-  await finales[kind](stage)
+export async function runFinalCheck(kind: FinalCheckKind, context: CheckContext): Promise<void> {
+  context.trace.note('finalCheck', '', kind)
+  await context.run(settlingMs)
+  await finalChecks[kind](context)
 }

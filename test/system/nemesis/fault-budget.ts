@@ -1,28 +1,28 @@
 /** The fault budget: the cluster tolerates only so many faults at a time, and the nemesis stays within that. */
 import type { Member, RaftStatus } from '../../../raft/index.ts'
 import type { SimulatedNode } from '../node.ts'
-import type { Realm } from './fault-target.ts'
+import type { FaultTarget } from './fault-target.ts'
 
-export class Bearable {
-  readonly #realm: Realm
+export class FaultBudget {
+  readonly #target: FaultTarget
 
-  constructor(realm: Realm) {
-    this.#realm = realm
+  constructor(target: FaultTarget) {
+    this.#target = target
   }
 
   /** How many members may be missing. */
-  get #bearable(): number {
+  get #missingMax(): number {
     return Math.floor((this.#voters().length - 1) / 2)
   }
 
-  get #isFounded(): boolean {
-    return this.#realm.nodes.some(({ core }) => core?.group.driver.status().membership !== undefined)
+  get #isBootstrapped(): boolean {
+    return this.#target.nodes.some(({ core }) => core?.group.driver.status().membership !== undefined)
   }
 
   /** Whether this node may lose synced data. Only a minority may, including down nodes, whose logs may be torn. */
   mayLose(node: SimulatedNode): boolean {
-    const others = this.#realm.nodes.filter((other) => other !== node && !this.isWhole(other))
-    return this.#isFounded && this.isWhole(node) && others.length < this.#bearable
+    const others = this.#target.nodes.filter((other) => other !== node && !this.isHealthy(other))
+    return this.#isBootstrapped && this.isHealthy(node) && others.length < this.#missingMax
   }
 
   /**
@@ -30,17 +30,17 @@ export class Bearable {
    * never will. So while there is one, other nodes may crash only as long as a majority remains that is not in doubt.
    */
   mayCrash(node: SimulatedNode): boolean {
-    const { nodes } = this.#realm
+    const { nodes } = this.#target
     if (nodes.every((other) => !other.isReplaced(this.#voters()))) return true
-    const others = nodes.filter((other) => other !== node && !this.isWhole(other))
-    return others.length < this.#bearable
+    const others = nodes.filter((other) => other !== node && !this.isHealthy(other))
+    return others.length < this.#missingMax
   }
 
   /** Whether the node is up, has a sound disk, is not in doubt, and is a voter under its current incarnation. */
-  isWhole(node: SimulatedNode): boolean {
+  isHealthy(node: SimulatedNode): boolean {
     const status = node.core?.group.driver.status()
-    const { isFailing, isRotten } = node.disk
-    return status?.doubt === 0 && !isFailing && !isRotten && node.isAmong(this.#voters())
+    const { isFailing, isCorrupt } = node.disk
+    return status?.doubt === 0 && !isFailing && !isCorrupt && node.isAmong(this.#voters())
   }
 
   /**
@@ -48,7 +48,7 @@ export class Bearable {
    * voters may tolerate no fault at all.
    */
   #voters(): readonly Member[] {
-    const statuses = this.#realm.nodes.flatMap(({ core }) => core?.group.driver.status() ?? [])
+    const statuses = this.#target.nodes.flatMap(({ core }) => core?.group.driver.status() ?? [])
     if (statuses.some(({ membership }) => (membership?.votersOutgoing.length ?? 0) > 0)) return []
     let best: RaftStatus | undefined
     for (const status of statuses) if (status.appliedIndex >= (best?.appliedIndex ?? 0)) best = status

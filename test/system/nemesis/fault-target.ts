@@ -1,7 +1,7 @@
 /** The fault target of the whole-system simulator, and the counts of the faults injected so far. */
 import type { NodeCore } from '../../../node/core/core.ts'
-import { Realm as CommonRealm, type RealmParts } from '../../simulation/fault-target.ts'
-import type { Network, Weather } from '../network.ts'
+import { FaultTarget as CommonFaultTarget, type FaultTargetParts } from '../../simulation/fault-target.ts'
+import type { Conditions, Network } from '../network.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { FaultKind, Swarm } from '../swarm.ts'
 import type { Workload } from '../workload.ts'
@@ -28,21 +28,21 @@ export interface NemesisCounts {
   /** Raises of the machine version that a leader wrote to its log. */
   raises: number
   /** Raises during which another fault was active. */
-  troubledRaises: number
+  raisesUnderFaults: number
   transfers: number
   clientCrashes: number
   clientPauses: number
 }
 
-export interface Parts extends RealmParts<SimulatedNode, Weather, Network, Swarm> {
+export interface Parts extends FaultTargetParts<SimulatedNode, Conditions, Network, Swarm> {
   readonly workload: Workload
   /** Creates one more node, which has an address and no data. */
-  readonly enlist: () => SimulatedNode
+  readonly addNode: () => SimulatedNode
 }
 
-export class Realm extends CommonRealm<FaultKind, SimulatedNode, Weather, Network, Swarm> {
+export class FaultTarget extends CommonFaultTarget<FaultKind, SimulatedNode, Conditions, Network, Swarm> {
   readonly workload: Workload
-  readonly enlist: () => SimulatedNode
+  readonly addNode: () => SimulatedNode
   readonly counts: NemesisCounts = {
     crashes: 0,
     stops: 0,
@@ -60,7 +60,7 @@ export class Realm extends CommonRealm<FaultKind, SimulatedNode, Weather, Networ
     mixedRuns: 0,
     heldRuns: 0,
     raises: 0,
-    troubledRaises: 0,
+    raisesUnderFaults: 0,
     transfers: 0,
     clientCrashes: 0,
     clientPauses: 0,
@@ -69,7 +69,7 @@ export class Realm extends CommonRealm<FaultKind, SimulatedNode, Weather, Networ
   constructor(parts: Parts) {
     super(parts)
     this.workload = parts.workload
-    this.enlist = parts.enlist
+    this.addNode = parts.addNode
   }
 
   /** The leader that would serve an operator's request. */

@@ -4,28 +4,28 @@ import type { MembershipOperation } from '../../../node/members/membership-opera
 import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
 import { isMeshError } from '../program.ts'
-import type { Bearable } from './fault-budget.ts'
-import type { Realm } from './fault-target.ts'
+import type { FaultBudget } from './fault-budget.ts'
+import type { FaultTarget } from './fault-target.ts'
 
 /** The interval between two calls of an operator. */
 const operatorPauseMs = 500
 
 export class Operators {
-  readonly #realm: Realm
-  readonly #bearable: Bearable
+  readonly #target: FaultTarget
+  readonly #budget: FaultBudget
 
-  constructor(realm: Realm, bearable: Bearable) {
-    this.#realm = realm
-    this.#bearable = bearable
+  constructor(target: FaultTarget, budget: FaultBudget) {
+    this.#target = target
+    this.#budget = budget
   }
 
   /** Removes a member from the cluster. The returned function adds it again. */
   remove(node: SimulatedNode): Undo | undefined {
-    const { nodes, trace } = this.#realm
-    const leader = this.#realm.leader()
-    if (nodes.length < 3 || leader === undefined || !nodes.every((each) => this.#bearable.isWhole(each)))
+    const { nodes, trace } = this.#target
+    const leader = this.#target.leader()
+    if (nodes.length < 3 || leader === undefined || !nodes.every((each) => this.#budget.isHealthy(each)))
       return undefined
-    this.#realm.counts.removals++
+    this.#target.counts.removals++
     trace.note('remove', node.id)
     let isTried = false
     let isWanted = false
@@ -44,8 +44,8 @@ export class Operators {
 
   /** Adds the node through the current leader, and retries until it is a voter. */
   add(node: SimulatedNode): void {
-    const { nodes, scheduler } = this.#realm
-    const leader = this.#realm.leader()
+    const { nodes, scheduler } = this.#target
+    const leader = this.#target.leader()
     const status = leader?.group.driver.status()
     const { voters, votersOutgoing } = status?.membership ?? { voters: [], votersOutgoing: [] }
     // A removal with an unknown outcome may still be uncommitted. And a leader that was replaced during a pause does not
@@ -61,10 +61,10 @@ export class Operators {
   }
 
   transfer(): undefined {
-    const leader = this.#realm.leader()
+    const leader = this.#target.leader()
     if (leader === undefined) return
-    this.#realm.counts.transfers++
-    this.#realm.trace.note('transfer', '')
+    this.#target.counts.transfers++
+    this.#target.trace.note('transfer', '')
     this.operate(leader, { what: 'transfer', to: undefined, timeoutMs: 2_000 }, () => {})
   }
 
@@ -75,9 +75,9 @@ export class Operators {
       if (!isOver) done()
       isOver = true
     }
-    this.#realm.scheduler.after(2 * operation.timeoutMs, once)
+    this.#target.scheduler.after(2 * operation.timeoutMs, once)
     leader.operations.run(operation).then(once, (error: unknown) => {
-      if (!isMeshError(error)) this.#realm.onFailure(error)
+      if (!isMeshError(error)) this.#target.onFailure(error)
       once()
     })
   }
