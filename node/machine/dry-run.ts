@@ -11,7 +11,7 @@ import { lackOfRight } from './commands/rights.ts'
 import { commandOf } from './commands/table.ts'
 import { readFields } from './entry/msgpack-reader.ts'
 import { bind, changeSettings } from './lifecycle/queues.ts'
-import { Step } from './state/apply-context.ts'
+import { ApplyContext } from './state/apply-context.ts'
 import { Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
 import { Queue, Session, State } from './state/state.ts'
@@ -55,11 +55,11 @@ export class DryRun {
   apply(command: Uint8Array): Rejection | undefined {
     // The reader expects the header of a frame before the command, and does not look at it.
     const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)
-    const step = new Step(this.#copy, ++this.#copy.appliedIndex)
-    step.frame = 0
-    const row = COMMANDS.includes(fields?.type) ? commandOf(step, fields?.type) : undefined
+    const context = new ApplyContext(this.#copy, ++this.#copy.appliedIndex)
+    context.frame = 0
+    const row = COMMANDS.includes(fields?.type) ? commandOf(context, fields?.type) : undefined
     if (fields === undefined || row === undefined) return invalid('no such command in a dry run')
-    const result = lackOfRight(this.#copy, this.#session, fields) ?? row.judge(step, this.#session, fields)
+    const result = lackOfRight(this.#copy, this.#session, fields) ?? row.apply(context, this.#session, fields)
     return result !== undefined && 'code' in result ? result : undefined
   }
 }

@@ -10,25 +10,25 @@ import { hasKey } from './backlog/keyed-messages.ts'
 import { isSuspect } from './backlog/message-metadata.ts'
 import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
 import type { Timer } from './base/timers.ts'
-import { hasCredit, isAssignable } from './delivery/dispatch.ts'
+import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
 import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
-import { turnsOf } from './state/consumer-ring.ts'
-import { DedupName, nameText } from './state/dedup-key.ts'
-import { type Consumer, inForce, Queue, queuedCopies, type Session, type State } from './state/state.ts'
+import { ringsOf } from './state/consumer-ring.ts'
+import { DedupKey, nameText } from './state/dedup-key.ts'
+import { type Consumer, currentAttachment, Queue, queuedCopies, type Session, type State } from './state/state.ts'
 
 interface Invariant {
   readonly number: number
   readonly sentence: string
   /** Yields a description of each object that violates the invariant. */
-  readonly breaches: (state: State) => Iterable<string>
+  readonly violations: (state: State) => Iterable<string>
 }
 
 export const invariants: readonly Invariant[] = [
   {
     number: 1,
     sentence: 'a boot lists exactly the sessions that are attached to it, in the order of their epochs',
-    *breaches({ sessions, boots, work }) {
+    *violations({ sessions, boots, work }) {
       const known = new Set(boots.values())
       for (const item of work) if (item.type === 'detachBoot') known.add(item.about)
       let listed = 0
@@ -48,7 +48,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 2,
     sentence: 'the lease of a session runs while the session is detached, and its grace period runs only then',
-    *breaches({ sessions }) {
+    *violations({ sessions }) {
       for (const session of sessions.values()) {
         const isDetached = session.attached === undefined
         if (isRunning(session.lease) !== isDetached || (isRunning(session.grace) && !isDetached)) yield nameOf(session)
@@ -59,7 +59,7 @@ export const invariants: readonly Invariant[] = [
     number: 3,
     sentence:
       'a session keeps outcomes of sequences that were applied and that its client has not seen, in their order',
-    *breaches({ sessions, outcomes }) {
+    *violations({ sessions, outcomes }) {
       let kept = 0
       for (const session of sessions.values()) {
         let before = session.seen
@@ -76,7 +76,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 4,
     sentence: 'the machine, the session and the queue of a consumer list it until it ends',
-    *breaches({ consumers, sessions }) {
+    *violations({ consumers, sessions }) {
       const queues = new Set<Queue>()
       for (const consumer of consumers.values()) {
         const { id, session, queue, ended } = consumer
@@ -95,7 +95,7 @@ export const invariants: readonly Invariant[] = [
     number: 5,
     sentence:
       'a consumer has at most its prefetch of unacked deliveries, whose numbers increase and were assigned before',
-    *breaches(state) {
+    *violations(state) {
       for (const consumer of consumersOf(state)) {
         const { open, prefetch, nextDelivery } = consumer
         let before = 0
@@ -113,7 +113,7 @@ export const invariants: readonly Invariant[] = [
     number: 6,
     sentence:
       'a session, its channels and a queue count the unacked deliveries of their consumers, including those being requeued',
-    *breaches(state) {
+    *violations(state) {
       const ofSession = new Map<Session, number>()
       const ofQueue = new Map<Queue, number>()
       for (const { session, queue, open } of consumersOf(state)) {
@@ -124,7 +124,7 @@ export const invariants: readonly Invariant[] = [
         if (session.open !== (ofSession.get(session) ?? 0)) yield nameOf(session)
         for (const channel of session.channels?.values() ?? []) {
           const open = openOf([...consumersOf(state)].filter((each) => each.channel === channel))
-          if (channel.open !== open || channel.isFull !== channel.room <= 0) yield nameOf(session)
+          if (channel.open !== open || channel.isFull !== channel.capacity <= 0) yield nameOf(session)
         }
       }
       for (const queue of state.queues.values()) {
@@ -135,7 +135,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 7,
     sentence: 'a message is in a queue once, and among those with the same key or priority requeued ones come first',
-    *breaches(state) {
+    *violations(state) {
       const delivered = new Map<Queue, MessageRun[]>()
       for (const consumer of consumersOf(state)) {
         const runs = delivered.get(consumer.queue) ?? []
@@ -145,12 +145,12 @@ export const invariants: readonly Invariant[] = [
       for (const queue of state.queues.values()) {
         const runs = delivered.get(queue) ?? []
         const waiting: MessageRun[] = []
-        const { lines, keyed, suspects, delayed } = queue.backlog.capture()
+        const { lists, keyed, suspects, delayed } = queue.backlog.capture()
         // Delayed messages that are not enqueued yet have no position in the queue.
-        for (const messages of [...lines.map(({ returned }) => returned), ...suspects, delayed]) {
+        for (const messages of [...lists.map(({ returned }) => returned), ...suspects, delayed]) {
           while (messages !== undefined && messages.length > 0) runs.push(messages.take())
         }
-        for (const { ready } of lines) {
+        for (const { ready } of lists) {
           const before = waiting.length
           while (ready !== undefined && ready.left > 0) waiting.push(ready.next())
           if (!inOrder(waiting.slice(before))) yield nameOf(queue)
@@ -173,7 +173,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 8,
     sentence: 'the totals account for each copy of a message that is in a queue',
-    *breaches(state) {
+    *violations(state) {
       let copies = 0
       for (const queue of state.queues.values()) copies += queue.length
       if (copies !== queuedCopies(state)) yield `${copies} copies are in queues, not ${queuedCopies(state)}`
@@ -182,11 +182,11 @@ export const invariants: readonly Invariant[] = [
   {
     number: 9,
     sentence: 'the consumers in the rings are those with credit whose session is attached, each once',
-    *breaches({ queues }) {
+    *violations({ queues }) {
       for (const queue of queues.values()) {
-        const takers = new Set<Consumer>()
-        for (const first of turnsOf(queue)) {
-          for (let next: Consumer | undefined = first; next !== undefined && !takers.has(next); next = next.next) {
+        const members = new Set<Consumer>()
+        for (const first of ringsOf(queue)) {
+          for (let next: Consumer | undefined = first; next !== undefined && !members.has(next); next = next.next) {
             // The sessions of an ended boot are detached one by one. Until then their consumers may still be in their
             // rings.
             if (
@@ -198,13 +198,14 @@ export const invariants: readonly Invariant[] = [
             ) {
               yield nameOf(next)
             }
-            takers.add(next)
+            members.add(next)
           }
         }
         for (const consumer of queue.consumers.values()) {
-          const takesTurns = consumer.next !== undefined
-          if (takesTurns !== takers.has(consumer)) yield nameOf(consumer)
-          if (hasCredit(consumer) && inForce(consumer.session) !== undefined && !takesTurns) yield nameOf(consumer)
+          const isInRing = consumer.next !== undefined
+          if (isInRing !== members.has(consumer)) yield nameOf(consumer)
+          if (hasCredit(consumer) && currentAttachment(consumer.session) !== undefined && !isInRing)
+            yield nameOf(consumer)
         }
       }
     },
@@ -212,21 +213,21 @@ export const invariants: readonly Invariant[] = [
   {
     number: 10,
     sentence: 'a queue that has a message and a consumer for it is listed as dirty, once',
-    *breaches(state) {
-      const { queues, unassigned } = state
-      const marked = new Set(unassigned)
-      if (marked.size !== unassigned.size) yield 'a queue is listed twice'
-      for (const queue of marked) if (!queue.marked) yield nameOf(queue)
+    *violations(state) {
+      const { queues, dirtyQueues } = state
+      const listed = new Set(dirtyQueues)
+      if (listed.size !== dirtyQueues.size) yield 'a queue is listed twice'
+      for (const queue of listed) if (!queue.isDirty) yield nameOf(queue)
       for (const queue of queues.values()) {
-        const mustWait = isAssignable(state, queue)
-        if (queue.marked !== marked.has(queue) || (mustWait && !queue.marked)) yield nameOf(queue)
+        const mustWait = isDispatchable(state, queue)
+        if (queue.isDirty !== listed.has(queue) || (mustWait && !queue.isDirty)) yield nameOf(queue)
       }
     },
   },
   {
     number: 11,
     sentence: 'a receive waits until it gets messages, and ends when none of them is in flight',
-    *breaches({ consumers, queues }) {
+    *violations({ consumers, queues }) {
       for (const consumer of consumers.values()) {
         const { wait, served, open, queue } = consumer
         const isWaiting = wait !== undefined && isRunning(wait)
@@ -242,15 +243,15 @@ export const invariants: readonly Invariant[] = [
     number: 12,
     sentence:
       'a timer runs when the first delayed message of a queue is due, and no later than the first deadline of a consumer. Only a pause has a timer for its end',
-    *breaches({ consumers, queues, timeMs, clockMs }) {
+    *violations({ consumers, queues, timeMs, clockMs }) {
       for (const queue of queues.values()) {
         // A timer with more work than one run allows continues a millisecond later.
         const isLate = queue.backlog.dueMs <= timeMs && queue.release.atMs <= timeMs + 1
         if (queue.release.atMs !== queue.backlog.dueMs && !isLate) yield nameOf(queue)
         if (queue.expiry.atMs > Math.max(queue.backlog.expiresMs, timeMs + 1)) yield nameOf(queue)
         if (!queue.isPaused && isRunning(queue.resumption)) yield nameOf(queue)
-        const lookMs = Math.min(queue.backlog.lookMs, queue.pace?.lookMs ?? Number.POSITIVE_INFINITY)
-        if (queue.rest.atMs > Math.max(lookMs, timeMs + 1)) yield nameOf(queue)
+        const checkMs = Math.min(queue.backlog.checkMs, queue.limiter?.checkMs ?? Number.POSITIVE_INFINITY)
+        if (queue.throttle.atMs > Math.max(checkMs, timeMs + 1)) yield nameOf(queue)
         if (queue.schedule.atMs > Math.max(queue.backlog.scheduledMs, clockMs + 1)) yield nameOf(queue)
       }
       for (const consumer of consumers.values()) {
@@ -264,12 +265,12 @@ export const invariants: readonly Invariant[] = [
   {
     number: 13,
     sentence: 'only timers of existing objects run, and the first one of a heap runs before all others',
-    *breaches({ sessions, consumers, queues, redrives, timers, clockTimers, waits, forgetting }) {
-      const running: Timer<unknown>[] = [forgetting]
+    *violations({ sessions, consumers, queues, redrives, timers, clockTimers, waits, dedupExpiry }) {
+      const running: Timer<unknown>[] = [dedupExpiry]
       const waiting: Timer<unknown>[] = []
       for (const { lease, grace } of sessions.values()) running.push(lease, grace)
-      for (const { release, expiry, overflow, resumption, rest, disuse } of queues.values()) {
-        running.push(release, expiry, overflow, resumption, rest, disuse)
+      for (const { release, expiry, overflow, resumption, throttle, idleExpiry } of queues.values()) {
+        running.push(release, expiry, overflow, resumption, throttle, idleExpiry)
       }
       const scheduled = Array.from(queues.values(), ({ schedule }) => schedule)
       for (const { next } of redrives.values()) running.push(next)
@@ -292,7 +293,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 14,
     sentence: 'unfinished work is listed as deferred work',
-    *breaches(state) {
+    *violations(state) {
       const { sessions, queues, consumers, work } = state
       const returning = new Set<Consumer>()
       const about = new Set<unknown>()
@@ -317,15 +318,16 @@ export const invariants: readonly Invariant[] = [
       }
       for (const session of sessions.values()) {
         const { attached } = session
-        if (attached !== undefined && inForce(session) === undefined && !about.has(attached.boot)) yield nameOf(session)
+        if (attached !== undefined && currentAttachment(session) === undefined && !about.has(attached.boot))
+          yield nameOf(session)
       }
     },
   },
   {
     number: 15,
     sentence: 'the patterns by which topics are matched are those of the queues and listeners that are there',
-    *breaches(state) {
-      const { sessions, queues, bindings, listening, routes, heard } = state
+    *violations(state) {
+      const { sessions, queues, bindings, listening, routes, listenerCache } = state
       let bound = 0
       for (const queue of queues.values()) bound += queue.bindings.size
       if (bound !== bindings.size) yield `${bindings.size} bindings, not ${bound}`
@@ -337,11 +339,11 @@ export const invariants: readonly Invariant[] = [
         const isSame = !('code' in found) && found.queues.length === known.length
         if (!isSame || !known.every((queue, i) => queue === found.queues[i])) yield `the topic '${destination}'`
       }
-      for (const [topic, known] of heard) {
+      for (const [topic, known] of listenerCache) {
         const matching = [...listening.match(topic)].filter(({ session }) => {
-          return inForce(session) !== undefined && mayRespond(state, session, topic)
+          return currentAttachment(session) !== undefined && mayRespond(state, session, topic)
         })
-        const epochs = new Map(matching.map(({ id, session }) => [id, inForce(session)!.epoch]))
+        const epochs = new Map(matching.map(({ id, session }) => [id, currentAttachment(session)!.epoch]))
         const isSame = known.every(({ listener, to }) => epochs.get(listener) === to.epoch)
         if (epochs.size !== known.length || !isSame) yield `the topic '${topic}'`
       }
@@ -351,10 +353,10 @@ export const invariants: readonly Invariant[] = [
     number: 16,
     sentence:
       'a consumer that has a suspect has nothing else, and one that is reserved for a suspect is about to be idle',
-    *breaches(state) {
+    *violations(state) {
       for (const consumer of consumersOf(state)) {
         for (const row of openRows(consumer)) {
-          if (consumer.open.size > 1 && isSuspect(consumer.open.historyAt(row))) yield nameOf(consumer)
+          if (consumer.open.size > 1 && isSuspect(consumer.open.metadataAt(row))) yield nameOf(consumer)
         }
       }
       for (const queue of state.queues.values()) {
@@ -368,7 +370,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 17,
     sentence: 'a queue counts those that name it for their dead letters, and kept and started deliveries are unacked',
-    *breaches({ queues, consumers }) {
+    *violations({ queues, consumers }) {
       const named = new Map<unknown, number>()
       for (const { name, settings } of queues.values()) {
         const { deadLetter } = settings
@@ -384,17 +386,17 @@ export const invariants: readonly Invariant[] = [
   {
     number: 18,
     sentence: 'a queue counts the bytes of the messages that wait in it, as far as their sizes are known',
-    *breaches({ queues }) {
+    *violations({ queues }) {
       for (const queue of queues.values()) {
         let bytes = 0
         const runs: MessageRun[] = []
-        const { lines, keyed } = queue.backlog.capture()
-        for (const { returned, ready } of lines) {
+        const { lists, keyed } = queue.backlog.capture()
+        for (const { returned, ready } of lists) {
           while (returned !== undefined && returned.length > 0) runs.push(returned.take())
           while (ready !== undefined && ready.left > 0) runs.push(ready.next())
         }
         while (keyed !== undefined && keyed.left > 0) runs.push(keyed.next())
-        for (const { count, history } of runs) bytes += count * (history?.bytes ?? 0)
+        for (const { count, metadata } of runs) bytes += count * (metadata?.bytes ?? 0)
         if (bytes !== queue.backlog.waitingBytes) yield nameOf(queue)
       }
     },
@@ -402,7 +404,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 19,
     sentence: 'a key is busy with its messages that are in flight, wait for a retry, or are suspects',
-    *breaches(state) {
+    *violations(state) {
       const busy = new Map<Queue, MessageRun[]>()
       for (const queue of state.queues.values()) {
         const { suspects, delayed } = queue.backlog.capture()
@@ -417,11 +419,11 @@ export const invariants: readonly Invariant[] = [
       }
       for (const [queue, runs] of busy) {
         const expected = new Map<string, number>()
-        for (const { history } of runs) {
-          if (hasKey(history)) expected.set(history!.key!, (expected.get(history!.key!) ?? 0) + 1)
+        for (const { metadata } of runs) {
+          if (hasKey(metadata)) expected.set(metadata!.key!, (expected.get(metadata!.key!) ?? 0) + 1)
         }
-        for (const { key, busy: counted, length, pace } of queue.backlog.keys) {
-          const isUsed = length > 0 || counted > 0 || pace !== undefined
+        for (const { key, busy: counted, length, limiter } of queue.backlog.keys) {
+          const isUsed = length > 0 || counted > 0 || limiter !== undefined
           if (counted !== (expected.get(key) ?? 0) || !isUsed) yield `the key '${key}' of ${nameOf(queue)}`
           expected.delete(key)
         }
@@ -432,28 +434,28 @@ export const invariants: readonly Invariant[] = [
   {
     number: 27,
     sentence: 'a dedup id is stored once, is counted, and has a timer for its expiry',
-    *breaches({ dedup, forgetting, timeMs }) {
+    *violations({ dedup, dedupExpiry, timeMs }) {
       const counting = new Set<string>()
       let size = 0
       let characters = 0
       for (const ids = dedup.capture(); ids.left > 0; size++) {
         const { name: bytes, untilMs } = ids.next()
         const name = nameText(bytes)
-        const isFound = dedup.find(new DedupName(name), timeMs) !== undefined
+        const isFound = dedup.find(new DedupKey(name), timeMs) !== undefined
         if (untilMs > timeMs && (counting.has(name) || !isFound)) yield `the id '${name}'`
         if (untilMs > timeMs) counting.add(name)
         characters += name.length
       }
       if (size !== dedup.size || characters !== dedup.characters) yield `${dedup.size} ids, not ${size}`
       // A timer with more work than one run allows continues a millisecond later.
-      const isLate = dedup.dueMs <= timeMs && forgetting.atMs <= timeMs + 1
-      if (forgetting.atMs !== dedup.dueMs && !isLate) yield `a timer that runs at ${forgetting.atMs}`
+      const isLate = dedup.dueMs <= timeMs && dedupExpiry.atMs <= timeMs + 1
+      if (dedupExpiry.atMs !== dedup.dueMs && !isLate) yield `a timer that runs at ${dedupExpiry.atMs}`
     },
   },
   {
     number: 28,
     sentence: 'each token leads to its user, and the patterns, queues and connections of users are counted',
-    *breaches({ users, queues, sessions }) {
+    *violations({ users, queues, sessions }) {
       let tokens = 0
       let patterns = 0
       for (const user of users) {
@@ -472,7 +474,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 29,
     sentence: 'the user of each consumer has the right to its queue',
-    *breaches(state) {
+    *violations(state) {
       for (const consumer of state.consumers.values()) {
         if (lackOfQueue(state, consumer.session, consumer.queue.name) !== undefined) yield nameOf(consumer)
       }
@@ -481,7 +483,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 30,
     sentence: 'the source and the target of a binding both exist and list it',
-    *breaches({ exchanges, queues }) {
+    *violations({ exchanges, queues }) {
       let listed = 0
       for (const exchange of exchanges) {
         for (const binding of exchange.bindings) {
@@ -499,17 +501,17 @@ export const invariants: readonly Invariant[] = [
 ]
 
 /** Messages are in order among those with the same key, or without a key and with the same priority. */
-function groupOf({ history }: MessageRun): string | number {
-  if (history === undefined || history.isDead) return defaults.priority
-  return history.key === undefined ? history.priority : `key ${history.key}`
+function groupOf({ metadata }: MessageRun): string | number {
+  if (metadata === undefined || metadata.isDead) return defaults.priority
+  return metadata.key === undefined ? metadata.priority : `key ${metadata.key}`
 }
 
 /** Returns one line for each violated invariant, with its first violation. */
 export function brokenInvariants(state: State): string[] {
   const broken: string[] = []
-  for (const { number, sentence, breaches } of invariants) {
-    for (const breach of breaches(state)) {
-      broken.push(`invariant ${number} (${sentence}) is broken by ${breach}`)
+  for (const { number, sentence, violations } of invariants) {
+    for (const violation of violations(state)) {
+      broken.push(`invariant ${number} (${sentence}) is broken by ${violation}`)
       break
     }
   }

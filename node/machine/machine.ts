@@ -23,7 +23,7 @@ import type { RestoredState } from './checkpoint/reader.ts'
 import { hashState } from './checkpoint/state-hash.ts'
 import { keepsDeadLetters } from './commands/rights.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
-import { assign } from './delivery/dispatch.ts'
+import { dispatch } from './delivery/dispatch.ts'
 import { settleArrivals } from './delivery/overflow.ts'
 import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
@@ -52,12 +52,12 @@ import {
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'
 import { route } from './routing/route.ts'
-import { type EntryWork, Step } from './state/apply-context.ts'
+import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Attachment, Effect } from './state/effect.ts'
-import { refuseFrame } from './state/outcomes.ts'
+import { rejectFrame } from './state/outcomes.ts'
 import type { Override } from './state/overrides.ts'
 import { usageOf } from './state/quotas.ts'
-import { inForce, type Listener, State, settingOf, type Totals } from './state/state.ts'
+import { currentAttachment, type Listener, State, settingOf, type Totals } from './state/state.ts'
 import type { StoredUser } from './state/users.ts'
 
 export type { QueueStats, SessionSummary } from './queries/stats.ts'
@@ -73,7 +73,7 @@ function isTooHigh({ timeMs, wallMs, clockMs }: Required<EntryStamp>): boolean {
 export class Machine {
   readonly #group: number
   #state = new State()
-  #lastStep: Step | undefined
+  #lastStep: ApplyContext | undefined
 
   constructor(group = 0) {
     this.#group = group
@@ -92,20 +92,20 @@ export class Machine {
     state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
     state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
-    const step = new Step(state, index)
-    this.#lastStep = step
-    continueWork(step)
-    runDueTimers(step)
-    continueWork(step)
-    for (step.frame = 0; step.frame < entry.frames; step.frame++) {
-      this.#applyFrame(step, entry, data)
-      continueWork(step)
+    const context = new ApplyContext(state, index)
+    this.#lastStep = context
+    continueWork(context)
+    runDueTimers(context)
+    continueWork(context)
+    for (context.frame = 0; context.frame < entry.frames; context.frame++) {
+      this.#applyFrame(context, entry, data)
+      continueWork(context)
     }
-    assign(step)
-    settleArrivals(step)
-    endWaits(step)
-    for (const [reason, count] of step.deaths ?? []) step.effects.push({ type: 'deadLettered', reason, count })
-    return step.effects
+    dispatch(context)
+    settleArrivals(context)
+    endWaits(context)
+    for (const [reason, count] of context.deaths ?? []) context.effects.push({ type: 'deadLettered', reason, count })
+    return context.effects
   }
 
   /** The work of the last entry that decoded. Undefined before the first one. */
@@ -159,8 +159,8 @@ export class Machine {
    * current time. So a leader that proposes `advance` until the result is in the future completes all work.
    */
   nextTimerMs(): number | undefined {
-    const { work, unassigned, timers, waits, timeMs } = this.#state
-    if (work.size > 0 || unassigned.size > 0) return timeMs
+    const { work, dirtyQueues, timers, waits, timeMs } = this.#state
+    if (work.size > 0 || dirtyQueues.size > 0) return timeMs
     const [timer, wait] = [timers.first?.atMs, waits.first?.atMs]
     return timer === undefined || wait === undefined ? (timer ?? wait) : Math.min(timer, wait)
   }
@@ -179,13 +179,13 @@ export class Machine {
   *sessionsOf(node: string, bootId?: number): IterableIterator<SessionSummary> {
     const boot = this.#state.boots.get(node)
     if (boot === undefined || (bootId !== undefined && bootId !== boot.bootId)) return
-    for (const session of boot.sessions) if (inForce(session) !== undefined) yield summaryOf(session)
+    for (const session of boot.sessions) if (currentAttachment(session) !== undefined) yield summaryOf(session)
   }
 
   /** The attachments of the sessions whose clients run in the process of this node. */
   *localAttachments(node: string): IterableIterator<Attachment> {
     for (const session of this.#state.boots.get(node)?.sessions ?? []) {
-      const to = inForce(session)
+      const to = currentAttachment(session)
       if (session.isLocal && to !== undefined) yield to
     }
   }
@@ -237,8 +237,8 @@ export class Machine {
 
   /** Whether a message to this destination reaches a queue. */
   isRouted(destination: string): boolean {
-    const way = route(this.#state, destination)
-    return !('code' in way) && way.queues.length > 0
+    const routed = route(this.#state, destination)
+    return !('code' in routed) && routed.queues.length > 0
   }
 
   /** The name of the consumer's queue. Undefined if the consumer has ended. */
@@ -368,7 +368,9 @@ export class Machine {
     return session && DryRun.of(this.#state, session)
   }
 
-  /** Equal on replicas that applied the same entries. Walks the whole state: for tests and checks, not for every entry. */
+  /**
+   * Equal on replicas that applied the same entries. Walks the whole state: for tests and checks, not for every entry.
+   */
   stateHash(): string {
     return hashState(this.#state)
   }
@@ -384,8 +386,8 @@ export class Machine {
   }
 
   /**
-   * Replaces the state by one that came from a checkpoint: from then on this machine behaves like the one that was captured. Throws
-   * CheckpointFormatError when that was a machine of another group.
+   * Replaces the state by one that came from a checkpoint: from then on this machine behaves like the one that was
+   * captured. Throws CheckpointFormatError when that was a machine of another group.
    */
   restore(restored: RestoredState): void {
     if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)
@@ -394,27 +396,27 @@ export class Machine {
   }
 
   /**
-   * Makes the state ready for another cluster, which has neither the clients nor the nodes of this one. All sessions end
-   * as if their clients had closed them, and the messages that they hold return to their queues. `index` becomes the
-   * index of the state, and must be far enough above the present one.
+   * Makes the state ready for another cluster, which has neither the clients nor the nodes of this one. All sessions
+   * end as if their clients had closed them, and the messages that they hold return to their queues. `index` becomes
+   * the index of the state, and must be far enough above the present one.
    */
   leaveCluster(index: number): void {
     const state = this.#state
     const first = index - ENTRIES_TO_LEAVE
     if (first <= state.appliedIndex) throw new InvariantError(`entry ${first} after entry ${state.appliedIndex}`)
-    const step = new Step(state, first)
-    step.frame = 0
+    const context = new ApplyContext(state, first)
+    context.frame = 0
     // An auto-delete queue waits with its messages for a consumer of the new cluster.
     for (const consumer of [...state.consumers.values()]) {
       if (!consumer.queue.durable && consumer.queue.owner === undefined)
         endConsumer(state, consumer, { keepsQueue: true })
     }
-    for (const session of [...state.sessions.values()]) closeSession(step, session, 'closed')
+    for (const session of [...state.sessions.values()]) closeSession(context, session, 'closed')
     const { timeMs, wallMs, clockMs } = state
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
     state.appliedIndex = first
     // Each entry does a bounded amount of this work.
-    while (state.work.size > 0 || state.unassigned.size > 0) this.apply(state.appliedIndex + 1, 0, advance)
+    while (state.work.size > 0 || state.dirtyQueues.size > 0) this.apply(state.appliedIndex + 1, 0, advance)
     state.boots.clear()
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)
     state.appliedIndex = index
@@ -437,28 +439,28 @@ export class Machine {
     return known === undefined ? [] : owedEffects(known)
   }
 
-  #applyFrame(step: Step, entry: EntryReader, data: Uint8Array): void {
+  #applyFrame(context: ApplyContext, entry: EntryReader, data: Uint8Array): void {
     const { view } = entry
-    const at = entry.start(step.frame)
-    const length = entry.end(step.frame) - at
+    const at = entry.start(context.frame)
+    const length = entry.end(context.frame) - at
     const kind = logHeader.kind(view, at)
     const isOurs = logHeader.group(view, at) === this.#group && logHeader.version(view, at) === LOG_FRAME_VERSION
     if (kind === FrameKind.node) {
-      if (isOurs) applyNodeCommand(step, data, view, at, length)
+      if (isOurs) applyNodeCommand(context, data, view, at, length)
       return
     }
     const epoch = logHeader.epoch(view, at)
-    const session = step.state.sessions.get(logHeader.session(view, at))
-    const to = session === undefined ? undefined : inForce(session)
+    const session = context.state.sessions.get(logHeader.session(view, at))
+    const to = session === undefined ? undefined : currentAttachment(session)
     if (session === undefined || to === undefined || to.epoch !== epoch) {
-      step.effects.push({ type: 'staleFrame', session: logHeader.session(view, at), epoch })
+      context.effects.push({ type: 'staleFrame', session: logHeader.session(view, at), epoch })
       return
     }
-    if (!isOurs) refuseFrame(step, to, logHeader.sequence(view, at), 'a frame of another group or version')
-    else if (kind === FrameKind.publish) applyPublish(step, session, to, data, view, at, length)
-    else if (kind === FrameKind.refusedPublish) applyRefusedPublish(step, session, to, view, at, length)
-    else if (kind === FrameKind.settle) applySettle(step, session, to, view, at, length)
-    else if (kind === FrameKind.control) applyControl(step, session, to, data, view, at, length)
-    else refuseFrame(step, to, logHeader.sequence(view, at), 'a frame of another kind')
+    if (!isOurs) rejectFrame(context, to, logHeader.sequence(view, at), 'a frame of another group or version')
+    else if (kind === FrameKind.publish) applyPublish(context, session, to, data, view, at, length)
+    else if (kind === FrameKind.refusedPublish) applyRefusedPublish(context, session, to, view, at, length)
+    else if (kind === FrameKind.settle) applySettle(context, session, to, view, at, length)
+    else if (kind === FrameKind.control) applyControl(context, session, to, data, view, at, length)
+    else rejectFrame(context, to, logHeader.sequence(view, at), 'a frame of another kind')
   }
 }

@@ -23,7 +23,7 @@ function twins() {
 }
 
 /** Whether the effects say that nothing was applied. */
-function isRefusal(effects: readonly Effect[]): boolean {
+function isRejection(effects: readonly Effect[]): boolean {
   return effects.every(
     (effect) => effect.type === 'staleFrame' || (effect.type === 'outcome' && effect.outcome.code === 'Protocol'),
   )
@@ -64,7 +64,7 @@ describe('apply', () => {
         frame.set(bytes, LOG_HEADER_BYTES)
         const effects = world.applyBytes(entryOf(world.timeMs, [frame]))
         twin.apply(world.entries.length, 1, entryOf(world.timeMs, []))
-        if (isRefusal(effects)) expect(world.machine.stateHash()).toBe(twin.stateHash())
+        if (isRejection(effects)) expect(world.machine.stateHash()).toBe(twin.stateHash())
       }),
       { numRuns: RUNS },
     )

@@ -1,6 +1,6 @@
 /**
- * What a message costs must not grow with things that it has nothing to do with. These tests count the work, since times
- * differ from run to run.
+ * What a message costs must not grow with things that it has nothing to do with. These tests count the work, since
+ * times differ from run to run.
  */
 import { afterEach, expect, it, vi } from 'vitest'
 import { Backlog } from '../../node/machine/backlog/backlog.ts'
@@ -73,7 +73,7 @@ it.each([
   ['scattered', (i: number) => (i * 7919) % 20_000],
 ])('keeps delayed messages with %s times in heaps that are neither large nor nearly empty', (_, dueOf) => {
   const messages = new SortedMessages()
-  const run = { count: 1, position: 0, attempts: 0, orderIndex: 0, orderNumber: 0, history: undefined }
+  const run = { count: 1, position: 0, attempts: 0, orderIndex: 0, orderNumber: 0, metadata: undefined }
   for (let i = 0; i < 20_000; i++) messages.push(dueOf(i), { ...run, index: i + 1 })
   const captures = vi.spyOn(MessageHeap.prototype, 'capture')
   messages.capture()

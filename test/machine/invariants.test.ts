@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { ordered, withMark } from '../../node/machine/backlog/message-metadata.ts'
+import { ordered, withCrash } from '../../node/machine/backlog/message-metadata.ts'
 import type { MessageRun } from '../../node/machine/backlog/order-key.ts'
 import { CheckpointReader, Machine } from '../../node/machine/index.ts'
 import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
-import { DedupName } from '../../node/machine/state/dedup-key.ts'
+import { DedupKey } from '../../node/machine/state/dedup-key.ts'
 import type { Consumer, Queue, Session, State } from '../../node/machine/state/state.ts'
 import { isInvariantError } from '../../raft/index.ts'
 import { World } from './support/world.ts'
@@ -54,11 +54,11 @@ function scene(): Scene {
 }
 
 function messages(index: number, position = 0, count = 1): MessageRun {
-  return { index, position, count, attempts: 1, orderIndex: 0, orderNumber: 0, history: undefined }
+  return { index, position, count, attempts: 1, orderIndex: 0, orderNumber: 0, metadata: undefined }
 }
 
 function firstOf({ backlog }: Queue): MessageRun {
-  return backlog.capture().lines[0]!.ready!.next()
+  return backlog.capture().lists[0]!.ready!.next()
 }
 
 function bindToExchange({ exchanges }: State, to: Queue): void {
@@ -66,7 +66,7 @@ function bindToExchange({ exchanges }: State, to: Queue): void {
 }
 
 /** By the number of the invariant: changes that break it, perhaps together with others. */
-const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
+const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
   1: [
     ({ attached }) => attached.attached!.boot.sessions.delete(attached),
     ({ attached, detached }) => attached.attached!.boot.sessions.add(detached),
@@ -104,18 +104,18 @@ const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
   6: [({ attached }) => attached.open++, ({ queue }) => queue.unsettled--],
   7: [
     // Requeues a message that was never delivered, one that is in flight, and one that sorts after all others.
-    ({ queue }) => queue.backlog.giveBack(firstOf(queue)),
-    ({ queue, busy }) => queue.backlog.giveBack(busy.open.runAt(busy.open.startRow, busy.open.startRow + 1), 1e9),
-    ({ queue }) => queue.backlog.giveBack(messages(1e6)),
+    ({ queue }) => queue.backlog.requeue(firstOf(queue)),
+    ({ queue, busy }) => queue.backlog.requeue(busy.open.runAt(busy.open.startRow, busy.open.startRow + 1), 1e9),
+    ({ queue }) => queue.backlog.requeue(messages(1e6)),
     ({ queue }) => queue.backlog.append(messages(1)),
   ],
   8: [({ state }) => state.totals.acked++],
   9: [
     ({ idle }) => {
-      idle.queue.turn = undefined
+      idle.queue.ring = undefined
     },
     ({ queue, idle }) => {
-      queue.turn = idle
+      queue.ring = idle
     },
     ({ idle }) => {
       idle.served = true
@@ -123,7 +123,7 @@ const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
   ],
   10: [
     ({ queue }) => {
-      queue.marked = true
+      queue.isDirty = true
     },
     ({ idle }) => idle.queue.backlog.append(messages(99)),
   ],
@@ -163,12 +163,12 @@ const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
     ({ queue }) => queue.bindings.clear(),
     ({ attached }) => attached.listeners.clear(),
     ({ state }) => state.routes.set('b', { queues: [], cost: 1 }, 0),
-    ({ state }) => state.heard.set('a', [], 0),
+    ({ state }) => state.listenerCache.set('a', [], 0),
   ],
   16: [
     ({ busy }) => {
-      const history = withMark(withMark())
-      busy.open.add(busy.nextDelivery++, { ...messages(99), history }, 1, 1e12)
+      const metadata = withCrash(withCrash())
+      busy.open.add(busy.nextDelivery++, { ...messages(99), metadata }, 1, 1e12)
     },
     ({ queue, idle }) => {
       queue.reserved = idle
@@ -178,12 +178,12 @@ const breaks: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> = {
   18: [({ queue }) => Object.defineProperty(queue.backlog, 'waitingBytes', { value: 1 })],
   19: [
     ({ queue }) => {
-      queue.backlog.append({ ...messages(99), history: ordered('a') })
+      queue.backlog.append({ ...messages(99), metadata: ordered('a') })
       for (let i = 0; i < 2; i++) queue.backlog.take(1, 0)
     },
-    ({ busy }) => busy.open.add(busy.nextDelivery++, { ...messages(99), history: ordered('a') }, 1, 1e12),
+    ({ busy }) => busy.open.add(busy.nextDelivery++, { ...messages(99), metadata: ordered('a') }, 1, 1e12),
   ],
-  27: [({ state }) => state.dedup.add(new DedupName('a 1'), { session: 1, sequence: 1 }, 1e12, 0)],
+  27: [({ state }) => state.dedup.add(new DedupKey('a 1'), { session: 1, sequence: 1 }, 1e12, 0)],
   28: [
     ({ state: { users } }) => users.add('ann').tokens.set('a', 'digest'),
     ({ state: { users } }) => {
@@ -209,11 +209,11 @@ it('no invariant is broken by a state that the machine made', () => {
 })
 
 it('each invariant has a number of its own, and a state that breaks it', () => {
-  expect(invariants.map(({ number }) => String(number))).toEqual(Object.keys(breaks))
+  expect(invariants.map(({ number }) => String(number))).toEqual(Object.keys(violations))
 })
 
 it.each(invariants)('invariant $number is checked: $sentence', ({ number }) => {
-  for (const [i, change] of breaks[number]!.entries()) {
+  for (const [i, change] of violations[number]!.entries()) {
     const broken = scene()
     change(broken)
     expect(brokenInvariants(broken.state).join('\n'), `change ${i}`).toContain(`invariant ${number} (`)

@@ -217,13 +217,13 @@ describe('the publishes of one entry', () => {
     const frame = client.publishFrame(...alternating)
     const effects = world.apply(frame)
     expect(typesOf(effects)).toEqual(['confirm', 'gap'])
-    const judged = world.machine.totals.published
+    const applied = world.machine.totals.published
     // Each topic is charged for finding its queues, then each run for each of these queues.
-    expect(judged).toBeGreaterThan(ROUTING_PER_ENTRY_MAX / queues - 5)
-    expect(judged).toBeLessThanOrEqual(ROUTING_PER_ENTRY_MAX / queues + 1)
+    expect(applied).toBeGreaterThan(ROUTING_PER_ENTRY_MAX / queues - 5)
+    expect(applied).toBeLessThanOrEqual(ROUTING_PER_ENTRY_MAX / queues + 1)
     expect(effects).toMatchObject([
-      { type: 'confirm', upTo: first + judged - 1 },
-      { type: 'gap', expected: first + judged },
+      { type: 'confirm', upTo: first + applied - 1 },
+      { type: 'gap', expected: first + applied },
     ])
     expect(typesOf(world.apply(frame))).toEqual(['confirm'])
     expect(world.machine.totals.published).toBe(2000)

@@ -33,7 +33,7 @@ describe('the references of a state', () => {
     const frame = fc.constantFrom(0, 0, 1, 4095)
     const run = fc.tuple(index, frame, fc.nat({ max: 40 }), fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 40 })))
     fc.assert(
-      fc.property(fc.array(run, { maxLength: 200 }), fc.array(index, { maxLength: 5 }), (runs, looks) => {
+      fc.property(fc.array(run, { maxLength: 200 }), fc.array(index, { maxLength: 5 }), (runs, lookups) => {
         const references = new References()
         const expected = new Map<number, Set<number>>()
         for (const [i, [index, frame, first, count]] of runs.entries()) {
@@ -42,7 +42,7 @@ describe('the references of a state', () => {
           for (let n = 0; n < count; n++) positions.add(messagePosition(frame, first + n))
           expected.set(index, positions)
           // A lookup sorts a page, to which more is added later.
-          if (i % 50 === 0) for (const look of looks) references.messages(look)
+          if (i % 50 === 0) for (const lookup of lookups) references.messages(lookup)
         }
         expect([...references]).toEqual([...expected.keys()].sort((a, b) => a - b))
         for (const [index, positions] of expected) {
@@ -170,7 +170,7 @@ describe('a compacted entry', () => {
     for (const body of ['a'.repeat(500), '', 'c']) builder.add('topic', Buffer.from(body))
     const whole = entryOf([builder.finish({ group: 0, session: 7, epoch: 8, sequence: 10, seen: 0 })])
     const cut = { ...whole, data: cutEntry(whole.data, [[1, 2]]) }
-    expect([0, 1, 2].map((position) => told(cut, position))).toEqual([undefined, '11 topic ', '12 topic c'])
+    expect([0, 1, 2].map((position) => describeAt(cut, position))).toEqual([undefined, '11 topic ', '12 topic c'])
   })
 
   it.each(['\ufeff', '\ufeffa', '\ufeff\ufeffa'])('keeps what is read of the key and the id %j', (text) => {
@@ -191,7 +191,7 @@ describe('a compacted entry', () => {
       [messagePosition(1, 0), 1],
     ])
     const positions = [0, 1, 2, messagePosition(1, 0)]
-    expect(positions.map((each) => told({ ...whole, data }, each))).toEqual([
+    expect(positions.map((each) => describeAt({ ...whole, data }, each))).toEqual([
       undefined,
       '2 topic1 b',
       undefined,
@@ -200,7 +200,8 @@ describe('a compacted entry', () => {
   })
 
   it('is read in the first format too, and can be compacted again', () => {
-    // Commit 97d6b7f wrote these bytes. Frame 0 is gone. Of the messages 'a', 'bb' and 'c' in frame 1, the last two are left.
+    // Commit 97d6b7f wrote these bytes. Frame 0 is gone. Of the messages 'a', 'bb' and 'c' in frame 1, the last two are
+    // left.
     const hex = [
       '010102000000000000000000000014400000000000001840200000007d000000010100005d0000000000000000001c400000',
       '0000000020400000000000001440000000000000000003000000180000000600746f706963300600746f706963310600746f',
@@ -208,14 +209,14 @@ describe('a compacted entry', () => {
     ].join('')
     const old = { ...entryOf([]), data: Uint8Array.from(Buffer.from(hex, 'hex')) }
     const positions = [0, ...[0, 1, 2].map((i) => messagePosition(1, i))]
-    expect(positions.map((each) => told(old, each))).toEqual([undefined, undefined, '6 topic1 bb', '7 topic2 c'])
+    expect(positions.map((each) => describeAt(old, each))).toEqual([undefined, undefined, '6 topic1 bb', '7 topic2 c'])
     const again = { ...old, data: cutEntry(old.data, [[messagePosition(1, 0), 2]]) }
-    expect(positions.map((each) => told(again, each))).toEqual([undefined, undefined, '6 topic1 bb', undefined])
+    expect(positions.map((each) => describeAt(again, each))).toEqual([undefined, undefined, '6 topic1 bb', undefined])
   })
 })
 
 /** Sequence, topic and body of a message. */
-function told(entry: Entry, position: number): string | undefined {
+function describeAt(entry: Entry, position: number): string | undefined {
   const found = new MessageReader().read(entry, position, 1)
   return found && `${found.sequence} ${found.topic} ${Buffer.from(found.message)}`
 }

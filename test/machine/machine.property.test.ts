@@ -3,7 +3,7 @@ import { Section } from '../../node/machine/checkpoint/format.ts'
 import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
 import { fc, runs } from '../support/property.ts'
 import { Coverage } from './random/coverage.ts'
-import { diceOf } from './random/log.ts'
+import { randomOf } from './random/log.ts'
 import { overload } from './random/overload.ts'
 import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
 import { attributeValues } from './random/settings.ts'
@@ -21,7 +21,7 @@ describe('random logs of all features together', () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       const applied = applyToBoth(log, (_, model) => coverage.seeState(model), upgrades)
       coverage.seeLog(applied)
-      const restarts = applyWithRestarts(applied, diceOf(log))
+      const restarts = applyWithRestarts(applied, randomOf(log))
       for (const each of restarts) coverage.seeCheckpoint(each)
       checkpoints.push(...restarts.filter(({ version }) => version >= 4))
     })

@@ -2,7 +2,7 @@
  * A cluster without clients becomes idle: after a bounded number of entries it has no timer left, whatever was set up.
  */
 import { expect, it } from 'vitest'
-import { mintId } from '../../node/machine/entry/entry.ts'
+import { generateId } from '../../node/machine/entry/entry.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { SettingChanges } from '../../wire/model/queue-settings.ts'
 import { fc, runs } from '../support/property.ts'
@@ -10,7 +10,9 @@ import { logAndUpgrades } from './random/restarts.ts'
 import { applyToBoth } from './support/beside-model.ts'
 import { encodeFrame, entryOf, type TestFrame, WALL_AHEAD_MS } from './support/frames.ts'
 
-/** Far more than the messages and queues of a random log need, and reached at once by a timer that runs again and again. */
+/**
+ * Far more than the messages and queues of a random log need, and reached at once by a timer that runs again and again.
+ */
 const ENTRIES_MAX = 2000
 
 /** What an operator sets last. These settings keep messages and queues moving without any client. */
@@ -44,7 +46,7 @@ it('After any log, the timers of a cluster that has lost its clients end', () =>
     const nextMs = () =>
       Math.min(machine.nextTimerMs() ?? Infinity, (machine.nextScheduleMs() ?? Infinity) - WALL_AHEAD_MS)
     const opening = { connection: 1, nonce: 1, name: 'operator', node: 'n9', bootId: 1, leaseMs: 1, detachGraceMs: 1 }
-    const session = mintId(machine.appliedIndex + 1, 0)
+    const session = generateId(machine.appliedIndex + 1, 0)
     apply(
       machine.timeMs,
       { kind: 'node', command: { type: 'openSession', ...opening } },

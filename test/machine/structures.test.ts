@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { ReadyMessages } from '../../node/machine/backlog/message-fifo.ts'
+import { MessageFifo } from '../../node/machine/backlog/message-fifo.ts'
 import { ordered, withTtl } from '../../node/machine/backlog/message-metadata.ts'
 import { byOrder, type MessageRun, partOf } from '../../node/machine/backlog/order-key.ts'
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
-import { OpenDeliveries } from '../../node/machine/backlog/unacked.ts'
+import { UnackedDeliveries } from '../../node/machine/backlog/unacked.ts'
 import { partitionPoint } from '../../node/machine/base/binary-search.ts'
 import { holdsRun, intersectRuns, normalizeRuns, type Run } from '../../node/machine/base/ranges.ts'
 import { Timer, Timers } from '../../node/machine/base/timers.ts'
@@ -11,7 +11,7 @@ import { fc, runs } from '../support/property.ts'
 
 /** Messages whose order key follows from their position in the log. */
 function published(index: number, position: number, count = 1, attempts = 0): MessageRun {
-  return { index, position, count, attempts, orderIndex: 0, orderNumber: 0, history: undefined }
+  return { index, position, count, attempts, orderIndex: 0, orderNumber: 0, metadata: undefined }
 }
 
 describe('ready messages', () => {
@@ -19,7 +19,7 @@ describe('ready messages', () => {
     const step = fc.record({ append: fc.nat({ max: 9000 }), take: fc.nat({ max: 9000 }), atOnce: fc.nat({ max: 99 }) })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
-        const messages = new ReadyMessages()
+        const messages = new MessageFifo()
         let expected: string[] = []
         const namesOf = ({ index, position, count }: MessageRun) =>
           Array.from({ length: count }, (_, n) => `${index}/${position + n}`)
@@ -48,11 +48,11 @@ describe('ready messages', () => {
     })
     fc.assert(
       fc.property(fc.array(fc.array(message, { maxLength: 30 }), { maxLength: 4 }), (rounds) => {
-        const messages = new ReadyMessages()
+        const messages = new MessageFifo()
         for (const [round, each] of rounds.entries()) {
           const runs = each.map(({ ttlMs, nowMs, priority }, i) => {
-            const history = ordered(undefined, 4 + priority)
-            return { ...published(round + 1, i), history: ttlMs === null ? history : withTtl(history, ttlMs, nowMs) }
+            const metadata = ordered(undefined, 4 + priority)
+            return { ...published(round + 1, i), metadata: ttlMs === null ? metadata : withTtl(metadata, ttlMs, nowMs) }
           })
           for (const run of runs) messages.append(run)
           expect(runs.map(() => messages.take(1))).toEqual(runs)
@@ -62,7 +62,7 @@ describe('ready messages', () => {
   })
 
   it('hold positions up to the largest u32 and indexes beyond it', () => {
-    const messages = new ReadyMessages()
+    const messages = new MessageFifo()
     messages.append(published(2 ** 40, 2 ** 32 - 2, 2))
     messages.take(1)
     expect(messages.take(5)).toEqual(published(2 ** 40, 2 ** 32 - 1))
@@ -130,7 +130,7 @@ describe('sorted messages', () => {
 })
 
 /** Each delivery has other numbers than its neighbours. */
-function addTo(open: OpenDeliveries, delivery: number): void {
+function addTo(open: UnackedDeliveries, delivery: number): void {
   open.add(delivery, published(delivery * 10, delivery * 7), 1 + (delivery % 3), delivery * 2)
 }
 
@@ -142,7 +142,7 @@ describe('unacked deliveries', () => {
     )
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-        const open = new OpenDeliveries()
+        const open = new UnackedDeliveries()
         const expected = new Map<number, number>()
         let next = 1
         for (const each of steps) {
@@ -179,7 +179,7 @@ describe('unacked deliveries', () => {
      * A flat array that is compared by hand: each capture is checked after each step, and `toEqual` is too slow for
      * that.
      */
-    const numbersOf = (of: OpenDeliveries) => {
+    const numbersOf = (of: UnackedDeliveries) => {
       const numbers: number[] = []
       for (let row = of.startRow; row < of.endRow; row++) {
         if (!of.isOpen(row)) continue
@@ -197,8 +197,8 @@ describe('unacked deliveries', () => {
     )
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
-        const open = new OpenDeliveries()
-        const captures: [OpenDeliveries, number[]][] = []
+        const open = new UnackedDeliveries()
+        const captures: [UnackedDeliveries, number[]][] = []
         let next = 1
         for (const each of steps) {
           if ('add' in each) {
@@ -222,7 +222,7 @@ describe('unacked deliveries', () => {
   })
 
   it('are not compacted in place while a capture reads them', () => {
-    const open = new OpenDeliveries()
+    const open = new UnackedDeliveries()
     for (let delivery = 1; delivery <= 16; delivery++) addTo(open, delivery)
     open.remove(1, 12)
     const captured = open.capture()!
@@ -235,7 +235,7 @@ describe('unacked deliveries', () => {
   })
 
   it('take memory for what is open, however long the oldest stays so', () => {
-    const open = new OpenDeliveries()
+    const open = new UnackedDeliveries()
     addTo(open, 1)
     for (let delivery = 2; delivery < 100_000; delivery++) {
       addTo(open, delivery)

@@ -16,7 +16,7 @@ import { eventually } from '../support/eventually.ts'
 import { unpack } from './released.ts'
 
 /** What the release reported about its data. */
-interface Told {
+interface Report {
   readonly definitions: { readonly queues: readonly { readonly queue: string }[] }
   readonly messages: Readonly<Record<string, readonly { readonly id: string }[]>>
 }
@@ -29,7 +29,7 @@ const releases = readdirSync(import.meta.dirname)
   .filter(({ folder }) => existsSync(folder))
 
 describe.each(releases)('all features of release $release', ({ folder }) => {
-  const told = JSON.parse(readFileSync(path.join(folder, 'told.json'), 'utf8')) as Told
+  const report = JSON.parse(readFileSync(path.join(folder, 'told.json'), 'utf8')) as Report
   const prepare = async (count: number) =>
     closeAfterTest(await TestMesh.prepare({ tokens: [TOKEN], segmentBytes: 2 * 1024 * 1024 }, count))
   const restore = (mesh: TestMesh, file: AsyncIterable<Uint8Array>) =>
@@ -39,13 +39,13 @@ describe.each(releases)('all features of release $release', ({ folder }) => {
     const mesh = await prepare(3)
     for (const id of mesh.ids) unpack(path.join(folder, id), mesh.dataDir(id))
     expect((await repairNode(mesh.dataDir('n1'))).findings).toEqual([])
-    await check(mesh, told, ['after the backup'])
+    await check(mesh, report, ['after the backup'])
   })
 
   test('are in its backup', async () => {
     const mesh = await prepare(1)
     await restore(mesh, createReadStream(path.join(folder, 'backup.gz')).pipe(createGunzip()))
-    await check(mesh, told, [])
+    await check(mesh, report, [])
     const client = await mesh.clientOf(undefined, { token: TOKEN })
     expect(await take(client, 'temporary')).toEqual(['held'])
   })
@@ -54,18 +54,18 @@ describe.each(releases)('all features of release $release', ({ folder }) => {
     const mesh = await prepare(1)
     unpack(path.join(folder, 'n2'), mesh.dataDir('left'))
     await restore(mesh, backupNode(mesh.dataDir('left')))
-    await check(mesh, told, ['after the backup'])
+    await check(mesh, report, ['after the backup'])
   })
 })
 
-async function check(mesh: TestMesh, told: Told, late: readonly string[]): Promise<void> {
+async function check(mesh: TestMesh, report: Report, late: readonly string[]): Promise<void> {
   const start = async () => {
     await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
     await mesh.ready()
     return mesh.clientOf(undefined, { token: TOKEN, logger: false })
   }
   const before = await start()
-  await expectState(before, told)
+  await expectState(before, report)
   await before.close()
   const statuses = () => mesh.ids.map((id) => mesh.node(id).status({ stateHash: true }))
   await eventually(async () => {
@@ -75,7 +75,7 @@ async function check(mesh: TestMesh, told: Told, late: readonly string[]): Promi
   })
   await Promise.all(mesh.ids.map((id) => mesh.stopNode(id)))
   const client = await start()
-  await expectState(client, told)
+  await expectState(client, report)
   expect(await take(client, 'late')).toEqual(late)
   await expectRules(client)
   await expectUsers(mesh)
@@ -84,7 +84,7 @@ async function check(mesh: TestMesh, told: Told, late: readonly string[]): Promi
 }
 
 /** Checks the state without changing it. */
-async function expectState(client: Client, { definitions, messages }: Told): Promise<void> {
+async function expectState(client: Client, { definitions, messages }: Report): Promise<void> {
   // The auto-delete queue goes when the session of its former consumer ends.
   const lasting = <T extends { queue: string }>(queues: readonly T[] = []) =>
     queues.filter(({ queue }) => queue !== 'temporary')

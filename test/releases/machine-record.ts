@@ -1,7 +1,8 @@
 /**
  * Records what a machine does with logs: the hashes of its state, of its checkpoint and of its effects, at some of the
  * entries. Each release was recorded once (record-machine.ts). Every later build must have the same hashes for the same
- * entries. The exception is a checkpoint that the release itself could not read: later builds read it, but write another.
+ * entries. The exception is a checkpoint that the release itself could not read: later builds read it, but write
+ * another.
  */
 import { createHash } from 'node:crypto'
 import { CheckpointReader, type Effect, Machine } from '../../node/machine/index.ts'
@@ -17,15 +18,15 @@ export interface MachineRecord {
   readonly checkpoint?: { readonly index: number; readonly chunks: readonly string[] }
 }
 
-const LOOK_EVERY = 8
+const HASH_EVERY = 8
 
 /**
- * Applies the entries that `machine` lacks, and returns the lines for them. `look` sees each checkpoint. If it returns
- * false, the line has dashes for the checkpoint and the state, whose hash is made from the same bytes.
+ * Applies the entries that `machine` lacks, and returns the lines for them. `inspect` sees each checkpoint. If it
+ * returns false, the line has dashes for the checkpoint and the state, whose hash is made from the same bytes.
  */
-export function tell(
+export function replay(
   { entries, raise }: Pick<MachineRecord, 'entries' | 'raise'>,
-  look: (index: number, chunks: () => readonly Uint8Array[]) => boolean,
+  inspect: (index: number, chunks: () => readonly Uint8Array[]) => boolean,
   machine = new Machine(),
 ): string[] {
   const told: string[] = []
@@ -33,9 +34,9 @@ export function tell(
   for (let index = machine.appliedIndex + 1; index <= entries.length; index++) {
     if (index === raise?.index) machine.raise(raise.version)
     effects.push(...machine.apply(index, 1, Buffer.from(entries[index - 1]!, 'base64')))
-    if (index % LOOK_EVERY > 0 && index < entries.length) continue
+    if (index % HASH_EVERY > 0 && index < entries.length) continue
     const chunks = () => [...machine.checkpoint().chunks()]
-    const [state, checkpoint] = look(index, chunks) ? [machine.stateHash(), digest(...chunks())] : ['-', '-']
+    const [state, checkpoint] = inspect(index, chunks) ? [machine.stateHash(), digest(...chunks())] : ['-', '-']
     told.push(`${index} state ${state} checkpoint ${checkpoint} effects ${digest(JSON.stringify(effects, sorted))}`)
     effects = []
   }

@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { type MachineRecord, machineOf, tell } from './machine-record.ts'
+import { type MachineRecord, machineOf, replay } from './machine-record.ts'
 
 const LOGS_PER_TEST = 30
 
@@ -30,7 +30,7 @@ function isHashedIn({ told }: MachineRecord): (index: number) => boolean {
 test.each(parts)(
   'states, checkpoints and effects are those of release $release, from log $first',
   ({ first, logs }) => {
-    for (const [i, log] of logs.entries()) expect(tell(log, isHashedIn(log)), `log ${first + i}`).toEqual(log.told)
+    for (const [i, log] of logs.entries()) expect(replay(log, isHashedIn(log)), `log ${first + i}`).toEqual(log.told)
   },
 )
 
@@ -40,7 +40,7 @@ test.each(parts.filter(({ logs }) => logs.some(({ checkpoint }) => checkpoint)))
     for (const [i, log] of logs.entries()) {
       const machine = machineOf(log.checkpoint!.chunks.map((chunk) => Buffer.from(chunk, 'base64')))
       const isLast = (index: number) => index === log.entries.length && isHashedIn(log)(index)
-      expect(tell(log, isLast, machine).at(-1), `log ${first + i}`).toBe(log.told.at(-1))
+      expect(replay(log, isLast, machine).at(-1), `log ${first + i}`).toBe(log.told.at(-1))
     }
   },
 )

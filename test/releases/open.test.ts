@@ -12,7 +12,7 @@ import { freePorts, realDiskFolder } from '../support/place.ts'
 import { unpack } from './released.ts'
 
 /** What the release reported about the data before its processes ended. */
-interface Told {
+interface Report {
   readonly queues: Readonly<Record<string, Pick<QueueStats, 'ready' | 'unsettled' | 'delayed' | 'bindings'>>>
   readonly published: readonly string[]
 }
@@ -27,7 +27,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close()
 })
 
-async function open(release: string, kind: string): Promise<{ told: Told; urls: string[]; client: Client }> {
+async function open(release: string, kind: string): Promise<{ report: Report; urls: string[]; client: Client }> {
   const from = path.join(import.meta.dirname, release, kind)
   const folder = realDiskFolder()
   closing.push(() => rmSync(folder, { recursive: true, force: true }))
@@ -47,14 +47,14 @@ async function open(release: string, kind: string): Promise<{ told: Told; urls: 
   const urls = Object.values(cluster)
   const client = await connect({ servers: urls })
   closing.push(() => client.close())
-  return { told: JSON.parse(readFileSync(path.join(from, 'told.json'), 'utf8')) as Told, urls, client }
+  return { report: JSON.parse(readFileSync(path.join(from, 'told.json'), 'utf8')) as Report, urls, client }
 }
 
 /** Returns the body and attempt of each waiting message, in order. */
-async function takeAll(client: Client, queue: string): Promise<{ ids: string[]; told: unknown[] }> {
+async function takeAll(client: Client, queue: string): Promise<{ ids: string[]; report: unknown[] }> {
   const messages = await client.queue(queue).receive({ max: 1_000, waitMs: HELD_MS })
   for (const message of messages) await message.ack()
-  return { ids: messages.map(({ id }) => id), told: messages.map(({ body, attempt }) => [body, attempt]) }
+  return { ids: messages.map(({ id }) => id), report: messages.map(({ body, attempt }) => [body, attempt]) }
 }
 
 const held = [{ order: 30, note: 'n'.repeat(100) }, 2]
@@ -68,8 +68,8 @@ describe.each(releases.map(({ name }) => name))('data that release %s wrote', (r
     { kind: 'sole', title: 'a node alone, whose last write was torn, has all but that', torn: [] },
     { kind: 'three', title: 'three nodes have what one of them lost', torn: [[{ order: 'torn' }, 1]] },
   ])('$title', async ({ kind, torn }) => {
-    const { told, urls, client } = await open(release, kind)
-    for (const [queue, before] of Object.entries(told.queues)) {
+    const { report, urls, client } = await open(release, kind)
+    for (const [queue, before] of Object.entries(report.queues)) {
       const more = before.bindings.some((pattern) => pattern !== 'jobs.#') ? torn.length : 0
       const { ready, unsettled, delayed, bindings } = await client.queue(queue).stats({ consistent: true })
       expect([ready + unsettled, delayed, bindings]).toEqual([
@@ -81,14 +81,14 @@ describe.each(releases.map(({ name }) => name))('data that release %s wrote', (r
     const orders = await takeAll(client, 'orders')
     // A client of the release held one message when all processes ended. It is requeued when that client's grace period
     // ends.
-    const isBack = orders.told.length > early.length + late.length + torn.length
+    const isBack = orders.report.length > early.length + late.length + torn.length
     if (isBack) orders.ids.shift()
-    expect(isBack ? orders.told.shift() : (await takeAll(client, 'orders')).told[0]).toEqual(held)
-    expect(orders.told).toEqual([...early, ...late, ...torn])
+    expect(isBack ? orders.report.shift() : (await takeAll(client, 'orders')).report[0]).toEqual(held)
+    expect(orders.report).toEqual([...early, ...late, ...torn])
     // The release has made the first part of an id. A later release may add something to it.
     const ids = orders.ids.slice(early.length, early.length + late.length)
-    expect(ids.every((id, i) => id.startsWith(told.published[i]!))).toBe(true)
-    expect((await takeAll(client, 'jobs')).told).toEqual(jobs)
+    expect(ids.every((id, i) => id.startsWith(report.published[i]!))).toBe(true)
+    expect((await takeAll(client, 'jobs')).report).toEqual(jobs)
     const { id } = await client.publish('orders.new', 'after the upgrade')
     expect((await takeAll(client, 'orders')).ids).toEqual([id])
     if (urls.length > 1) await agreedState(urls)

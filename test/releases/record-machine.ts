@@ -10,7 +10,7 @@ import { type LogEntry, randomLog } from '../machine/random/log.ts'
 import { applyToBoth } from '../machine/support/beside-model.ts'
 import { fc } from '../support/property.ts'
 import { combinedLog } from './combined-log.ts'
-import { type MachineRecord, machineOf, tell } from './machine-record.ts'
+import { type MachineRecord, machineOf, replay } from './machine-record.ts'
 
 const RANDOM_LOGS = 90
 const COMBINED_LOGS = 40
@@ -42,7 +42,7 @@ function recordOf(log: readonly Uint8Array[], raise: MachineRecord['raise']): Ma
   const entries = log.map(base64)
   let checkpoint: MachineRecord['checkpoint']
   let hasUnreadable = false
-  const told = tell({ entries, ...(raise && { raise }) }, (index, write) => {
+  const told = replay({ entries, ...(raise && { raise }) }, (index, write) => {
     const chunks = write()
     const isReadable = canRead(chunks)
     // The record keeps the first checkpoint that the release cannot read, or else one from the middle of the log.

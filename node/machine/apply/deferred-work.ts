@@ -5,43 +5,43 @@
  */
 import { cancelConsumer, finishReturn } from '../lifecycle/consumers.ts'
 import { deleteNextExclusive, detachNext } from '../lifecycle/sessions.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, SubjectOf, Work, WorkType } from '../state/state.ts'
 
 /** Each rule does one unit of work and charges it to `context.work`. Returns whether there is more to do. */
-const rules: { readonly [T in WorkType]: (step: Step, about: SubjectOf<T>) => boolean } = {
-  return(step, consumer) {
-    step.work -= 1 + finishReturn(step, consumer)
+const rules: { readonly [T in WorkType]: (context: ApplyContext, about: SubjectOf<T>) => boolean } = {
+  return(context, consumer) {
+    context.work -= 1 + finishReturn(context, consumer)
     return false
   },
-  cancelConsumers(step, queue) {
-    step.work--
-    return cancelNext(step, queue)
+  cancelConsumers(context, queue) {
+    context.work--
+    return cancelNext(context, queue)
   },
-  deleteExclusive(step, session) {
-    step.work--
-    return deleteNextExclusive(step.state, session)
+  deleteExclusive(context, session) {
+    context.work--
+    return deleteNextExclusive(context.state, session)
   },
-  detachBoot(step, boot) {
-    step.work--
-    return detachNext(step, boot)
+  detachBoot(context, boot) {
+    context.work--
+    return detachNext(context, boot)
   },
 }
 
-export function continueWork(step: Step): void {
-  const { work } = step.state
-  for (let item = work.first; item !== undefined && step.work > 0; item = work.first) {
-    if (!doUnit(step, item)) work.shift()
+export function continueWork(context: ApplyContext): void {
+  const { work } = context.state
+  for (let item = work.first; item !== undefined && context.work > 0; item = work.first) {
+    if (!doUnit(context, item)) work.shift()
   }
 }
 
-function doUnit<T extends WorkType>(step: Step, { type, about }: Work & { readonly type: T }): boolean {
-  return rules[type](step, about as SubjectOf<T>)
+function doUnit<T extends WorkType>(context: ApplyContext, { type, about }: Work & { readonly type: T }): boolean {
+  return rules[type](context, about as SubjectOf<T>)
 }
 
-function cancelNext(step: Step, queue: Queue): boolean {
+function cancelNext(context: ApplyContext, queue: Queue): boolean {
   for (const consumer of queue.consumers.values()) {
-    cancelConsumer(step, consumer)
+    cancelConsumer(context, consumer)
     return queue.consumers.size > 0
   }
   return false

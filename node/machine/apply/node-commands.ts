@@ -10,81 +10,92 @@ import { isRun } from '../base/ranges.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
 import {
+  type AttachRejection,
   attachSession,
   detachSession,
   endGrace,
   loseBoot,
   openSession,
-  type Refusal,
   startBoot,
 } from '../lifecycle/sessions.ts'
-import type { Step } from '../state/apply-context.ts'
-import { inForce } from '../state/state.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { currentAttachment } from '../state/state.ts'
 
 /** What each command does. One of entry/node-command.ts that is missing here does not compile. */
-const commands: Readonly<Record<NodeCommand['type'], (step: Step, fields: Fields) => void>> = {
-  openSession: (step, fields) => askForAttachment(step, fields, open),
-  attach: (step, fields) => askForAttachment(step, fields, attach),
+const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fields: Fields) => void>> = {
+  openSession: (context, fields) => requestAttachment(context, fields, open),
+  attach: (context, fields) => requestAttachment(context, fields, attach),
   detach,
   nodeStarted,
-  nodeLost: (step, fields) => isBoot(fields) && loseBoot(step, fields.node, fields.bootId),
+  nodeLost: (context, fields) => isBoot(fields) && loseBoot(context, fields.node, fields.bootId),
   // Only the stamp of its entry matters, and that is applied already.
   advance: () => {},
 }
 
-export function applyNodeCommand(step: Step, bytes: Uint8Array, view: DataView, at: number, length: number): void {
+export function applyNodeCommand(
+  context: ApplyContext,
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+  length: number,
+): void {
   const fields = readFields(bytes, view, at, length)
   const type = fields?.type
   if (fields === undefined || typeof type !== 'string' || !Object.hasOwn(commands, type)) return
-  commands[type as NodeCommand['type']](step, fields)
+  commands[type as NodeCommand['type']](context, fields)
 }
 
 type BootFields = Fields & { readonly node: string; readonly bootId: number }
-type AskerFields = BootFields & { readonly nonce: number; readonly connection: number; readonly user: string }
+type RequesterFields = BootFields & { readonly nonce: number; readonly connection: number; readonly user: string }
 
-function askForAttachment(step: Step, fields: Fields, ask: (step: Step, asker: AskerFields) => Refusal | undefined) {
+function requestAttachment(
+  context: ApplyContext,
+  fields: Fields,
+  request: (context: ApplyContext, requester: RequesterFields) => AttachRejection | undefined,
+) {
   if (!isBoot(fields) || !isNumber(fields.nonce)) return
   const { node, bootId, nonce } = fields
-  const user = step.state.rules.hasUsers ? (fields.user ?? '') : ''
-  const asker = { ...fields, user }
-  const refusal = !isUser(user)
+  const user = context.state.rules.hasUsers ? (fields.user ?? '') : ''
+  const requester = { ...fields, user }
+  const rejection = !isUser(user)
     ? invalid('the user has no valid name')
-    : isAsker(asker)
-      ? ask(step, asker)
+    : isRequester(requester)
+      ? request(context, requester)
       : invalid('the connection is not a number')
-  if (refusal !== undefined) step.effects.push({ type: 'attachRefused', node, bootId, nonce, ...refusal })
+  if (rejection !== undefined) context.effects.push({ type: 'attachRefused', node, bootId, nonce, ...rejection })
 }
 
-function open(step: Step, asker: AskerFields): Refusal | undefined {
-  const { name, leaseMs, detachGraceMs } = asker
+function open(context: ApplyContext, requester: RequesterFields): AttachRejection | undefined {
+  const { name, leaseMs, detachGraceMs } = requester
   if (typeof name !== 'string' || name.length > limits.nameBytesMax) {
     return invalid(`the name is longer than ${limits.nameBytesMax} characters`)
   }
   if (!isDelay(leaseMs) || !isDelay(detachGraceMs)) {
     return invalid(`lease and grace are not from 0 to ${limits.delayMsMax} milliseconds`)
   }
-  const isLocal = step.state.rules.knowsLocalSessions && asker.isLocal === true
-  return openSession(step, asker, { name, leaseMs, detachGraceMs, isLocal })
+  const isLocal = context.state.rules.knowsLocalSessions && requester.isLocal === true
+  return openSession(context, requester, { name, leaseMs, detachGraceMs, isLocal })
 }
 
-function attach(step: Step, asker: AskerFields): Refusal | undefined {
-  const held = heldDeliveries(asker.held)
-  if (!isNumber(asker.session) || held === undefined) return invalid('the session or the held deliveries make no sense')
-  return attachSession(step, asker, asker.session, held)
+function attach(context: ApplyContext, requester: RequesterFields): AttachRejection | undefined {
+  const held = heldDeliveries(requester.held)
+  if (!isNumber(requester.session) || held === undefined)
+    return invalid('the session or the held deliveries make no sense')
+  return attachSession(context, requester, requester.session, held)
 }
 
-function detach(step: Step, fields: Fields): void {
-  const session = isNumber(fields.session) ? step.state.sessions.get(fields.session) : undefined
-  if (session === undefined || inForce(session)?.epoch !== fields.epoch) return
-  const hasDied = session.isLocal && fields.isNodeDown === true
-  detachSession(step, session, hasDied ? 'nodeLost' : 'socketClosed')
-  if (hasDied) endGrace(step.state, session)
+function detach(context: ApplyContext, fields: Fields): void {
+  const session = isNumber(fields.session) ? context.state.sessions.get(fields.session) : undefined
+  if (session === undefined || currentAttachment(session)?.epoch !== fields.epoch) return
+  const hasCrashed = session.isLocal && fields.isNodeDown === true
+  detachSession(context, session, hasCrashed ? 'nodeLost' : 'socketClosed')
+  if (hasCrashed) endGrace(context.state, session)
 }
 
-function nodeStarted(step: Step, fields: Fields): void {
+function nodeStarted(context: ApplyContext, fields: Fields): void {
   if (!isBoot(fields)) return
   const { node, bootId } = fields
-  if (!startBoot(step, node, bootId)) step.effects.push({ type: 'bootRefused', node, bootId })
+  if (!startBoot(context, node, bootId)) context.effects.push({ type: 'bootRefused', node, bootId })
 }
 
 function heldDeliveries(value: Value): HeldDeliveries[] | undefined {
@@ -102,7 +113,7 @@ function isBoot(fields: Fields): fields is BootFields {
   return isName(fields.node) && isNumber(fields.bootId)
 }
 
-function isAsker(fields: BootFields): fields is AskerFields {
+function isRequester(fields: BootFields): fields is RequesterFields {
   return isNumber(fields.nonce) && isNumber(fields.connection)
 }
 
@@ -123,6 +134,6 @@ function isDelay(value: Value): value is number {
   return isNumber(value) && value <= limits.delayMsMax
 }
 
-function invalid(message: string): Refusal {
+function invalid(message: string): AttachRejection {
   return { code: 'Validation', message }
 }

@@ -9,34 +9,42 @@ import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts
 import { ttlMsMaxOf } from '../base/rules.ts'
 import {
   append,
-  divide,
+  capacityIn,
+  enqueueWhereNotFull,
+  finishAppend,
+  isFastPath,
   isLater,
-  joinAll,
-  put,
-  putMax,
   queueFull,
-  refusalOf,
-  roomIn,
-  takeAsTheyCome,
+  rejectionOf,
+  store,
+  storeMax,
 } from '../delivery/admit.ts'
-import { dedupPlace, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
-import { findFull, mayRefuse } from '../delivery/overflow.ts'
-import { publishJudge } from '../routing/authorize.ts'
+import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
+import { findFull, mayReject } from '../delivery/overflow.ts'
+import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
-import type { Step } from '../state/apply-context.ts'
-import { DedupName } from '../state/dedup-key.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { DedupKey } from '../state/dedup-key.ts'
 import type { Attachment } from '../state/effect.ts'
-import { forgetSeen, hasRoom, isSequence, keep, type Rejection, refuseFrame, tell } from '../state/outcomes.ts'
+import {
+  canRetainOutcome,
+  forgetSeen,
+  isSequence,
+  type Rejection,
+  rejectFrame,
+  retainOutcome,
+  sendOutcome,
+} from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
-import { applyTransaction, refuseTransaction } from './transaction.ts'
+import { applyTransaction, rejectTransaction } from './transaction.ts'
 
 /**
  * Applies each message of a frame separately. A repeated message is skipped, and a message with an invalid topic is
  * rejected. Every other message goes to all queues that are bound to its topic.
  */
 export function applyPublish(
-  step: Step,
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   bytes: Uint8Array,
@@ -44,14 +52,14 @@ export function applyPublish(
   at: number,
   length: number,
 ): void {
-  const isFirstVersion = !step.state.rules.hasAttributes
-  const frame = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(step.state.rules))
-  if (!step.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
-  if (!step.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
-  judgeFrame(step, session, to, view, at, frame?.count, (from) => {
+  const isFirstVersion = !context.state.rules.hasAttributes
+  const frame = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(context.state.rules))
+  if (!context.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
+  if (!context.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
+  processFrame(context, session, to, view, at, frame?.count, (from) => {
     const acks = frame!.acks
-    if (acks === undefined) return publishFrom(step, session, to, frame!, from)
-    return applyTransaction(step, session, to, frame!, acks, from)
+    if (acks === undefined) return publishFrom(context, session, to, frame!, from)
+    return applyTransaction(context, session, to, frame!, acks, from)
   })
 }
 
@@ -60,20 +68,20 @@ export function applyPublish(
  * full.
  */
 export function applyRefusedPublish(
-  step: Step,
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   view: DataView,
   at: number,
   length: number,
 ): void {
-  const isFirstVersion = !step.state.rules.hasAttributes
+  const isFirstVersion = !context.state.rules.hasAttributes
   const frame = readRefusedPublishFrame(view, at, length, isFirstVersion)
-  judgeFrame(step, session, to, view, at, frame?.count, (from) => {
+  processFrame(context, session, to, view, at, frame?.count, (from) => {
     const { count, code, isTransaction } = frame!
     const rejection = { code, message: 'the cluster has no room on its disks' }
-    if (isTransaction) return refuseTransaction(step, session, to, from, count, rejection)
-    return refuse(step, session, to, from, count, rejection)
+    if (isTransaction) return rejectTransaction(context, session, to, from, count, rejection)
+    return reject(context, session, to, from, count, rejection)
   })
 }
 
@@ -81,8 +89,8 @@ export function applyRefusedPublish(
  * Resends the outcomes of messages that were applied before, applies the others, and confirms them. `apply` returns the
  * number of the first message that it did not apply. `count` is undefined if the frame cannot be decoded.
  */
-function judgeFrame(
-  step: Step,
+function processFrame(
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   view: DataView,
@@ -92,50 +100,59 @@ function judgeFrame(
 ): void {
   const first = logHeader.sequence(view, at)
   if (count === undefined || !isSequence(first) || !isSequence(first + count - 1)) {
-    refuseFrame(step, to, first, 'a publish frame that does not decode')
+    rejectFrame(context, to, first, 'a publish frame that does not decode')
     return
   }
-  forgetSeen(step.state, session, logHeader.seen(view, at))
+  forgetSeen(context.state, session, logHeader.seen(view, at))
   const expected = session.lastSequence + 1
   if (first > expected) {
-    step.effects.push({ type: 'gap', to, expected })
+    context.effects.push({ type: 'gap', to, expected })
     return
   }
   const repeats = Math.min(expected - first, count)
-  repeatOutcomes(step, session, to, first, repeats)
-  const judged = judge(repeats)
-  step.effects.push({ type: 'confirm', to, upTo: session.lastSequence })
-  if (judged < count) step.effects.push({ type: 'gap', to, expected: session.lastSequence + 1 })
+  repeatOutcomes(context, session, to, first, repeats)
+  const applied = judge(repeats)
+  context.effects.push({ type: 'confirm', to, upTo: session.lastSequence })
+  if (applied < count) context.effects.push({ type: 'gap', to, expected: session.lastSequence + 1 })
 }
 
 /** Sends the outcomes of messages that were applied before once more. */
-function repeatOutcomes(step: Step, session: Session, to: Attachment, first: number, count: number): void {
+function repeatOutcomes(context: ApplyContext, session: Session, to: Attachment, first: number, count: number): void {
   if (session.outcomes.size === 0) return
   for (let sequence = first; sequence < first + count; sequence++) {
     const outcome = session.outcomes.get(sequence)
-    if (outcome !== undefined) tell(step, to, outcome)
+    if (outcome !== undefined) sendOutcome(context, to, outcome)
   }
 }
 
 /** Applies the messages from number `from` on. Returns the number of the first one that was not applied. */
-function publishFrom(step: Step, session: Session, to: Attachment, frame: PublishFrame, from: number): number {
-  const { state } = step
+function publishFrom(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  frame: PublishFrame,
+  from: number,
+): number {
+  const { state } = context
   const { count } = frame
-  const judge = publishJudge(state, session)
+  const judge = publishAuthorizer(state, session)
   const routes: (Route | RoutingRejection | undefined)[] = []
   for (let i = from; i < count; ) {
-    if (step.routing <= 0) return i
+    if (context.routing <= 0) return i
     const topic = frame.topicNumber(i)
     const runEnd = frame.runEnd(i)
-    let way = routes[topic]
-    if (way === undefined) {
-      way = judge?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
-      routes[topic] = way
+    let routed = routes[topic]
+    if (routed === undefined) {
+      routed = judge?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
+      routes[topic] = routed
       // The cost must be the same on all replicas, but their caches differ. So a route from the cache costs as much as
       // a new one.
-      step.routing -= way.cost ?? 0
+      context.routing -= routed.cost ?? 0
     }
-    i = 'code' in way ? refuse(step, session, to, i, runEnd, way) : publishRun(step, session, to, frame, i, runEnd, way)
+    i =
+      'code' in routed
+        ? reject(context, session, to, i, runEnd, routed)
+        : publishRun(context, session, to, frame, i, runEnd, routed)
     if (i < runEnd) return i
   }
   return count
@@ -146,53 +163,56 @@ function publishFrom(step: Step, session: Session, to: Attachment, frame: Publis
  * `dedupId`. Returns the number of the first one that was not applied.
  */
 function publishRun(
-  step: Step,
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   frame: PublishFrame,
   from: number,
   runEnd: number,
-  way: Route,
+  routed: Route,
 ): number {
-  const { state } = step
-  const { queues } = way
+  const { state } = context
+  const { queues } = routed
   const topic = frame.topic(frame.topicNumber(from))
   const attributes = frame.commonAttributesOf(from)
-  const unfit = refusalOf(state, way, topic, attributes)
+  const invalid = rejectionOf(state, routed, topic, attributes)
   // A full queue may reject this message and accept the next one. Delayed messages are not enqueued yet.
-  const mayBeFull = mayRefuse(state, queues) && !isLater(state, attributes)
-  const isUsual = !mayBeFull && unfit === undefined && takeAsTheyCome(state, queues, attributes)
-  const name = frame.hasDedupIds ? new DedupName(dedupPlace(way, topic)) : undefined
+  const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
+  const isFast = !mayBeFull && invalid === undefined && isFastPath(state, queues, attributes)
+  const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
   for (let i = from; i < runEnd; ) {
-    if (isUsual) i = publishUsual(step, session, frame, i, runEnd, queues, name, attributes?.dedupMs)
-    if (i === runEnd || (i > from && step.routing <= 0)) return i
+    if (isFast) i = publishFast(context, session, frame, i, runEnd, queues, name, attributes?.dedupMs)
+    if (i === runEnd || (i > from && context.routing <= 0)) return i
     const hasId = frame.hasDedupId(i)
     if (hasId) {
       name!.read(frame, i)
       const former = state.dedup.find(name!, state.timeMs)
       if (former !== undefined) {
-        if (!hasRoom(state, session)) return i
+        if (!canRetainOutcome(state, session)) return i
         state.totals.duplicates++
-        keep(step, session, to, { sequence: ++session.lastSequence, result: duplicateOf(former) })
+        retainOutcome(context, session, to, { sequence: ++session.lastSequence, result: duplicateOf(former) })
         i++
         continue
       }
     }
-    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + putMax(step, queues))
-    const unknown = hasId && queues.length > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
+    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, queues))
+    const dedupRejection = hasId && queues.length > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
     const full =
-      mayBeFull && (unfit ?? unknown) === undefined ? findFull(step, queues, frame.countedSize(i)) : undefined
-    const refusal = unfit ?? unknown ?? full?.rejection
-    const taken = refusal === undefined ? Math.min(end - i, roomIn(state, queues)) : 0
-    const runs = taken > 0 ? put(step, queues, frame, i, taken, attributes) : 0
-    step.routing -= state.rules.countsSplitRuns ? Math.max(runs, queues.length) : queues.length
+      mayBeFull && (invalid ?? dedupRejection) === undefined
+        ? findFull(context, queues, frame.countedSize(i))
+        : undefined
+    const rejection = invalid ?? dedupRejection ?? full?.rejection
+    const taken = rejection === undefined ? Math.min(end - i, capacityIn(state, queues)) : 0
+    const runs = taken > 0 ? store(context, queues, frame, i, taken, attributes) : 0
+    context.routing -= state.rules.countsSplitRuns ? Math.max(runs, queues.length) : queues.length
     session.lastSequence += taken
     i += taken
     if (taken > 0 && hasId && queues.length > 0) remember(state, session, name!, attributes!.dedupMs)
     if (i < end) {
-      const refused = i
-      i = refuse(step, session, to, i, end, refusal ?? queueFull(queues))
-      if (full !== undefined && i > refused) divide(step, queues, full.queue, frame, refused, attributes)
+      const rejected = i
+      i = reject(context, session, to, i, end, rejection ?? queueFull(queues))
+      if (full !== undefined && i > rejected)
+        enqueueWhereNotFull(context, queues, full.queue, frame, rejected, attributes)
     }
     if (i < end) return i
   }
@@ -203,20 +223,20 @@ function publishRun(
  * The fast path: stores messages until one needs special handling, which is usually the whole run. Returns the number
  * of the first remaining message. A frame has thousands, so work that is the same for all of them is done once.
  */
-function publishUsual(
-  step: Step,
+function publishFast(
+  context: ApplyContext,
   session: Session,
   frame: PublishFrame,
   from: number,
   runEnd: number,
   queues: readonly Queue[],
-  name: DedupName | undefined,
+  name: DedupKey | undefined,
   dedupMs: number | undefined,
 ): number {
-  const { state } = step
-  const room = roomIn(state, queues)
+  const { state } = context
+  const capacity = capacityIn(state, queues)
   let i = from
-  while (i < runEnd && step.routing > 0) {
+  while (i < runEnd && context.routing > 0) {
     const hasId = name !== undefined && frame.hasDedupId(i)
     if (hasId) {
       name.read(frame, i)
@@ -224,16 +244,16 @@ function publishUsual(
       if (queues.length > 0 && dedupProblem(state, session, 1, name.characters) !== undefined) break
     }
     const end = frame.orderedEnd(i, runEnd)
-    if (end - from > room) break
-    if (frame.isOrdered) append(step, queues, frame, i, end - i)
-    step.routing -= queues.length
+    if (end - from > capacity) break
+    if (frame.isOrdered) append(context, queues, frame, i, end - i)
+    context.routing -= queues.length
     session.lastSequence += end - i
     if (hasId && queues.length > 0) remember(state, session, name, dedupMs)
     i = end
   }
   if (i === from) return from
-  if (!frame.isOrdered) append(step, queues, frame, from, i - from)
-  joinAll(step, queues, frame, from, i - from)
+  if (!frame.isOrdered) append(context, queues, frame, from, i - from)
+  finishAppend(context, queues, frame, from, i - from)
   return i
 }
 
@@ -241,8 +261,8 @@ function publishUsual(
  * Rejects messages `from` to `end` while the session has capacity for their outcomes. Returns the number of the first
  * one that was not rejected.
  */
-function refuse(
-  step: Step,
+function reject(
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   from: number,
@@ -250,8 +270,8 @@ function refuse(
   { code, message }: Rejection,
 ): number {
   for (let i = from; i < end; i++) {
-    if (!hasRoom(step.state, session)) return i
-    keep(step, session, to, { sequence: ++session.lastSequence, code, message })
+    if (!canRetainOutcome(context.state, session)) return i
+    retainOutcome(context, session, to, { sequence: ++session.lastSequence, code, message })
   }
   return end
 }

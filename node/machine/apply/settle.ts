@@ -14,51 +14,51 @@ import {
   staysOpen,
 } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
-import type { ErrorPlace } from '../backlog/message-metadata.ts'
+import type { ErrorLocation } from '../backlog/message-metadata.ts'
 import { SETTLE_ROWS_EXTRA_MAX } from '../base/constants.ts'
 import { holdsRun } from '../base/ranges.ts'
-import { mark } from '../delivery/dispatch.ts'
-import { comeBack, leave } from '../delivery/end-delivery.ts'
+import { markDirty } from '../delivery/dispatch.ts'
+import { removeDelivered, requeueDelivered } from '../delivery/end-delivery.ts'
 import { suspend, unsuspend } from '../delivery/suspension.ts'
 import { messagePosition } from '../entry/entry.ts'
-import { lighten } from '../lifecycle/consumers.ts'
-import type { Step } from '../state/apply-context.ts'
+import { updateCredit } from '../lifecycle/consumers.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
-import { forgetSeen, isSequence, refuseFrame } from '../state/outcomes.ts'
+import { forgetSeen, isSequence, rejectFrame } from '../state/outcomes.ts'
 import type { Consumer, Session, State } from '../state/state.ts'
 
 type StaleRun = readonly [consumer: number, first: number, count: number]
 
 export function applySettle(
-  step: Step,
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   view: DataView,
   at: number,
   length: number,
 ): void {
-  const items = settleItemCount(view, at, length, step.state.rules.countsFailures)
+  const items = settleItemCount(view, at, length, context.state.rules.countsFailures)
   if (items === undefined) {
-    refuseFrame(step, to, 0, 'a settle frame that does not decode')
+    rejectFrame(context, to, 0, 'a settle frame that does not decode')
     return
   }
-  forgetSeen(step.state, session, logHeader.seen(view, at))
+  forgetSeen(context.state, session, logHeader.seen(view, at))
   const stale: StaleRun[] = []
   let rowsLeft = session.open + SETTLE_ROWS_EXTRA_MAX
   let heldSinceMs = 0
   for (let i = 0; i < items; i++) {
     const item = readSettleItem(view, at, i)
     const consumer = session.consumers.get(item.consumer)
-    if (consumer === undefined || consumer.queue.deleted || !isSettle(step.state, consumer, item) || rowsLeft <= 0) {
+    if (consumer === undefined || consumer.queue.deleted || !isSettle(context.state, consumer, item) || rowsLeft <= 0) {
       if (item.count > 0) stale.push([item.consumer, item.firstDelivery, item.count])
-    } else if (item.outcome === SettleOutcome.resumed) unsuspend(step.state, consumer)
+    } else if (item.outcome === SettleOutcome.resumed) unsuspend(context.state, consumer)
     else {
       if (item.outcome === SettleOutcome.accepted) heldSinceMs = earlier(heldSinceMs, startOf(consumer, item))
-      rowsLeft -= settleRun(step, consumer, item, stale)
+      rowsLeft -= settleRun(context, consumer, item, stale)
     }
   }
-  const heldMs = heldSinceMs === 0 ? undefined : step.state.timeMs - heldSinceMs
-  step.effects.push({
+  const heldMs = heldSinceMs === 0 ? undefined : context.state.timeMs - heldSinceMs
+  context.effects.push({
     type: 'settled',
     to,
     notice: { tag: logHeader.sequence(view, at), stale },
@@ -94,7 +94,7 @@ export function isHeld({ open, held }: Consumer, delivery: number): boolean {
  * Settles the unacked deliveries of one run, and lists the others in `stale`. Returns its work, in rows.
  * It stops behind the last open row. The limit for such rows is part of the machine version.
  */
-export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, stale: StaleRun[]): number {
+export function settleRun(context: ApplyContext, consumer: Consumer, item: ReadSettleItem, stale: StaleRun[]): number {
   const { open, held } = consumer
   const end = item.firstDelivery + item.count
   const firstRow = open.lowerBound(item.firstDelivery)
@@ -108,7 +108,7 @@ export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, 
     const delivery = open.deliveryAt(row)
     if (delivery >= end) break
     if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) {
-      if (row > first) settleRows(step, consumer, first, row, item)
+      if (row > first) settleRows(context, consumer, first, row, item)
       first = row + 1
       continue
     }
@@ -116,42 +116,52 @@ export function settleRun(step: Step, consumer: Consumer, item: ReadSettleItem, 
     expected = delivery + 1
     openLeft--
   }
-  if (row > first) settleRows(step, consumer, first, row, item)
+  if (row > first) settleRows(context, consumer, first, row, item)
   if (expected < end) stale.push([consumer.id, expected, end - expected])
   if (expected > item.firstDelivery && !staysOpen(item.outcome)) {
-    lighten(step.state, consumer)
-    mark(step.state, consumer.queue)
+    updateCredit(context.state, consumer)
+    markDirty(context.state, consumer.queue)
   }
-  const work = 1 + (step.state.rules.countsNoHoles ? Math.min(item.count, consumer.prefetch) : row - firstRow)
-  step.settled += work
+  const work = 1 + (context.state.rules.countsNoHoles ? Math.min(item.count, consumer.prefetch) : row - firstRow)
+  context.settled += work
   return work
 }
 
 /** Settles these deliveries, which must all be open. */
-function settleRows(step: Step, consumer: Consumer, first: number, end: number, item: ReadSettleItem): void {
-  const { state } = step
+function settleRows(context: ApplyContext, consumer: Consumer, first: number, end: number, item: ReadSettleItem): void {
+  const { state } = context
   const ms = Math.min(item.ms, limits.delayMsMax)
   const dueMs = ms === 0 ? 0 : state.timeMs + ms
   const released = { why: 'released', dueMs, isByRule: false } as const
   switch (item.outcome) {
     case SettleOutcome.accepted:
-      return leave(step, consumer, first, end, 'acked')
+      return removeDelivered(context, consumer, first, end, 'acked')
     case SettleOutcome.rejected:
-      return leave(step, consumer, first, end, 'rejected', errorOf(step, item))
+      return removeDelivered(context, consumer, first, end, 'rejected', errorOf(context, item))
     case SettleOutcome.released:
-      return comeBack(step, consumer, first, end, { ...released, fault: 'failure', error: errorOf(step, item) })
+      return requeueDelivered(context, consumer, first, end, {
+        ...released,
+        fault: 'failure',
+        error: errorOf(context, item),
+      })
     case SettleOutcome.failed:
-      return comeBack(step, consumer, first, end, {
+      return requeueDelivered(context, consumer, first, end, {
         ...released,
         fault: 'failure',
         isByRule: true,
-        error: errorOf(step, item),
+        error: errorOf(context, item),
       })
     case SettleOutcome.postponed:
-      return comeBack(step, consumer, first, end, { ...released, fault: 'none' })
+      return requeueDelivered(context, consumer, first, end, { ...released, fault: 'none' })
     case SettleOutcome.returned:
-      comeBack(step, consumer, first, end, { ...released, why: 'returned', dueMs: 0, fault: 'none', isUntouched: true })
-      return suspend(step, consumer)
+      requeueDelivered(context, consumer, first, end, {
+        ...released,
+        why: 'returned',
+        dueMs: 0,
+        fault: 'none',
+        isUnhandled: true,
+      })
+      return suspend(context, consumer)
     case SettleOutcome.started:
       for (let row = first; row < end; row++) consumer.started.add(consumer.open.deliveryAt(row))
       return
@@ -168,6 +178,6 @@ function extend(state: State, consumer: Consumer, first: number, end: number, ms
   state.timers.setNoLater(consumer.visibility, state.timeMs + ms)
 }
 
-function errorOf({ index, frame }: Step, { error }: ReadSettleItem): ErrorPlace | undefined {
+function errorOf({ index, frame }: ApplyContext, { error }: ReadSettleItem): ErrorLocation | undefined {
   return error === 0 ? undefined : { index, position: messagePosition(frame, error) }
 }

@@ -11,60 +11,60 @@ import { limits } from '../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { roundedSize } from '../backlog/message-metadata.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
-import { isLater, put, refusalOf } from '../delivery/admit.ts'
-import { dedupPlace, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
-import { type Ahead, findFull, mayRefuse } from '../delivery/overflow.ts'
-import { publishJudge } from '../routing/authorize.ts'
+import { isLater, rejectionOf, store } from '../delivery/admit.ts'
+import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
+import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
+import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { FirstMessage } from '../state/dedup-ids.ts'
-import { DedupName, nameText } from '../state/dedup-key.ts'
+import { DedupKey, nameText } from '../state/dedup-key.ts'
 import type { Attachment } from '../state/effect.ts'
-import { hasRoom, keep, type Rejection } from '../state/outcomes.ts'
+import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
 import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
 import { isHeld, settleRun } from './settle.ts'
 
 /** A validated message of the transaction. */
-interface Judged {
+interface Validated {
   readonly queues: readonly Queue[]
   readonly attributes: MessageAttributes | undefined
   /** Undefined: it has no id. */
-  readonly name: DedupName | undefined
+  readonly name: DedupKey | undefined
   /** Another message with the same id was stored before. */
   readonly former: FirstMessage | undefined
 }
 
 /** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
 export function applyTransaction(
-  step: Step,
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   frame: PublishFrame,
   acks: readonly DeliveryAck[],
   from: number,
 ): number {
-  const { state } = step
+  const { state } = context
   const { count } = frame
-  if (from === count || step.routing <= 0) return from
-  const messages = from > 0 ? inParts : (problemWith(session, acks) ?? judge(step, session, frame, acks))
-  if ('code' in messages) return refuseTransaction(step, session, to, from, count, messages)
+  if (from === count || context.routing <= 0) return from
+  const messages = from > 0 ? inParts : (problemWith(session, acks) ?? validate(context, session, frame, acks))
+  if ('code' in messages) return rejectTransaction(context, session, to, from, count, messages)
   const duplicates = messages.filter((message) => message?.former !== undefined).length
-  if (!hasRoom(state, session, duplicates)) return from
+  if (!canRetainOutcome(state, session, duplicates)) return from
   for (const { consumer, delivery } of acks) {
     const item = { consumer, firstDelivery: delivery, count: 1, outcome: SettleOutcome.accepted, ms: 0, error: 0 }
-    settleRun(step, session.consumers.get(consumer)!, item, [])
+    settleRun(context, session.consumers.get(consumer)!, item, [])
   }
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
     if (message === undefined) continue
     const { queues, attributes, name, former } = message
     if (former === undefined) {
-      put(step, queues, frame, i, 1, attributes)
+      store(context, queues, frame, i, 1, attributes)
       if (name !== undefined && queues.length > 0) remember(state, session, name, attributes?.dedupMs)
     } else {
       state.totals.duplicates++
-      keep(step, session, to, { sequence, result: duplicateOf(former) })
+      retainOutcome(context, session, to, { sequence, result: duplicateOf(former) })
     }
   }
   return count
@@ -74,18 +74,18 @@ export function applyTransaction(
 const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
 
 /** Rejects messages `from` to `count` together. Returns `from` if the outcome cannot be retained, and else `count`. */
-export function refuseTransaction(
-  step: Step,
+export function rejectTransaction(
+  context: ApplyContext,
   session: Session,
   to: Attachment,
   from: number,
   count: number,
   rejection: Rejection,
 ): number {
-  if (from === count || !hasRoom(step.state, session)) return from
+  if (from === count || !canRetainOutcome(context.state, session)) return from
   const sequence = session.lastSequence + 1
   session.lastSequence += count - from
-  keep(step, session, to, { sequence, ...rejection })
+  retainOutcome(context, session, to, { sequence, ...rejection })
   return count
 }
 
@@ -109,43 +109,43 @@ function problemWith(session: Session, acks: readonly DeliveryAck[]): Rejection 
  * Validates the messages in order, each as if those before it were stored. Returns the first rejection, or the
  * validated messages. Undefined stands for the placeholder message of a transaction that publishes nothing.
  */
-function judge(
-  step: Step,
+function validate(
+  context: ApplyContext,
   session: Session,
   frame: PublishFrame,
   acks: readonly DeliveryAck[],
-): Rejection | (Judged | undefined)[] {
-  const { state } = step
+): Rejection | (Validated | undefined)[] {
+  const { state } = context
   const isEmpty = frame.count === 1 && frame.size(0) === 0 && frame.topic(frame.topicNumber(0)) === ''
   if (isEmpty) return [undefined]
-  const mayNot = publishJudge(state, session)
-  const room = new Room(step, session, acks)
+  const authorize = publishAuthorizer(state, session)
+  const capacity = new Capacity(context, session, acks)
   const own = new Map<string, FirstMessage>()
   let characters = 0
   const routes: (Route | RoutingRejection)[] = []
-  const messages: Judged[] = []
+  const messages: Validated[] = []
   let cost = 0
-  let refusal: Rejection | undefined
-  for (let i = 0; i < frame.count && refusal === undefined; i++) {
+  let rejection: Rejection | undefined
+  for (let i = 0; i < frame.count && rejection === undefined; i++) {
     const number = frame.topicNumber(i)
     const destination = frame.topic(number)
     const isKnown = routes[number] !== undefined
-    const way: Route | RoutingRejection = routes[number] ?? mayNot?.(destination) ?? route(state, destination)
-    routes[number] = way
-    if ('code' in way) {
-      refusal = inTransaction(way, i)
-      cost += way.cost ?? 0
+    const routed: Route | RoutingRejection = routes[number] ?? authorize?.(destination) ?? route(state, destination)
+    routes[number] = routed
+    if ('code' in routed) {
+      rejection = inTransaction(routed, i)
+      cost += routed.cost ?? 0
       break
     }
-    cost += way.queues.length + (isKnown ? 0 : way.cost)
+    cost += routed.queues.length + (isKnown ? 0 : routed.cost)
     if (cost > ROUTING_PER_ENTRY_MAX) {
-      refusal = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }
+      rejection = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }
       break
     }
-    const { queues } = way
+    const { queues } = routed
     const attributes = frame.attributesOf(i)
     const id = attributes?.dedupId
-    const name = id === undefined ? undefined : new DedupName(dedupPlace(way, destination) + id)
+    const name = id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + id)
     const former =
       name === undefined
         ? undefined
@@ -157,12 +157,12 @@ function judge(
       characters += name.characters
     }
     const problem =
-      refusalOf(state, way, destination, attributes) ??
-      room.take(queues, frame.countedSize(i), isLater(state, attributes))
-    refusal = problem && inTransaction(problem, i)
+      rejectionOf(state, routed, destination, attributes) ??
+      capacity.take(queues, frame.countedSize(i), isLater(state, attributes))
+    rejection = problem && inTransaction(problem, i)
   }
-  step.routing -= cost
-  return refusal ?? (own.size > 0 ? dedupProblem(state, session, own.size, characters) : undefined) ?? messages
+  context.routing -= cost
+  return rejection ?? (own.size > 0 ? dedupProblem(state, session, own.size, characters) : undefined) ?? messages
 }
 
 function inTransaction({ code, message }: Rejection, i: number): Rejection {
@@ -170,23 +170,23 @@ function inTransaction({ code, message }: Rejection, i: number): Rejection {
 }
 
 /** The capacity of queues, less what the messages validated so far will use. */
-class Room {
-  readonly #step: Step
+class Capacity {
+  readonly #step: ApplyContext
   /** Copies that the transaction adds to each queue, less those that it acknowledges. */
   readonly #copies = new Map<Queue, number>()
   #allCopies = 0
   /** The added copies that are enqueued at once, without a delay. */
   readonly #ahead = new Map<Queue, Ahead>()
 
-  constructor(step: Step, session: Session, acks: readonly DeliveryAck[]) {
-    this.#step = step
+  constructor(context: ApplyContext, session: Session, acks: readonly DeliveryAck[]) {
+    this.#step = context
     for (const { consumer } of acks) this.#add(session.consumers.get(consumer)!.queue, -1)
   }
 
   /** Reserves capacity for the message. Returns a rejection if one of the queues is full. */
   take(queues: readonly Queue[], bytes: number, joinsLater: boolean): Rejection | undefined {
     const { state } = this.#step
-    if (!joinsLater && mayRefuse(state, queues)) {
+    if (!joinsLater && mayReject(state, queues)) {
       const full = findFull(this.#step, queues, bytes, this.#ahead)
       if (full !== undefined) return full.rejection
     }

@@ -15,26 +15,26 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import type { DeadLetterLines } from './dead-letter-lists.ts'
+import type { DeadLetterLists } from './dead-letter-lists.ts'
 import type { KeyGroup } from './key-group.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
-import { expiresMs, type History, isSuspect, MOMENT_MS } from './message-metadata.ts'
+import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
-import { Rank } from './priority-level.ts'
-import { RankOrder } from './priority-level-order.ts'
-import type { CapturedLine } from './ready-list.ts'
+import { PriorityLevel } from './priority-level.ts'
+import { PriorityLevelOrder } from './priority-level-order.ts'
+import type { CapturedList } from './ready-list.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
 export interface CapturedBacklog {
   /** The list of ordinary messages, then the other lists. */
-  readonly lines: readonly CapturedLine[]
+  readonly lists: readonly CapturedList[]
   readonly keyed: CapturedKeyed | undefined
   /** Suspected poison messages (`isSuspect`), which are delivered in isolation. */
   readonly suspects: readonly SortedMessages[]
   readonly delayed: SortedMessages | undefined
   /** Messages that were published with a delay and are not enqueued yet. */
-  readonly coming: SortedMessages | undefined
+  readonly pending: SortedMessages | undefined
   /** Messages that were published for a wall-clock time and are not enqueued yet. */
   readonly scheduled: SortedMessages | undefined
 }
@@ -48,15 +48,15 @@ export interface QueueTtl {
 
 export class Backlog {
   /** Messages without a key and with the default priority. */
-  readonly #usual = new Rank(defaults.priority)
+  readonly #defaultLevel = new PriorityLevel(defaults.priority)
   /** Messages without a key, by priority. The highest comes first. */
-  readonly #ranks: Rank[] = [this.#usual]
+  readonly #levels: PriorityLevel[] = [this.#defaultLevel]
   /** The same levels, indexed by priority. Empty while only the default level exists. */
-  readonly #byPriority: Rank[] = []
+  readonly #byPriority: PriorityLevel[] = []
   /** Number of messages in all levels but the default one. */
-  #inOtherRanks = 0
+  #inOtherLevels = 0
   /** Created on the first lookup of the oldest message or the next expiry among several levels. */
-  #rankOrder: RankOrder | undefined
+  #levelOrder: PriorityLevelOrder | undefined
   /** The TTL of the queue, unless it is stored in the messages' metadata. Undefined: there is none. */
   #ttl: QueueTtl | undefined
   /** Undefined if no message ever had a key. */
@@ -66,13 +66,13 @@ export class Backlog {
   /** The last round-robin turn that was assigned. 0 while all messages are in one level, and so need no turns. */
   #turns = 0
   /** Suspected poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
-  readonly #suspects = new Rank(defaults.priority)
+  readonly #suspects = new PriorityLevel(defaults.priority)
   /**
    * Messages that were requeued with a delay. The delay is not over, or the timer has not yet processed the message.
    */
   readonly #delayed = new SortedMessages()
   /** Messages that were published with a delay. They are appended to the queue when it is over. */
-  readonly #coming = new SortedMessages()
+  readonly #pending = new SortedMessages()
   #unrouted = 0
   /** Messages that were published for a wall-clock time. Undefined if the queue never had one, as is usual. */
   #scheduled: SortedMessages | undefined
@@ -83,20 +83,20 @@ export class Backlog {
 
   /** Number of messages that wait for a consumer, or for others with the same key. */
   get ready(): number {
-    if (this.#turns === 0) return this.#usual.length
-    return this.#usual.length + this.#inOtherRanks + (this.#keyed?.length ?? 0)
+    if (this.#turns === 0) return this.#defaultLevel.length
+    return this.#defaultLevel.length + this.#inOtherLevels + (this.#keyed?.length ?? 0)
   }
 
   /** Whether a message other than a suspect can be delivered now. */
   get hasNext(): boolean {
-    if (this.#usual.length > 0) return true
-    return this.#turns > 0 && (this.#inOtherRanks > 0 || this.#keyed?.next !== undefined)
+    if (this.#defaultLevel.length > 0) return true
+    return this.#turns > 0 && (this.#inOtherLevels > 0 || this.#keyed?.next !== undefined)
   }
 
   /** The non-empty level with the highest priority. */
-  get #firstRank(): Rank | undefined {
-    if (this.#inOtherRanks === 0) return this.#usual.length > 0 ? this.#usual : undefined
-    for (const rank of this.#ranks) if (rank.length > 0) return rank
+  get #firstLevel(): PriorityLevel | undefined {
+    if (this.#inOtherLevels === 0) return this.#defaultLevel.length > 0 ? this.#defaultLevel : undefined
+    for (const level of this.#levels) if (level.length > 0) return level
     return undefined
   }
 
@@ -116,7 +116,7 @@ export class Backlog {
   }
 
   get delayed(): number {
-    return this.#delayed.length + this.#coming.length + (this.#scheduled?.length ?? 0)
+    return this.#delayed.length + this.#pending.length + (this.#scheduled?.length ?? 0)
   }
 
   /** Machine time at which the first message that was requeued with a delay is due, or infinity if there is none. */
@@ -126,7 +126,7 @@ export class Backlog {
 
   /** Machine time at which the first delayed message is due, or infinity if there is none. */
   get dueMs(): number {
-    return this.#coming.length === 0 ? this.returnsMs : Math.min(this.returnsMs, this.#coming.dueMs)
+    return this.#pending.length === 0 ? this.returnsMs : Math.min(this.returnsMs, this.#pending.dueMs)
   }
 
   /** Wall-clock time at which the first scheduled message is due, or infinity if there is none. */
@@ -143,13 +143,15 @@ export class Backlog {
 
   /** The next expiry by the per-message TTLs alone. */
   get #ownExpiresMs(): number {
-    return this.#turns === 0 && this.#suspects.length === 0 ? this.#usual.expiresMs : this.#expiresFirst().expiresMs
+    return this.#turns === 0 && this.#suspects.length === 0
+      ? this.#defaultLevel.expiresMs
+      : this.#expiresFirst().expiresMs
   }
 
   /** The next expiry by the queue's TTL alone. That TTL is equal for all messages, so the oldest one expires first. */
   get #oldestExpiresMs(): number {
     const first = this.#isSuspectOldest ? this.firstSuspect : this.oldest
-    return first === undefined ? Number.POSITIVE_INFINITY : this.#queueExpiresMs(first.history)
+    return first === undefined ? Number.POSITIVE_INFINITY : this.#queueExpiresMs(first.metadata)
   }
 
   get #isSuspectOldest(): boolean {
@@ -160,13 +162,13 @@ export class Backlog {
   }
 
   /** Machine time at which an enqueued message expires, by its own TTL or by that of the queue. */
-  expiresMsOf(history: History | undefined): number {
-    return Math.min(expiresMs(history), this.#queueExpiresMs(history))
+  expiresMsOf(metadata: MessageMetadata | undefined): number {
+    return Math.min(expiresMs(metadata), this.#queueExpiresMs(metadata))
   }
 
-  #queueExpiresMs(history: History | undefined): number {
+  #queueExpiresMs(metadata: MessageMetadata | undefined): number {
     if (this.#ttl === undefined) return Number.POSITIVE_INFINITY
-    return Math.max(history?.joinedMs ?? 0, this.#ttl.sinceMs) + (this.#ttl.ttlMs || MOMENT_MS)
+    return Math.max(metadata?.enqueuedMs ?? 0, this.#ttl.sinceMs) + (this.#ttl.ttlMs || MOMENT_MS)
   }
 
   /** Sets the queue's TTL, which also applies to the messages that are already in the backlog. */
@@ -175,20 +177,20 @@ export class Backlog {
   }
 
   /** Machine time at which `check` must be called for the rate limit of a key, or infinity. */
-  get lookMs(): number {
-    return this.#keyed?.lookMs ?? Number.POSITIVE_INFINITY
+  get checkMs(): number {
+    return this.#keyed?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
   /** The message that `takeOldest` takes first. Undefined if none is ready. */
   get oldest(): MessageRun | undefined {
     const source = this.#oldestIn(this.#keyed?.oldest)
-    return source instanceof Rank ? source.first : source?.head
+    return source instanceof PriorityLevel ? source.first : source?.head
   }
 
   /** The message that `takeMovable` takes first. Undefined if there is none. */
   get oldestMovable(): MessageRun | undefined {
     const source = this.#oldestIn(this.#keyed?.oldestIdle)
-    return source instanceof Rank ? source.first : source?.head
+    return source instanceof PriorityLevel ? source.first : source?.head
   }
 
   /** Number of dead letters among the pending messages. They wait to be routed (delivery/dead-letters.ts). */
@@ -202,8 +204,8 @@ export class Backlog {
   }
 
   /** The dead letters, grouped by source queue. Undefined if there are none. */
-  get deadLetters(): DeadLetterLines | undefined {
-    return this.#usual.deadLetters
+  get deadLetters(): DeadLetterLists | undefined {
+    return this.#defaultLevel.deadLetters
   }
 
   /**
@@ -211,21 +213,21 @@ export class Backlog {
    * `ApplyContext.nextOrderKey`.
    */
   append(run: MessageRun): void {
-    this.#weigh(run, 1)
-    if (hasKey(run.history)) {
+    this.#countBytes(run, 1)
+    if (hasKey(run.metadata)) {
       this.#keys().append(run, ++this.#turns)
       return
     }
-    const rank = this.#rankOf(run)
-    if (this.#turns > 0 && rank.length === 0) rank.turn = ++this.#turns
-    rank.append(run)
-    if (this.#turns > 0) this.#count(rank, run, 1)
+    const level = this.#levelOf(run)
+    if (this.#turns > 0 && level.length === 0) level.turn = ++this.#turns
+    level.append(run)
+    if (this.#turns > 0) this.#count(level, run, 1)
   }
 
   /** Holds messages that were published with a delay until they are due. */
   postpone(run: MessageRun, dueMs: number): void {
-    this.#coming.push(dueMs, run)
-    if (run.history?.isDead) this.#unrouted += run.count
+    this.#pending.push(dueMs, run)
+    if (run.metadata?.isDead) this.#unrouted += run.count
   }
 
   /** Holds messages that were published for a wall-clock time until they are due. */
@@ -236,33 +238,33 @@ export class Backlog {
 
   /** Takes the first scheduled messages, at most `most`. There must be one. */
   takeScheduled(most: number): MessageRun {
-    return takeJoining(this.#scheduled!, most)
+    return takeForEnqueue(this.#scheduled!, most)
   }
 
   /**
    * Returns delivered messages to their original positions: now, or at `dueMs` if that is not 0. `isUndone`: the
    * delivery does not count, so the keys of the messages are served next.
    */
-  giveBack(run: MessageRun, dueMs = 0, isUndone = false): void {
+  requeue(run: MessageRun, dueMs = 0, isUndone = false): void {
     // Their key stays busy until the delay is over.
     if (dueMs !== 0) this.#delayed.push(dueMs, run)
-    else if (isSuspect(run.history)) this.#suspects.giveBack(run)
+    else if (isSuspect(run.metadata)) this.#suspects.requeue(run)
     else {
-      this.#weigh(run, 1)
-      if (hasKey(run.history)) {
-        this.#keyed!.giveBack(run)
-        this.#keyed!.release(run.history!, run.count, isUndone)
+      this.#countBytes(run, 1)
+      if (hasKey(run.metadata)) {
+        this.#keyed!.requeue(run)
+        this.#keyed!.release(run.metadata!, run.count, isUndone)
       } else {
-        const rank = this.#rankOf(run)
-        rank.giveBack(run)
-        this.#count(rank, run, 1)
+        const level = this.#levelOf(run)
+        level.requeue(run)
+        this.#count(level, run, 1)
       }
     }
   }
 
   /** Frees the key, if any, of messages that were taken and have now left the queue. */
-  release(history: History | undefined, count: number): void {
-    if (hasKey(history)) this.#keyed!.release(history!, count)
+  release(metadata: MessageMetadata | undefined, count: number): void {
+    if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
   }
 
   /** Whether `release` must be called for each message. */
@@ -276,19 +278,22 @@ export class Backlog {
   }
 
   /** Takes messages whose publish delay is over, at most `most`. Undefined if there are none. */
-  takeComing(nowMs: number, most: number): MessageRun | undefined {
-    if (this.#coming.length === 0 || this.#coming.dueMs > nowMs) return undefined
-    const run = takeJoining(this.#coming, most)
-    if (run.history?.isDead) this.#unrouted -= run.count
+  takePending(nowMs: number, most: number): MessageRun | undefined {
+    if (this.#pending.length === 0 || this.#pending.dueMs > nowMs) return undefined
+    const run = takeForEnqueue(this.#pending, most)
+    if (run.metadata?.isDead) this.#unrouted -= run.count
     return run
   }
 
   /** Takes the next message, and those that follow it directly, at most `most` in all. `hasNext` must be true. */
   take(most: number, nowMs: number): MessageRun {
-    return this.#weigh(this.#takeNext(most, nowMs), -1)
+    return this.#countBytes(this.#takeNext(most, nowMs), -1)
   }
 
-  /** Takes the message that has waited for longest, and those that follow it directly, at most `most`. There must be one. */
+  /**
+   * Takes the message that has waited for longest, and those that follow it directly, at most `most`. There must be
+   * one.
+   */
   takeOldest(most: number): MessageRun {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
   }
@@ -298,32 +303,35 @@ export class Backlog {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldestIdle)!, most)
   }
 
-  #takeFrom(source: Rank | KeyGroup, most: number): MessageRun {
-    const run = source instanceof Rank ? this.#count(source, source.take(most), -1) : this.#keyed!.drop(source, most)
-    return this.#weigh(run, -1)
+  #takeFrom(source: PriorityLevel | KeyGroup, most: number): MessageRun {
+    const run =
+      source instanceof PriorityLevel ? this.#count(source, source.take(most), -1) : this.#keyed!.drop(source, most)
+    return this.#countBytes(run, -1)
   }
 
-  /** Takes the oldest dead letter from this queue, and those that follow it directly, at most `most`. There must be one. */
+  /**
+   * Takes the oldest dead letter from this queue, and those that follow it directly, at most `most`. There must be one.
+   */
   takeDeadLetters(origin: string, reason: DeathReason | undefined, most: number): MessageRun {
-    return this.#weigh(this.#count(this.#usual, this.deadLetters!.takeOf(origin, reason, most), -1), -1)
+    return this.#countBytes(this.#count(this.#defaultLevel, this.deadLetters!.takeOf(origin, reason, most), -1), -1)
   }
 
   /** Returns the priority level with the oldest message without a key, or `group` if its first message is older. */
-  #oldestIn(group: KeyGroup | undefined): Rank | KeyGroup | undefined {
-    const rank = this.#ranks.length === 1 ? this.#firstRank : this.#sortedRanks.oldest
-    return group !== undefined && (rank === undefined || byOrder(group.head, rank.first!) < 0) ? group : rank
+  #oldestIn(group: KeyGroup | undefined): PriorityLevel | KeyGroup | undefined {
+    const level = this.#levels.length === 1 ? this.#firstLevel : this.#sortedLevels.oldest
+    return group !== undefined && (level === undefined || byOrder(group.head, level.first!) < 0) ? group : level
   }
 
   #takeNext(most: number, nowMs: number): MessageRun {
-    if (this.#turns === 0) return this.#usual.take(most)
+    if (this.#turns === 0) return this.#defaultLevel.take(most)
     const group = this.#keyed?.next
-    const rank = this.#firstRank
-    const difference = group === undefined ? -1 : rank === undefined ? 1 : group.priority - rank.priority
-    const isOfKey = difference > 0 || (difference === 0 && group!.turn <= rank!.turn)
+    const level = this.#firstLevel
+    const difference = group === undefined ? -1 : level === undefined ? 1 : group.priority - level.priority
+    const isOfKey = difference > 0 || (difference === 0 && group!.turn <= level!.turn)
     this.#turns++
     if (isOfKey) return this.#keyed!.take(group!, this.#turns, nowMs)
-    rank!.turn = this.#turns
-    return this.#count(rank!, rank!.take(difference === 0 ? 1 : most), -1)
+    level!.turn = this.#turns
+    return this.#count(level!, level!.take(difference === 0 ? 1 : most), -1)
   }
 
   /** Takes messages that expire next. There must be some. */
@@ -334,11 +342,11 @@ export class Backlog {
     const source = this.#expiresFirst()
     const run = source.takeExpiring(most)
     if (source === this.#suspects) return this.#released(run)
-    return this.#weigh(source instanceof Rank ? this.#count(source, run, -1) : run, -1)
+    return this.#countBytes(source instanceof PriorityLevel ? this.#count(source, run, -1) : run, -1)
   }
 
   #released(run: MessageRun): MessageRun {
-    this.release(run.history, run.count)
+    this.release(run.metadata, run.count)
     return run
   }
 
@@ -348,8 +356,8 @@ export class Backlog {
   }
 
   /** Updates the rate limiters of the keys that are due, at most `most`. Returns their number. */
-  look(nowMs: number, most: number): number {
-    return this.#keyed?.look(nowMs, most) ?? 0
+  check(nowMs: number, most: number): number {
+    return this.#keyed?.check(nowMs, most) ?? 0
   }
 
   /** Sets the rule for all keys. Without `nowMs`, the rate limiters of the keys are not updated. */
@@ -366,18 +374,18 @@ export class Backlog {
 
   /** Removes all messages, except dead letters that wait to be routed to other queues. */
   clear(): void {
-    for (const rank of this.#ranks) rank.clear()
-    this.#inOtherRanks = 0
-    this.#rankOrder = undefined
+    for (const level of this.#levels) level.clear()
+    this.#inOtherLevels = 0
+    this.#levelOrder = undefined
     if (this.keyRows > 0) {
-      while (this.#suspects.length > 0) this.release(this.#suspects.take(1).history, 1)
-      for (const { run } of this.#delayed.rows()) this.release(run.history, run.count)
+      while (this.#suspects.length > 0) this.release(this.#suspects.take(1).metadata, 1)
+      for (const { run } of this.#delayed.rows()) this.release(run.metadata, run.count)
     }
     this.#suspects.clear()
     this.#delayed.clear()
-    const unrouted = this.#unrouted === 0 ? [] : [...this.#coming.rows()].filter(({ run }) => run.history?.isDead)
-    this.#coming.clear()
-    for (const { dueMs, run } of unrouted) this.#coming.push(dueMs, run)
+    const unrouted = this.#unrouted === 0 ? [] : [...this.#pending.rows()].filter(({ run }) => run.metadata?.isDead)
+    this.#pending.clear()
+    for (const { dueMs, run } of unrouted) this.#pending.push(dueMs, run)
     this.#keyed = this.#keyed?.cleared()
     this.#scheduled = undefined
     this.#waitingBytes = 0
@@ -389,12 +397,14 @@ export class Backlog {
    */
   capture(): CapturedBacklog {
     return {
-      lines: [this.#usual, ...this.#ranks.filter((rank) => rank !== this.#usual)].flatMap((rank) => rank.capture()),
+      lists: [this.#defaultLevel, ...this.#levels.filter((level) => level !== this.#defaultLevel)].flatMap((level) =>
+        level.capture(),
+      ),
       keyed: this.#keyed?.capture(),
       // All of them were delivered before.
       suspects: this.#suspects.capture().flatMap(({ returned }) => returned ?? []),
       delayed: this.#delayed.capture(),
-      coming: this.#coming.capture(),
+      pending: this.#pending.capture(),
       scheduled: this.#scheduled?.capture(),
     }
   }
@@ -405,8 +415,8 @@ export class Backlog {
   }
 
   /** The last round-robin turn that was assigned, and the priority levels. */
-  get turns(): { readonly last: number; readonly ranks: readonly Rank[] } {
-    return { last: this.#turns, ranks: this.#turns === 0 ? [] : this.#ranks }
+  get turns(): { readonly last: number; readonly levels: readonly PriorityLevel[] } {
+    return { last: this.#turns, levels: this.#turns === 0 ? [] : this.#levels }
   }
 
   /** The keys in use, in the order in which they were first used. */
@@ -415,43 +425,43 @@ export class Backlog {
   }
 
   /** Restores a key from a checkpoint. Its messages are restored later. */
-  restoreKey(key: string, turn: number, pace: RateLimiter | undefined): void {
-    this.#keys().addKey(key, turn, pace)
+  restoreKey(key: string, turn: number, limiter: RateLimiter | undefined): void {
+    this.#keys().addKey(key, turn, limiter)
   }
 
   /** Restores messages with keys from a checkpoint, in their order. */
   restoreKeyed(run: MessageRun): void {
-    this.#weigh(run, 1)
+    this.#countBytes(run, 1)
     this.#keys().restore(run)
   }
 
   /** Restores the turn of a priority level from a checkpoint, after all messages. */
   restoreTurn(priority: number, turn: number, last: number): void {
-    this.#rankOfPriority(priority).turn = turn
+    this.#levelOfPriority(priority).turn = turn
     this.#turns = last
   }
 
   /** Marks the key of restored messages as busy. The messages are in flight, delayed or suspects. */
   hold(run: MessageRun): void {
-    if (hasKey(run.history)) this.#keys().hold(run)
+    if (hasKey(run.metadata)) this.#keys().hold(run)
   }
 
   /** Updates the size in bytes of the ready messages. */
-  #weigh(run: MessageRun, change: 1 | -1): MessageRun {
-    if (run.history !== undefined) this.#waitingBytes += change * run.count * run.history.bytes
+  #countBytes(run: MessageRun, change: 1 | -1): MessageRun {
+    if (run.metadata !== undefined) this.#waitingBytes += change * run.count * run.metadata.bytes
     return run
   }
 
   /** Updates the counts after messages were added to or removed from the level. */
-  #count(rank: Rank, run: MessageRun, change: 1 | -1): MessageRun {
-    if (rank !== this.#usual) this.#inOtherRanks += change * run.count
-    this.#rankOrder?.changed(rank)
+  #count(level: PriorityLevel, run: MessageRun, change: 1 | -1): MessageRun {
+    if (level !== this.#defaultLevel) this.#inOtherLevels += change * run.count
+    this.#levelOrder?.changed(level)
     return run
   }
 
-  get #sortedRanks(): RankOrder {
-    this.#rankOrder ??= new RankOrder(this.#ranks)
-    return this.#rankOrder
+  get #sortedLevels(): PriorityLevelOrder {
+    this.#levelOrder ??= new PriorityLevelOrder(this.#levels)
+    return this.#levelOrder
   }
 
   #keys(): KeyedMessages {
@@ -462,26 +472,26 @@ export class Backlog {
     return this.#keyed
   }
 
-  #rankOf({ history }: MessageRun): Rank {
+  #levelOf({ metadata }: MessageRun): PriorityLevel {
     // Dead letters are delivered by age alone.
-    if (history === undefined || history.isDead || history.priority === defaults.priority) return this.#usual
-    return this.#rankOfPriority(history.priority)
+    if (metadata === undefined || metadata.isDead || metadata.priority === defaults.priority) return this.#defaultLevel
+    return this.#levelOfPriority(metadata.priority)
   }
 
-  #rankOfPriority(priority: number): Rank {
-    const known = priority === defaults.priority ? this.#usual : this.#byPriority[priority]
+  #levelOfPriority(priority: number): PriorityLevel {
+    const known = priority === defaults.priority ? this.#defaultLevel : this.#byPriority[priority]
     if (known !== undefined) return known
-    const rank = new Rank(priority)
-    this.#byPriority[priority] = rank
-    this.#ranks.push(rank)
-    this.#ranks.sort((a, b) => b.priority - a.priority)
+    const level = new PriorityLevel(priority)
+    this.#byPriority[priority] = level
+    this.#levels.push(level)
+    this.#levels.sort((a, b) => b.priority - a.priority)
     this.#turns ||= 1
-    return rank
+    return level
   }
 
-  #expiresFirst(): Rank | KeyedMessages {
-    const rank = (this.#ranks.length === 1 ? undefined : this.#sortedRanks.expiresFirst) ?? this.#usual
-    const first = this.#keyed !== undefined && this.#keyed.expiresMs < rank.expiresMs ? this.#keyed : rank
+  #expiresFirst(): PriorityLevel | KeyedMessages {
+    const level = (this.#levels.length === 1 ? undefined : this.#sortedLevels.expiresFirst) ?? this.#defaultLevel
+    const first = this.#keyed !== undefined && this.#keyed.expiresMs < level.expiresMs ? this.#keyed : level
     return this.#suspects.expiresMs < first.expiresMs ? this.#suspects : first
   }
 }
@@ -491,7 +501,7 @@ export class Backlog {
  * dead letters is routed once, and a checkpoint splits runs. Taking single messages makes all replicas count the same
  * turns and the same work.
  */
-function takeJoining(messages: SortedMessages, most: number): MessageRun {
-  const { history } = messages.first!
-  return messages.take(hasKey(history) || history?.isDead ? 1 : most)
+function takeForEnqueue(messages: SortedMessages, most: number): MessageRun {
+  const { metadata } = messages.first!
+  return messages.take(hasKey(metadata) || metadata?.isDead ? 1 : most)
 }

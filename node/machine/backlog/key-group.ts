@@ -14,7 +14,7 @@ export class KeyGroup {
   /** Number of messages that are in flight, wait for a retry, or are suspects. */
   busy = 0
   /** Undefined if no rate applies, or if the key was not used for long enough. */
-  pace: RateLimiter | undefined
+  limiter: RateLimiter | undefined
   /** Number of ready messages with this key. */
   length = 0
   /** The first run of messages. Valid while `length` is above 0. */
@@ -25,15 +25,15 @@ export class KeyGroup {
   firstRow = 0
   lastRow = 0
   /** Links of the list of keys that were added in the order of their turns (key-round-robin.ts). */
-  isInLine = false
+  isInList = false
   before: KeyGroup | undefined
   after: KeyGroup | undefined
   /** Positions in the heaps that may contain the key. -1: not in that heap. */
-  turnPlace = -1
-  lookPlace = -1
-  agePlace = -1
-  idlePlace = -1
-  expiryPlace = -1
+  turnSlot = -1
+  checkSlot = -1
+  ageSlot = -1
+  idleSlot = -1
+  expirySlot = -1
 
   constructor(key: string, turn: number) {
     this.key = key

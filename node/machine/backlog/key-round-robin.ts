@@ -13,15 +13,15 @@ function isBefore(a: KeyGroup, b: KeyGroup): boolean {
   return (b.priority - a.priority || a.turn - b.turn || byOrder(a.head, b.head)) < 0
 }
 
-export class KeyTurns {
+export class KeyRoundRobin {
   /** The ends of the doubly linked list. */
   #first: KeyGroup | undefined
   #last: KeyGroup | undefined
   readonly #heap = new Heap<KeyGroup>(
     {
-      of: ({ turnPlace }) => turnPlace,
-      set(group, place) {
-        group.turnPlace = place
+      of: ({ turnSlot }) => turnSlot,
+      set(group, slot) {
+        group.turnSlot = slot
       },
     },
     isBefore,
@@ -36,10 +36,10 @@ export class KeyTurns {
 
   /** Adds the key unless it is present. A key must be removed before its sort order changes. */
   put(group: KeyGroup): void {
-    if (group.isInLine || group.turnPlace >= 0) return
+    if (group.isInList || group.turnSlot >= 0) return
     const last = this.#last
     if (last !== undefined && !isBefore(last, group)) return this.#heap.put(group)
-    group.isInLine = true
+    group.isInList = true
     group.before = last
     if (last === undefined) this.#first = group
     else last.after = group
@@ -47,14 +47,14 @@ export class KeyTurns {
   }
 
   remove(group: KeyGroup): void {
-    if (group.turnPlace >= 0) this.#heap.remove(group)
-    if (!group.isInLine) return
+    if (group.turnSlot >= 0) this.#heap.remove(group)
+    if (!group.isInList) return
     const { before, after } = group
     if (before === undefined) this.#first = after
     else before.after = after
     if (after === undefined) this.#last = before
     else after.before = before
-    group.isInLine = false
+    group.isInList = false
     group.before = undefined
     group.after = undefined
   }

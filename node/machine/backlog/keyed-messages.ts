@@ -10,10 +10,10 @@ import { Heap } from '../base/heap.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
 import { KeyGroup } from './key-group.ts'
-import { KeyTurns } from './key-round-robin.ts'
-import { expiresMs, type History, isSameHistory } from './message-metadata.ts'
+import { KeyRoundRobin } from './key-round-robin.ts'
+import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metadata.ts'
 import { MessagePool, type PoolView } from './message-pool.ts'
-import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withHistory } from './order-key.ts'
+import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } from './order-key.ts'
 
 /** A copy of the messages with keys, key by key. It can be read once. */
 export class CapturedKeyed {
@@ -46,7 +46,7 @@ export class CapturedKeyed {
 
 /** Whether one run expires before another one. */
 function expiresBefore(a: MessageRun, b: MessageRun): boolean {
-  return (expiresMs(a.history) - expiresMs(b.history) || byOrder(a, b)) < 0
+  return (expiresMs(a.metadata) - expiresMs(b.metadata) || byOrder(a, b)) < 0
 }
 
 /** Whether the key has messages, and all of them are ready. */
@@ -60,15 +60,15 @@ export class KeyedMessages {
   readonly #pool = new MessagePool()
   #rule: PerKeyRule = {}
   #length = 0
-  readonly #turns = new KeyTurns()
-  readonly #looks = new Heap<KeyGroup>(
+  readonly #turns = new KeyRoundRobin()
+  readonly #checks = new Heap<KeyGroup>(
     {
-      of: ({ lookPlace }) => lookPlace,
-      set(group, place) {
-        group.lookPlace = place
+      of: ({ checkSlot }) => checkSlot,
+      set(group, slot) {
+        group.checkSlot = slot
       },
     },
-    (a, b) => a.pace!.lookMs < b.pace!.lookMs || (a.pace!.lookMs === b.pace!.lookMs && a.key < b.key),
+    (a, b) => a.limiter!.checkMs < b.limiter!.checkMs || (a.limiter!.checkMs === b.limiter!.checkMs && a.key < b.key),
   )
   /** The keys by the age of their first messages. Created on the first lookup of the oldest message. */
   #byAge: Heap<KeyGroup> | undefined
@@ -77,20 +77,20 @@ export class KeyedMessages {
   /** Keys whose first messages expire. */
   readonly #expiringHeads = new Heap<KeyGroup>(
     {
-      of: ({ expiryPlace }) => expiryPlace,
-      set(group, place) {
-        group.expiryPlace = place
+      of: ({ expirySlot }) => expirySlot,
+      set(group, slot) {
+        group.expirySlot = slot
       },
     },
     (a, b) => expiresBefore(a.head, b.head),
   )
-  readonly #expiryPlaces: number[] = []
+  readonly #expirySlots: number[] = []
   /** Rows of messages that expire. */
   readonly #expiringRows = new Heap<number>(
     {
-      of: (row) => this.#expiryPlaces[row] ?? -1,
-      set: (row, place) => {
-        this.#expiryPlaces[row] = place
+      of: (row) => this.#expirySlots[row] ?? -1,
+      set: (row, slot) => {
+        this.#expirySlots[row] = slot
       },
     },
     (a, b) => expiresBefore(this.#pool.runAt(a), this.#pool.runAt(b)),
@@ -113,24 +113,24 @@ export class KeyedMessages {
 
   /** The key whose first message has waited for longest. */
   get oldest(): KeyGroup | undefined {
-    this.#byAge ??= this.#sortedByAge('agePlace', ({ length }) => length > 0)
+    this.#byAge ??= this.#sortedByAge('ageSlot', ({ length }) => length > 0)
     return this.#byAge.first
   }
 
   /** The same among the keys that are not busy. */
   get oldestIdle(): KeyGroup | undefined {
-    this.#idleByAge ??= this.#sortedByAge('idlePlace', isIdle)
+    this.#idleByAge ??= this.#sortedByAge('idleSlot', isIdle)
     return this.#idleByAge.first
   }
 
-  #sortedByAge(field: 'agePlace' | 'idlePlace', isIn: (group: KeyGroup) => boolean): Heap<KeyGroup> {
-    const places = {
+  #sortedByAge(field: 'ageSlot' | 'idleSlot', isIn: (group: KeyGroup) => boolean): Heap<KeyGroup> {
+    const positions = {
       of: (group: KeyGroup) => group[field],
-      set(group: KeyGroup, place: number) {
-        group[field] = place
+      set(group: KeyGroup, slot: number) {
+        group[field] = slot
       },
     }
-    const heap = new Heap(places, (a, b) => byOrder(a.head, b.head) < 0)
+    const heap = new Heap(positions, (a, b) => byOrder(a.head, b.head) < 0)
     for (const group of this.#keys.values()) if (isIn(group)) heap.put(group)
     return heap
   }
@@ -138,13 +138,13 @@ export class KeyedMessages {
   /** Machine time at which messages expire next, or infinity if none does. */
   get expiresMs(): number {
     const row = this.#expiringRows.first
-    const headMs = expiresMs(this.#expiringHeads.first?.head.history)
-    return row === undefined ? headMs : Math.min(headMs, expiresMs(this.#pool.runAt(row).history))
+    const headMs = expiresMs(this.#expiringHeads.first?.head.metadata)
+    return row === undefined ? headMs : Math.min(headMs, expiresMs(this.#pool.runAt(row).metadata))
   }
 
   /** Machine time at which the rate limiter of a key must be checked next. Infinity if there is none. */
-  get lookMs(): number {
-    return this.#looks.first?.pace?.lookMs ?? Number.POSITIVE_INFINITY
+  get checkMs(): number {
+    return this.#checks.first?.limiter?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
   /** In the order in which the keys were first used. */
@@ -154,7 +154,7 @@ export class KeyedMessages {
 
   /** Adds messages behind those of the same key. A key that was not in use gets this turn. */
   append(run: MessageRun, turn: number): void {
-    const { key } = run.history!
+    const { key } = run.metadata!
     const known = this.#keys.get(key!)
     if (known !== undefined && known.length === 0 && known.busy === 0) known.turn = turn
     this.#append(known ?? this.addKey(key!, turn), run)
@@ -162,12 +162,12 @@ export class KeyedMessages {
 
   /** Adds messages from a checkpoint, in their order. */
   restore(run: MessageRun): void {
-    this.#append(this.#known(run.history), run)
+    this.#append(this.#known(run.metadata), run)
   }
 
   /** Returns a delivered message to its original position. */
-  giveBack(run: MessageRun): void {
-    const group = this.#known(run.history)
+  requeue(run: MessageRun): void {
+    const group = this.#known(run.metadata)
     if (group.length === 0) return this.#append(group, run)
     const { head } = group
     if (!isBehind(run, head)) {
@@ -191,9 +191,9 @@ export class KeyedMessages {
     group.turn = turn
     group.busy++
     if (rate !== undefined) {
-      group.pace ??= new RateLimiter()
-      group.pace.use(1, rate, nowMs)
-      this.#looks.put(group)
+      group.limiter ??= new RateLimiter()
+      group.limiter.use(1, rate, nowMs)
+      this.#checks.put(group)
     }
     this.#removeHead(group, 1)
     return head.count === 1 ? head : partOf(head, 0, 1)
@@ -214,20 +214,20 @@ export class KeyedMessages {
     const run = row === undefined ? undefined : this.#pool.runAt(row)
     if (group !== undefined && (run === undefined || expiresBefore(group.head, run))) return this.drop(group, most)
     const count = Math.min(run!.count, most)
-    this.#removeRow(this.#known(run!.history), row!, run!, count)
+    this.#removeRow(this.#known(run!.metadata), row!, run!, count)
     return partOf(run!, 0, count)
   }
 
   /** Counts messages that are outside the key's list, such as those in flight, as keeping the key busy. */
-  hold({ history, count }: MessageRun): void {
-    const group = this.#known(history)
+  hold({ metadata, count }: MessageRun): void {
+    const group = this.#known(metadata)
     group.busy += count
     this.#changed(group)
   }
 
   /** Stops counting messages as keeping their key busy. If `isFirst`, the key is served next. */
-  release(history: History, count: number, isFirst = false): void {
-    const group = this.#known(history)
+  release(metadata: MessageMetadata, count: number, isFirst = false): void {
+    const group = this.#known(metadata)
     group.busy -= count
     if (isFirst) {
       this.#turns.remove(group)
@@ -237,17 +237,17 @@ export class KeyedMessages {
   }
 
   /** Updates the rate limiters of the keys that are due, at most `most`. Returns their number. */
-  look(nowMs: number, most: number): number {
-    let looked = 0
-    for (; looked < most && this.lookMs <= nowMs; looked++) this.#look(this.#looks.first!, nowMs)
-    return looked
+  check(nowMs: number, most: number): number {
+    let checked = 0
+    for (; checked < most && this.checkMs <= nowMs; checked++) this.#check(this.#checks.first!, nowMs)
+    return checked
   }
 
   /** Sets the rule for all keys. Without `nowMs`, the rate limiters are not updated. */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     for (const group of this.#keys.values()) {
-      if (group.pace !== undefined && nowMs !== undefined) this.#look(group, nowMs)
+      if (group.limiter !== undefined && nowMs !== undefined) this.#check(group, nowMs)
       else if (group.busy > 0 || group.length === 0 || nowMs === undefined) this.#changed(group)
     }
   }
@@ -256,8 +256,8 @@ export class KeyedMessages {
   cleared(): KeyedMessages {
     const cleared = new KeyedMessages()
     cleared.#rule = this.#rule
-    for (const { key, turn, pace, busy } of this.#keys.values()) {
-      if (busy > 0 || pace !== undefined) cleared.addKey(key, turn, pace).busy = busy
+    for (const { key, turn, limiter, busy } of this.#keys.values()) {
+      if (busy > 0 || limiter !== undefined) cleared.addKey(key, turn, limiter).busy = busy
     }
     return cleared
   }
@@ -298,27 +298,27 @@ export class KeyedMessages {
   }
 
   /** Adds a key without messages. */
-  addKey(key: string, turn: number, pace?: RateLimiter): KeyGroup {
+  addKey(key: string, turn: number, limiter?: RateLimiter): KeyGroup {
     const group = new KeyGroup(key, turn)
-    group.pace = pace
+    group.limiter = limiter
     this.#keys.set(key, group)
-    if (pace !== undefined) this.#looks.put(group)
+    if (limiter !== undefined) this.#checks.put(group)
     return group
   }
 
-  #known(history: History | undefined): KeyGroup {
-    const group = this.#keys.get(history!.key!)
-    if (group === undefined) throw new InvariantError(`the key '${history!.key}' is not in use`)
+  #known(metadata: MessageMetadata | undefined): KeyGroup {
+    const group = this.#keys.get(metadata!.key!)
+    if (group === undefined) throw new InvariantError(`the key '${metadata!.key}' is not in use`)
     return group
   }
 
-  #look(group: KeyGroup, nowMs: number): void {
+  #check(group: KeyGroup, nowMs: number): void {
     const { rate } = this.#rule
-    if (rate !== undefined) group.pace!.look(rate, nowMs)
-    if (rate === undefined || group.pace!.bursts.length === 0) {
-      this.#looks.remove(group)
-      group.pace = undefined
-    } else this.#looks.put(group)
+    if (rate !== undefined) group.limiter!.check(rate, nowMs)
+    if (rate === undefined || group.limiter!.bursts.length === 0) {
+      this.#checks.remove(group)
+      group.limiter = undefined
+    } else this.#checks.put(group)
     this.#changed(group)
   }
 
@@ -333,23 +333,23 @@ export class KeyedMessages {
     // The order among the keys depends on the first message.
     this.#turns.remove(group)
     group.head = head
-    group.priority = head.history!.priority
-    if (expiresMs(head.history) !== Number.POSITIVE_INFINITY) this.#expiringHeads.put(group)
-    else if (group.expiryPlace >= 0) this.#expiringHeads.remove(group)
+    group.priority = head.metadata!.priority
+    if (expiresMs(head.metadata) !== Number.POSITIVE_INFINITY) this.#expiringHeads.put(group)
+    else if (group.expirySlot >= 0) this.#expiringHeads.remove(group)
   }
 
   /** Puts the messages into the pool, behind the row `before`, or behind the first run if `before` is 0. */
   #insert(group: KeyGroup, run: MessageRun, before: number): void {
     const after = before === 0 ? group.firstRow : this.#pool.next(before)
     // Messages of one key mostly share one metadata object.
-    const { history } = group.head
-    const isCopy = history !== run.history && isSameHistory(history, run.history)
-    const row = this.#pool.add(isCopy ? withHistory(run, history) : run)
+    const { metadata } = group.head
+    const isCopy = metadata !== run.metadata && isSameMetadata(metadata, run.metadata)
+    const row = this.#pool.add(isCopy ? withMetadata(run, metadata) : run)
     this.#pool.link(before, row)
     this.#pool.link(row, after)
     if (before === 0) group.firstRow = row
     if (after === 0) group.lastRow = row
-    if (expiresMs(run.history) !== Number.POSITIVE_INFINITY) this.#expiringRows.put(row)
+    if (expiresMs(run.metadata) !== Number.POSITIVE_INFINITY) this.#expiringRows.put(row)
   }
 
   /** Removes the first messages of the key, at most its first run. */
@@ -359,7 +359,7 @@ export class KeyedMessages {
     else if (firstRow !== 0) {
       this.#begin(group, this.#pool.runAt(firstRow))
       this.#freeRow(group, firstRow)
-    } else if (group.expiryPlace >= 0) this.#expiringHeads.remove(group)
+    } else if (group.expirySlot >= 0) this.#expiringHeads.remove(group)
     this.#count(group, -count)
   }
 
@@ -394,14 +394,14 @@ export class KeyedMessages {
     else this.#byAge?.remove(group)
     if (isIdle(group)) this.#idleByAge?.put(group)
     else this.#idleByAge?.remove(group)
-    const isFree = group.length > 0 && group.busy < concurrency && group.pace?.isResting !== true
+    const isFree = group.length > 0 && group.busy < concurrency && group.limiter?.isThrottled !== true
     if (isFree) this.#turns.put(group)
     else this.#turns.remove(group)
-    if (group.length === 0 && group.busy === 0 && group.pace === undefined) this.#keys.delete(group.key)
+    if (group.length === 0 && group.busy === 0 && group.limiter === undefined) this.#keys.delete(group.key)
   }
 }
 
 /** Whether messages with this metadata belong to a key. Dead letters are delivered by age alone. */
-export function hasKey(history: History | undefined): boolean {
-  return history !== undefined && history.key !== undefined && !history.isDead
+export function hasKey(metadata: MessageMetadata | undefined): boolean {
+  return metadata !== undefined && metadata.key !== undefined && !metadata.isDead
 }

@@ -11,8 +11,8 @@
  * 1. Order keys rise from head to tail.
  * 2. Two neighbouring runs that follow each other directly are stored as one run. So equal lists have equal runs.
  */
-import { type History, isSameButForTimes, isSameHistory, withTimes } from './message-metadata.ts'
-import { isRare, RareColumns } from './optional-columns.ts'
+import { isSameButForTimes, isSameMetadata, type MessageMetadata, withTimes } from './message-metadata.ts'
+import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import type { MessageRun } from './order-key.ts'
 
 /**
@@ -32,7 +32,7 @@ interface Block {
   readonly positions: Uint32Array
   readonly counts: Uint32Array
   /** Undefined while each message of the block is an ordinary one. */
-  rare: RareColumns | undefined
+  optional: OptionalColumns | undefined
   /**
    * Three numbers for each row: `ttlMs`, `expiresMs` and `enqueuedMs`. Runs whose metadata differs only in these times
    * share one metadata object, which saves an object for each run. If the column is undefined, or `expiresMs` is 0, the
@@ -46,7 +46,7 @@ interface Block {
   captured: boolean
 }
 
-export class ReadyMessages {
+export class MessageFifo {
   #first: Block | undefined
   #last: Block | undefined
   /** The row of the first run that is left, in the first block. */
@@ -81,8 +81,8 @@ export class ReadyMessages {
     block.indexes[row] = index
     block.positions[row] = position
     block.counts[row] = count
-    if (isRare(run)) block.rare ??= new RareColumns(block.indexes.length)
-    if (block.rare !== undefined) setRare(block, row, run)
+    if (needsOptionalColumns(run)) block.optional ??= new OptionalColumns(block.indexes.length)
+    if (block.optional !== undefined) setOptional(block, row, run)
   }
 
   /** Takes at least one and at most `most` messages of the first run. The list must not be empty. */
@@ -136,7 +136,7 @@ export class ReadyMessages {
       indexes: new Float64Array(rows),
       positions: new Uint32Array(rows),
       counts: new Uint32Array(rows),
-      rare: undefined,
+      optional: undefined,
       times: undefined,
       tail: 0,
       next: undefined,
@@ -149,49 +149,49 @@ export class ReadyMessages {
   }
 }
 
-function setRare(block: Block, row: number, run: MessageRun): void {
-  const { history } = run
-  const rare = block.rare!
-  const former = row === 0 ? undefined : rare.historyAt(row - 1)
-  rare.set(row, run, 0)
+function setOptional(block: Block, row: number, run: MessageRun): void {
+  const { metadata } = run
+  const optional = block.optional!
+  const former = row === 0 ? undefined : optional.metadataAt(row - 1)
+  optional.set(row, run, 0)
   if (block.times !== undefined) block.times[TIMES * row + 1] = 0
-  if (history === undefined || former === undefined) return
-  if (history.expiresMs === former.expiresMs && history.joinedMs === former.joinedMs) return
-  if (!isSameButForTimes(history, former)) return
+  if (metadata === undefined || former === undefined) return
+  if (metadata.expiresMs === former.expiresMs && metadata.enqueuedMs === former.enqueuedMs) return
+  if (!isSameButForTimes(metadata, former)) return
   block.times ??= new Float64Array(TIMES * block.indexes.length)
-  block.times[TIMES * row] = history.ttlMs
-  block.times[TIMES * row + 1] = history.expiresMs
-  block.times[TIMES * row + 2] = history.joinedMs
-  rare.setHistory(row, former)
+  block.times[TIMES * row] = metadata.ttlMs
+  block.times[TIMES * row + 1] = metadata.expiresMs
+  block.times[TIMES * row + 2] = metadata.enqueuedMs
+  optional.setMetadata(row, former)
 }
 
-function historyAt({ rare, times }: Block, row: number): History | undefined {
-  const history = rare?.historyAt(row)
-  if (times === undefined || times[TIMES * row + 1] === 0) return history
-  return withTimes(history!, times[TIMES * row]!, times[TIMES * row + 1]!, times[TIMES * row + 2]!)
+function metadataAt({ optional, times }: Block, row: number): MessageMetadata | undefined {
+  const metadata = optional?.metadataAt(row)
+  if (times === undefined || times[TIMES * row + 1] === 0) return metadata
+  return withTimes(metadata!, times[TIMES * row]!, times[TIMES * row + 1]!, times[TIMES * row + 2]!)
 }
 
 /** Whether the messages have the same metadata as the run in `row`, and directly follow it in the queue. */
 function isAlike(block: Block, row: number, run: MessageRun): boolean {
-  const { rare, counts } = block
-  if (rare === undefined) return !isRare(run)
-  const { orderIndex, orderNumber, history } = run
-  if (rare.indexAt(row) !== orderIndex || !isSameHistory(historyAt(block, row), history)) return false
-  return orderIndex === 0 || rare.numberAt(row) + counts[row]! === orderNumber
+  const { optional, counts } = block
+  if (optional === undefined) return !needsOptionalColumns(run)
+  const { orderIndex, orderNumber, metadata } = run
+  if (optional.indexAt(row) !== orderIndex || !isSameMetadata(metadataAt(block, row), metadata)) return false
+  return orderIndex === 0 || optional.numberAt(row) + counts[row]! === orderNumber
 }
 
 /** Returns up to `most` messages of the run in `row`, without the first `taken` ones, which are gone. */
 function runAt(block: Block, row: number, taken: number, most: number): MessageRun {
-  const { indexes, positions, counts, rare } = block
-  const orderIndex = rare === undefined ? 0 : rare.indexAt(row)
+  const { indexes, positions, counts, optional } = block
+  const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
   return {
     index: indexes[row]!,
     position: positions[row]! + taken,
     count: Math.min(counts[row]! - taken, most),
     attempts: 0,
     orderIndex,
-    orderNumber: orderIndex === 0 ? 0 : rare!.numberAt(row) + taken,
-    history: rare === undefined ? undefined : historyAt(block, row),
+    orderNumber: orderIndex === 0 ? 0 : optional!.numberAt(row) + taken,
+    metadata: optional === undefined ? undefined : metadataAt(block, row),
   }
 }
 

@@ -8,7 +8,7 @@
  * A capture shares the columns with the heap (copy on write).
  */
 
-import { isRare, RareColumns } from './optional-columns.ts'
+import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import { byOrder, type MessageRun, publishedNumber } from './order-key.ts'
 
 /** The columns begin small, since most heaps have few messages or none. */
@@ -16,10 +16,16 @@ const ROWS_MIN = 16
 /** The number of children of a row. */
 const ARITY = 4
 
-/** A row has three numbers: due time, log index, and one that is divided into words. They lie together, since they are read together. */
+/**
+ * A row has three numbers: due time, log index, and one that is divided into words. They lie together, since they are
+ * read together.
+ */
 const ROW_NUMBERS = 3
 const INDEX = 1
-/** The last two words of a row have 32 bits each. One holds the first position, and the other the attempts and the count. */
+/**
+ * The last two words of a row have 32 bits each. One holds the first position, and the other the attempts and the
+ * count.
+ */
 const ROW_WORDS = 2 * ROW_NUMBERS
 const POSITION = 4
 const COUNTS = 5
@@ -35,7 +41,7 @@ export class MessageHeap {
   /** The same memory as `#numbers`. */
   #words = NO_WORDS
   /** Undefined while each message is an ordinary one. */
-  #rare: RareColumns | undefined
+  #optional: OptionalColumns | undefined
   /** True while a capture and its heap may both have the columns. */
   #isShared = false
   #rowCount = 0
@@ -56,8 +62,8 @@ export class MessageHeap {
 
   /** The messages in the row, at most `most`. */
   runAt(row: number, most = COUNT_MASK): MessageRun {
-    const rare = this.#rare
-    const orderIndex = rare === undefined ? 0 : rare.indexAt(row)
+    const optional = this.#optional
+    const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
     const counts = this.#words[ROW_WORDS * row + COUNTS]!
     return {
       index: this.#numbers[ROW_NUMBERS * row + INDEX]!,
@@ -65,8 +71,8 @@ export class MessageHeap {
       count: Math.min(counts & COUNT_MASK, most),
       attempts: counts >>> COUNT_BITS,
       orderIndex,
-      orderNumber: orderIndex === 0 ? 0 : rare!.numberAt(row),
-      history: rare?.historyAt(row),
+      orderNumber: orderIndex === 0 ? 0 : optional!.numberAt(row),
+      metadata: optional?.metadataAt(row),
     }
   }
 
@@ -114,7 +120,7 @@ export class MessageHeap {
     const copy = new MessageHeap()
     copy.#numbers = this.#numbers
     copy.#words = this.#words
-    copy.#rare = this.#rare
+    copy.#optional = this.#optional
     copy.#rowCount = this.#rowCount
     copy.#isShared = true
     this.#isShared = true
@@ -141,20 +147,20 @@ export class MessageHeap {
     if (later !== 0) return later > 0
     const difference = this.#orderIndexAt(row) - this.#orderIndexAt(other)
     if (difference !== 0) return difference > 0
-    if (this.#rare !== undefined) return this.#numberAt(row) > this.#numberAt(other)
+    if (this.#optional !== undefined) return this.#numberAt(row) > this.#numberAt(other)
     // The numbers of published messages rise with their positions.
     return this.#words[ROW_WORDS * row + POSITION]! > this.#words[ROW_WORDS * other + POSITION]!
   }
 
   /** The index in the message's order key. */
   #orderIndexAt(row: number): number {
-    return this.#rare?.indexAt(row) || this.#numbers[ROW_NUMBERS * row + INDEX]!
+    return this.#optional?.indexAt(row) || this.#numbers[ROW_NUMBERS * row + INDEX]!
   }
 
   /** The number in the message's order key. */
   #numberAt(row: number): number {
-    const rare = this.#rare
-    if (rare !== undefined && rare.indexAt(row) !== 0) return rare.numberAt(row)
+    const optional = this.#optional
+    if (optional !== undefined && optional.indexAt(row) !== 0) return optional.numberAt(row)
     return publishedNumber(this.#words[ROW_WORDS * row + POSITION]!)
   }
 
@@ -164,8 +170,8 @@ export class MessageHeap {
     this.#numbers[ROW_NUMBERS * row + INDEX] = run.index
     this.#words[ROW_WORDS * row + POSITION] = run.position + i
     this.#words[ROW_WORDS * row + COUNTS] = (run.attempts << COUNT_BITS) | (run.count - i)
-    if (isRare(run)) this.#rare ??= new RareColumns(this.#numbers.length / ROW_NUMBERS)
-    this.#rare?.set(row, run, i)
+    if (needsOptionalColumns(run)) this.#optional ??= new OptionalColumns(this.#numbers.length / ROW_NUMBERS)
+    this.#optional?.set(row, run, i)
   }
 
   #move(from: number, to: number): void {
@@ -175,7 +181,7 @@ export class MessageHeap {
     numbers[ROW_NUMBERS * to + INDEX] = numbers[ROW_NUMBERS * from + INDEX]!
     words[ROW_WORDS * to + POSITION] = words[ROW_WORDS * from + POSITION]!
     words[ROW_WORDS * to + COUNTS] = words[ROW_WORDS * from + COUNTS]!
-    this.#rare?.move(from, to)
+    this.#optional?.move(from, to)
   }
 
   /** Ensures that the columns are not shared with a capture, and have at least `rowsMin` rows. */
@@ -187,7 +193,7 @@ export class MessageHeap {
     this.#numbers = new Float64Array(ROW_NUMBERS * rows)
     this.#words = new Uint32Array(this.#numbers.buffer)
     this.#words.set(former)
-    this.#rare = this.#rare?.resized(rows, this.#rowCount)
+    this.#optional = this.#optional?.resized(rows, this.#rowCount)
     this.#isShared = false
   }
 }

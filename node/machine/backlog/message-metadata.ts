@@ -6,20 +6,20 @@
 
 import type { Death as ToldDeath } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
-import { DEATHS_KEPT_MAX } from '../base/constants.ts'
+import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 
 /**
  * The location of an error text in the log: the entry, and the number of the error in the settle frame
  * (entry/entry.ts).
  */
-export interface ErrorPlace {
+export interface ErrorLocation {
   readonly index: number
   readonly position: number
 }
 
 /** Records how often the message was dead-lettered from one queue for one reason. */
 export interface Death extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
-  readonly error?: ErrorPlace
+  readonly error?: ErrorLocation
   /** The destination by which the message first reached the queue. Undefined: its original destination. */
   readonly from?: string
   /** The destination to which it was last republished. Undefined: it moved to another queue without routing. */
@@ -41,21 +41,23 @@ export interface Transfer {
 /** The transfer of a message that an operator has moved, or a consumer has rejected. */
 export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
-export interface History {
+export interface MessageMetadata {
   /** Number of failures since the message was enqueued. */
   readonly failures: number
   /** Number of consumers that crashed while they held the message, at most `CRASH_COUNT_MAX`. */
-  readonly marks: number
+  readonly crashCount: number
   /** The dead-letter records, newest first. */
   readonly deaths: readonly Death[]
   /** True while the message is in the queue in which it is a dead letter. */
   readonly isDead: boolean
-  /** The message's own TTL in milliseconds, or infinity. Before machine version 5: that of its queue if it is shorter. */
+  /**
+   * The message's own TTL in milliseconds, or infinity. Before machine version 5: that of its queue if it is shorter.
+   */
   readonly ttlMs: number
   /** The machine time at which that TTL ends. */
   readonly expiresMs: number
   /** The machine time at which it was enqueued. 0 if the queue had no TTL then, and before machine version 5. */
-  readonly joinedMs: number
+  readonly enqueuedMs: number
   /**
    * The size of the message, rounded up to 7 significant bits, so that many messages share metadata. 0: unknown. Only
    * messages that may come to a queue with `maxBytes` need it.
@@ -74,17 +76,17 @@ export interface History {
 }
 
 /** A message with this many consumer crashes is a suspected poison message, and is delivered in isolation. */
-export const MARKS_MAX = 2
+export const CRASH_COUNT_MAX = 2
 
 const noDeaths: readonly Death[] = []
 const forEver = { ttlMs: Number.POSITIVE_INFINITY, expiresMs: Number.POSITIVE_INFINITY }
-const none: History = {
+const none: MessageMetadata = {
   failures: 0,
-  marks: 0,
+  crashCount: 0,
   deaths: noDeaths,
   isDead: false,
   ...forEver,
-  joinedMs: 0,
+  enqueuedMs: 0,
   bytes: 0,
   key: undefined,
   priority: defaults.priority,
@@ -93,50 +95,50 @@ const none: History = {
   transfer: undefined,
 }
 /** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
-const known: History[] = [none]
+const known: MessageMetadata[] = [none]
 const KNOWN_FAILURES_MAX = 1000
 /** Shared metadata that has only a size. There are about a thousand rounded sizes. */
-const sized = new Map<number, History>()
+const sized = new Map<number, MessageMetadata>()
 /** Sizes up to this one are exact. Larger ones are rounded up to as many significant bits. */
 const SIZES = 2 ** 7
 
-export function withFailure(history = none): History {
-  return historyOf({ ...history, failures: history.failures + 1 })
+export function withFailure(metadata = none): MessageMetadata {
+  return internMetadata({ ...metadata, failures: metadata.failures + 1 })
 }
 
-export function withMark(history = none): History {
-  return historyOf({ ...history, marks: history.marks + 1 })
+export function withCrash(metadata = none): MessageMetadata {
+  return internMetadata({ ...metadata, crashCount: metadata.crashCount + 1 })
 }
 
 /** The metadata of a message that is dead-lettered. Its counters and TTL are reset for the new queue. */
-export function withDeath(history = none, death: Death): History {
-  return { ...none, ...lasting(history), deaths: counted(death, history), isDead: true }
+export function withDeadLetterRecord(metadata = none, record: Death): MessageMetadata {
+  return { ...none, ...keptFields(metadata), deaths: withRecord(record, metadata), isDead: true }
 }
 
 /** The fields that a message keeps when it moves to another queue. */
-function lasting({ bytes, key, priority, given, sent }: History): Partial<History> {
+function keptFields({ bytes, key, priority, given, sent }: MessageMetadata): Partial<MessageMetadata> {
   return { bytes, key, priority, given, sent }
 }
 
 /** The last destination of the message. Undefined: the one to which it was published, which may not be known here. */
-export function destinationOf({ deaths, sent }: History = none): string | undefined {
+export function destinationOf({ deaths, sent }: MessageMetadata = none): string | undefined {
   return deaths.find(({ to }) => to !== undefined)?.to ?? sent
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */
-function counted(death: Death, history: History): readonly Death[] {
-  const { deaths } = history
-  const former = deaths.find(({ queue, reason }) => queue === death.queue && reason === death.reason)
+function withRecord(record: Death, metadata: MessageMetadata): readonly Death[] {
+  const { deaths } = metadata
+  const former = deaths.find(({ queue, reason }) => queue === record.queue && reason === record.reason)
   if (former === undefined) {
     const from = deaths.find(({ to }) => to !== undefined)?.to
-    const first = { ...death, ...(from !== undefined && { from }), ...(deaths.length === 0 && { isFirst: true }) }
+    const first = { ...record, ...(from !== undefined && { from }), ...(deaths.length === 0 && { isFirst: true }) }
     // The very first record is never dropped.
-    const others = deaths.length < DEATHS_KEPT_MAX ? deaths : deaths.toSpliced(deaths.findLastIndex(isLater), 1)
+    const others = deaths.length < DEAD_LETTER_RECORDS_MAX ? deaths : deaths.toSpliced(deaths.findLastIndex(isLater), 1)
     return [first, ...others]
   }
   const { count, from, isFirst, wallMs, firstWallMs = wallMs } = former
   const again = {
-    ...death,
+    ...record,
     count: count + 1,
     firstWallMs,
     ...(from !== undefined && { from }),
@@ -150,10 +152,10 @@ function isLater({ isFirst }: Death): boolean {
 }
 
 /** The metadata of a message that an operator has moved to another queue. Its counters and TTL are reset. */
-export function revived(history = none): History | undefined {
-  const { deaths } = history
-  if (deaths.length === 0) return newlyJoined(history)
-  return { ...none, ...lasting(history), deaths }
+export function resetForMove(metadata = none): MessageMetadata | undefined {
+  const { deaths } = metadata
+  if (deaths.length === 0) return freshMetadata(metadata)
+  return { ...none, ...keptFields(metadata), deaths }
 }
 
 /**
@@ -161,41 +163,46 @@ export function revived(history = none): History | undefined {
  * again, with its previous record first, so the next redrive takes it further back. Undefined: it was an ordinary
  * message there.
  */
-export function returnedDead(history: History): History | undefined {
-  const { deaths } = history
+export function returnedDead(metadata: MessageMetadata): MessageMetadata | undefined {
+  const { deaths } = metadata
   const former = deaths.find(({ queue }) => queue === deaths[0]!.origin)
   if (former === undefined) return undefined
-  return { ...none, ...lasting(history), deaths: [former, ...deaths.filter((each) => each !== former)], isDead: true }
+  return {
+    ...none,
+    ...keptFields(metadata),
+    deaths: [former, ...deaths.filter((each) => each !== former)],
+    isDead: true,
+  }
 }
 
-export function withTransfer(history = none, transfer: Transfer): History {
-  return { ...history, transfer }
+export function withTransfer(metadata = none, transfer: Transfer): MessageMetadata {
+  return { ...metadata, transfer }
 }
 
 /** Shared metadata of new messages without a key and a size, indexed by priority level. */
-const byPriority: History[] = []
+const byPriority: MessageMetadata[] = []
 /** The same for messages whose level does not imply their priority, indexed by the published priority. */
-const byGiven: History[] = []
+const byGiven: MessageMetadata[] = []
 
 const KEYS_KNOWN = 2 ** 13
 /**
  * A cache of the metadata of new messages with a key, indexed by a hash of the key's last characters. The array is
  * prefilled, because V8 reads sparse arrays slowly.
  */
-const byKey = new Array<History>(KEYS_KNOWN).fill(none)
+const byKey = new Array<MessageMetadata>(KEYS_KNOWN).fill(none)
 /** Keys mostly differ in their last characters. */
 const CHARACTERS_COMPARED = 4
 
 /** The metadata of a new message with this key and the default priority. It is cached, since keys repeat. */
-function keyed(key: string): History {
+function keyed(key: string): MessageMetadata {
   let hash = key.length
   for (let i = Math.max(0, key.length - CHARACTERS_COMPARED); i < key.length; i++) hash = 31 * hash + key.charCodeAt(i)
-  const place = hash & (KEYS_KNOWN - 1)
-  const known = byKey[place]!
+  const slot = hash & (KEYS_KNOWN - 1)
+  const known = byKey[slot]!
   if (known.key === key) return known
-  const history = { ...none, key }
-  byKey[place] = history
-  return history
+  const metadata = { ...none, key }
+  byKey[slot] = metadata
+  return metadata
 }
 
 /** The metadata of a new message. Undefined if it has no key and the default priority. */
@@ -203,7 +210,7 @@ export function ordered(
   key: string | undefined,
   priority: number = defaults.priority,
   given?: number,
-): History | undefined {
+): MessageMetadata | undefined {
   if (key !== undefined)
     return priority === defaults.priority && given === undefined ? keyed(key) : { ...none, key, priority, given }
   if (given !== undefined) {
@@ -217,21 +224,21 @@ export function ordered(
 }
 
 /** The metadata of a delayed or scheduled message that is enqueued now. */
-export function newlyJoined(history = none): History | undefined {
-  const { bytes, key, priority, given, sent } = history
-  if (sent !== undefined) return { ...none, ...lasting(history) }
+export function freshMetadata(metadata = none): MessageMetadata | undefined {
+  const { bytes, key, priority, given, sent } = metadata
+  if (sent !== undefined) return { ...none, ...keptFields(metadata) }
   return withSize(ordered(key, priority, given), bytes)
 }
 
 /** Returns the metadata with the destination to which the message was published. */
-export function withDestination(history = none, sent: string): History {
-  return { ...history, sent }
+export function withDestination(metadata = none, sent: string): MessageMetadata {
+  return { ...metadata, sent }
 }
 
 /** The metadata of a message of this size. Undefined if there is nothing special about the message. */
-export function withSize(history: History | undefined, bytes: number): History | undefined {
-  if (bytes === 0) return history
-  if (history !== undefined && history !== none) return { ...history, bytes }
+export function withSize(metadata: MessageMetadata | undefined, bytes: number): MessageMetadata | undefined {
+  if (bytes === 0) return metadata
+  if (metadata !== undefined && metadata !== none) return { ...metadata, bytes }
   const known = sized.get(bytes) ?? { ...none, bytes }
   sized.set(bytes, known)
   return known
@@ -250,61 +257,80 @@ export function roundedSize(bytes: number): number {
 export const MOMENT_MS = 0.5
 
 /** The metadata of a message that is enqueued now, with a TTL of `ttlMs`. */
-export function withTtl(history = none, ttlMs: number, nowMs: number): History {
-  return withTimes(history, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs), 0)
+export function withTtl(metadata = none, ttlMs: number, nowMs: number): MessageMetadata {
+  return withTimes(metadata, ttlMs, nowMs + (ttlMs === 0 ? MOMENT_MS : ttlMs), 0)
 }
 
 /** The metadata of a message that is enqueued now, in a queue with a TTL. */
-export function withJoinTime(history = none, nowMs: number): History {
-  return withTimes(history, history.ttlMs, history.expiresMs, nowMs)
+export function withEnqueueTime(metadata = none, nowMs: number): MessageMetadata {
+  return withTimes(metadata, metadata.ttlMs, metadata.expiresMs, nowMs)
 }
 
 /** Returns the metadata with other times. It copies field by field, since a spread takes several times as long. */
-export function withTimes(history: History, ttlMs: number, expiresMs: number, joinedMs: number): History {
-  const { failures, marks, deaths, isDead, bytes, key, priority, given, sent, transfer } = history
-  return { failures, marks, deaths, isDead, ttlMs, expiresMs, joinedMs, bytes, key, priority, given, sent, transfer }
+export function withTimes(
+  metadata: MessageMetadata,
+  ttlMs: number,
+  expiresMs: number,
+  enqueuedMs: number,
+): MessageMetadata {
+  const { failures, crashCount, deaths, isDead, bytes, key, priority, given, sent, transfer } = metadata
+  return {
+    failures,
+    crashCount,
+    deaths,
+    isDead,
+    ttlMs,
+    expiresMs,
+    enqueuedMs,
+    bytes,
+    key,
+    priority,
+    given,
+    sent,
+    transfer,
+  }
 }
 
 /** When the message's own TTL ends. */
-export function expiresMs(history: History | undefined): number {
-  return history === undefined ? Number.POSITIVE_INFINITY : history.expiresMs
+export function expiresMs(metadata: MessageMetadata | undefined): number {
+  return metadata === undefined ? Number.POSITIVE_INFINITY : metadata.expiresMs
 }
 
-export function isSuspect(history: History | undefined): boolean {
-  return history !== undefined && history.marks === MARKS_MAX
+export function isSuspect(metadata: MessageMetadata | undefined): boolean {
+  return metadata !== undefined && metadata.crashCount === CRASH_COUNT_MAX
 }
 
 /** Returns the shared object with these values if there is one, and otherwise the argument. */
-export function historyOf(history: History): History {
-  const { failures, marks, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = history
-  if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return history
-  if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return history
-  if (history.joinedMs !== 0 || history.transfer !== undefined) return history
-  if (bytes > 0) return failures === 0 && marks === 0 ? withSize(undefined, bytes)! : history
-  const number = failures * (MARKS_MAX + 1) + marks
-  const shared = known[number] ?? { ...none, failures, marks }
+export function internMetadata(metadata: MessageMetadata): MessageMetadata {
+  const { failures, crashCount, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = metadata
+  if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata
+  if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return metadata
+  if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined) return metadata
+  if (bytes > 0) return failures === 0 && crashCount === 0 ? withSize(undefined, bytes)! : metadata
+  const number = failures * (CRASH_COUNT_MAX + 1) + crashCount
+  const shared = known[number] ?? { ...none, failures, crashCount }
   known[number] = shared
   return shared
 }
 
 /** Compares by value. The result must not depend on object identity, which differs between replicas. */
-export function isSameHistory(a: History | undefined, b: History | undefined): boolean {
+export function isSameMetadata(a: MessageMetadata | undefined, b: MessageMetadata | undefined): boolean {
   if (a === b) return true
   if (a === undefined || b === undefined) return false
-  return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && a.joinedMs === b.joinedMs && isSameButForTimes(a, b)
+  return a.ttlMs === b.ttlMs && a.expiresMs === b.expiresMs && a.enqueuedMs === b.enqueuedMs && isSameButForTimes(a, b)
 }
 
 /** Compares by value, ignoring `ttlMs`, `expiresMs` and `enqueuedMs`. */
-export function isSameButForTimes(a: History, b: History): boolean {
-  if (a.failures !== b.failures || a.marks !== b.marks || a.isDead !== b.isDead) return false
+export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boolean {
+  if (a.failures !== b.failures || a.crashCount !== b.crashCount || a.isDead !== b.isDead) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority) return false
   if (a.given !== b.given || a.sent !== b.sent) return false
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
   if (a.deaths === b.deaths) return true
-  return a.deaths.length === b.deaths.length && a.deaths.every((death, i) => isSameDeath(death, b.deaths[i]!))
+  return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))
 }
 
-export function isSameDeath(a: Death, b: Death): boolean {
+export function isSameRecord(a: Death, b: Death): boolean {
   if (a === b) return true
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false

@@ -1,12 +1,13 @@
 /**
- * Storage for many short lists of messages, such as one for each key. The rows of all lists share the same columns, so a
- * list of one message costs no more than a message in a long list. Rows link to their neighbours. Row 0 stands for none.
+ * Storage for many short lists of messages, such as one for each key. The rows of all lists share the same columns, so
+ * a list of one message costs no more than a message in a long list. Rows link to their neighbours. Row 0 stands for
+ * none.
  *
  * The columns are divided into pages. A capture shares the pages (copy on write), so capturing millions of rows copies
  * none of them.
  */
 
-import { RareColumns } from './optional-columns.ts'
+import { OptionalColumns } from './optional-columns.ts'
 import type { MessageRun } from './order-key.ts'
 
 const PAGE_BITS = 7
@@ -20,7 +21,7 @@ class Page {
   readonly attempts = new Uint16Array(PAGE_ROWS)
   readonly next = new Uint32Array(PAGE_ROWS)
   readonly previous = new Uint32Array(PAGE_ROWS)
-  rare = new RareColumns(PAGE_ROWS)
+  optional = new OptionalColumns(PAGE_ROWS)
   /** True while a capture may read the page. */
   isShared = false
 
@@ -32,7 +33,7 @@ class Page {
     copy.attempts.set(this.attempts)
     copy.next.set(this.next)
     copy.previous.set(this.previous)
-    copy.rare = this.rare.resized(PAGE_ROWS, PAGE_ROWS)
+    copy.optional = this.optional.resized(PAGE_ROWS, PAGE_ROWS)
     return copy
   }
 }
@@ -57,16 +58,16 @@ export class MessagePool implements PoolView {
   runAt(row: number): MessageRun {
     const page = this.#pages[row >>> PAGE_BITS]!
     const at = row & AT_MASK
-    const { rare } = page
-    const orderIndex = rare.indexAt(at)
+    const { optional } = page
+    const orderIndex = optional.indexAt(at)
     return {
       index: page.indexes[at]!,
       position: page.positions[at]!,
       count: page.counts[at]!,
       attempts: page.attempts[at]!,
       orderIndex,
-      orderNumber: orderIndex === 0 ? 0 : rare.numberAt(at),
-      history: rare.historyAt(at),
+      orderNumber: orderIndex === 0 ? 0 : optional.numberAt(at),
+      metadata: optional.metadataAt(at),
     }
   }
 
@@ -94,7 +95,7 @@ export class MessagePool implements PoolView {
     page.positions[at] = run.position
     page.counts[at] = run.count
     page.attempts[at] = run.attempts
-    page.rare.set(at, run, 0)
+    page.optional.set(at, run, 0)
   }
 
   /** Makes the two rows neighbours. One of them may be 0: then the other one has no neighbour on that side. */
@@ -108,7 +109,7 @@ export class MessagePool implements PoolView {
     this.link(row, 0)
     const page = this.#writable(row)
     page.next[row & AT_MASK] = this.#free
-    page.rare.setHistory(row & AT_MASK, undefined)
+    page.optional.setMetadata(row & AT_MASK, undefined)
     this.#free = row
   }
 

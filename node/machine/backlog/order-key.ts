@@ -9,7 +9,7 @@
  * log.
  */
 import { POSITIONS_PER_FRAME, positionFrame, positionMessage } from '../entry/entry.ts'
-import type { History } from './message-metadata.ts'
+import type { MessageMetadata } from './message-metadata.ts'
 
 /** Messages that follow each other both in one entry and in a queue. */
 export interface MessageRun {
@@ -24,7 +24,7 @@ export interface MessageRun {
   readonly orderIndex: number
   readonly orderNumber: number
   /** Shared by all messages of the run. */
-  readonly history: History | undefined
+  readonly metadata: MessageMetadata | undefined
 }
 
 /** Numbers for the messages of one frame. All queues together cannot hold more messages than this. */
@@ -40,21 +40,24 @@ export function publishedNumber(position: number): number {
  * frame publishes, and below those of the next frame. Frame -1 stands for the work before the first frame of an entry.
  * `enqueued` counts such messages over the whole entry.
  */
-export function joinedNumber(frame: number, joined: number): number {
-  return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + joined
+export function enqueuedNumber(frame: number, enqueued: number): number {
+  return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + enqueued
 }
 
-/** Returns `count` messages of the run, from its message `from` on. Field by field, since a spread takes several times as long. */
+/**
+ * Returns `count` messages of the run, from its message `from` on. Field by field, since a spread takes several times
+ * as long.
+ */
 export function partOf(run: MessageRun, from: number, count: number): MessageRun {
-  const { index, position, attempts, orderIndex, history } = run
+  const { index, position, attempts, orderIndex, metadata } = run
   const orderNumber = orderIndex === 0 ? 0 : run.orderNumber + from
-  return { index, position: position + from, count, attempts, orderIndex, orderNumber, history }
+  return { index, position: position + from, count, attempts, orderIndex, orderNumber, metadata }
 }
 
 /** Returns the same messages with another metadata. It copies field by field, like `partOf`. */
-export function withHistory(run: MessageRun, history: History | undefined): MessageRun {
+export function withMetadata(run: MessageRun, metadata: MessageMetadata | undefined): MessageRun {
   const { index, position, count, attempts, orderIndex, orderNumber } = run
-  return { index, position, count, attempts, orderIndex, orderNumber, history }
+  return { index, position, count, attempts, orderIndex, orderNumber, metadata }
 }
 
 /** Returns the run without its first `count` messages. */
@@ -64,21 +67,21 @@ export function afterFirst(run: MessageRun, count: number): MessageRun {
 
 /** Compares two runs by the order keys of their first messages, for sorting. */
 export function byOrder(a: MessageRun, b: MessageRun): number {
-  return joinedAt(a) - joinedAt(b) || numberOf(a) - numberOf(b)
+  return enqueuedAt(a) - enqueuedAt(b) || numberOf(a) - numberOf(b)
 }
 
 /** Whether the run sorts after every message of the run `before`. */
 export function isBehind(run: MessageRun, before: MessageRun): boolean {
-  const isSameEntry = joinedAt(run) === joinedAt(before)
-  return isSameEntry ? numberOf(run) >= numberOf(before) + before.count : joinedAt(run) > joinedAt(before)
+  const isSameEntry = enqueuedAt(run) === enqueuedAt(before)
+  return isSameEntry ? numberOf(run) >= numberOf(before) + before.count : enqueuedAt(run) > enqueuedAt(before)
 }
 
 /** Whether the first message of the run was enqueued before the order key was generated. */
 export function isBefore(run: MessageRun, key: { readonly endIndex: number; readonly endNumber: number }): boolean {
-  return joinedAt(run) < key.endIndex || (joinedAt(run) === key.endIndex && numberOf(run) < key.endNumber)
+  return enqueuedAt(run) < key.endIndex || (enqueuedAt(run) === key.endIndex && numberOf(run) < key.endNumber)
 }
 
-function joinedAt({ index, orderIndex }: MessageRun): number {
+function enqueuedAt({ index, orderIndex }: MessageRun): number {
   return orderIndex === 0 ? index : orderIndex
 }
 

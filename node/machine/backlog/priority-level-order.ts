@@ -6,46 +6,46 @@
  */
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
-import type { Rank } from './priority-level.ts'
+import type { PriorityLevel } from './priority-level.ts'
 
 /** A level with the sort keys that it had when it was last positioned. */
 interface Sorted extends Slots {
-  readonly rank: Rank
+  readonly level: PriorityLevel
   first: MessageRun | undefined
   expiresMs: number
   isStale: boolean
 }
 
-export class RankOrder {
+export class PriorityLevelOrder {
   /** By priority. */
   readonly #sorted: Sorted[] = []
   readonly #stale: Sorted[] = []
   readonly #byAge = new Heap<Sorted>(slotsAt(0), (a, b) => byOrder(a.first!, b.first!) < 0)
   readonly #byExpiry = new Heap<Sorted>(
     slotsAt(1),
-    (a, b) => (a.expiresMs - b.expiresMs || b.rank.priority - a.rank.priority) < 0,
+    (a, b) => (a.expiresMs - b.expiresMs || b.level.priority - a.level.priority) < 0,
   )
 
-  constructor(ranks: Iterable<Rank>) {
-    for (const rank of ranks) this.changed(rank)
+  constructor(levels: Iterable<PriorityLevel>) {
+    for (const level of levels) this.changed(level)
   }
 
   /** The level with the oldest first message. Undefined if all are empty. */
-  get oldest(): Rank | undefined {
+  get oldest(): PriorityLevel | undefined {
     this.#sort()
-    return this.#byAge.first?.rank
+    return this.#byAge.first?.level
   }
 
   /** The level with the next expiry; on a tie the highest. Undefined if no message expires. */
-  get expiresFirst(): Rank | undefined {
+  get expiresFirst(): PriorityLevel | undefined {
     this.#sort()
-    return this.#byExpiry.first?.rank
+    return this.#byExpiry.first?.level
   }
 
   /** Call it after messages were added to or removed from the level. */
-  changed(rank: Rank): void {
-    this.#sorted[rank.priority] ??= { rank, slots: [-1, -1], first: undefined, expiresMs: 0, isStale: false }
-    const sorted = this.#sorted[rank.priority]!
+  changed(level: PriorityLevel): void {
+    this.#sorted[level.priority] ??= { level, slots: [-1, -1], first: undefined, expiresMs: 0, isStale: false }
+    const sorted = this.#sorted[level.priority]!
     if (!sorted.isStale) this.#stale.push(sorted)
     sorted.isStale = true
   }
@@ -53,8 +53,8 @@ export class RankOrder {
   #sort(): void {
     for (let sorted = this.#stale.pop(); sorted !== undefined; sorted = this.#stale.pop()) {
       sorted.isStale = false
-      sorted.first = sorted.rank.first
-      sorted.expiresMs = sorted.rank.expiresMs
+      sorted.first = sorted.level.first
+      sorted.expiresMs = sorted.level.expiresMs
       if (sorted.first === undefined) this.#byAge.remove(sorted)
       else this.#byAge.put(sorted)
       if (sorted.expiresMs === Number.POSITIVE_INFINITY) this.#byExpiry.remove(sorted)

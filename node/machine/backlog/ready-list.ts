@@ -3,19 +3,19 @@
  * Messages are taken from the front.
  */
 
-import { type CapturedMessages, ReadyMessages } from './message-fifo.ts'
+import { type CapturedMessages, MessageFifo } from './message-fifo.ts'
 import type { MessageRun } from './order-key.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a ready list, made by `capture`. An undefined part has no messages. The parts can be read only once. */
-export interface CapturedLine {
+export interface CapturedList {
   readonly returned: SortedMessages | undefined
   readonly ready: CapturedMessages | undefined
 }
 
-export class Line {
+export class ReadyList {
   readonly #returned = new SortedMessages()
-  readonly #ready = new ReadyMessages()
+  readonly #ready = new MessageFifo()
 
   get length(): number {
     return this.#ready.length + this.#returned.length
@@ -31,7 +31,7 @@ export class Line {
   }
 
   /** Returns delivered messages to their original positions. */
-  giveBack(run: MessageRun): void {
+  requeue(run: MessageRun): void {
     this.#returned.push(0, run)
   }
 
@@ -45,7 +45,7 @@ export class Line {
     this.#ready.clear()
   }
 
-  capture(): CapturedLine {
+  capture(): CapturedList {
     return { returned: this.#returned.capture(), ready: this.#ready.capture() }
   }
 }

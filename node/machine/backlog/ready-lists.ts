@@ -8,10 +8,10 @@ import { partitionPoint } from '../base/binary-search.ts'
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
-import { type CapturedLine, Line } from './ready-list.ts'
+import { type CapturedList, ReadyList } from './ready-list.ts'
 
 /** A list that is not empty. */
-class KeyedLine extends Line implements Slots {
+class KeyedList extends ReadyList implements Slots {
   readonly key: string
   readonly slots = [-1, -1]
   head!: MessageRun
@@ -22,13 +22,13 @@ class KeyedLine extends Line implements Slots {
   }
 }
 
-export class Lines {
-  readonly #byKey = new Map<string, KeyedLine>()
+export class ReadyLists {
+  readonly #byKey = new Map<string, KeyedList>()
   /** Sorted. */
   readonly #keys: string[] = []
-  readonly #byAge = new Heap<KeyedLine>(slotsAt(0), (a, b) => byOrder(a.head, b.head) < 0)
-  readonly #byExpiry = new Heap<KeyedLine>(slotsAt(1), (a, b) => {
-    const difference = expiresMs(a.head.history) - expiresMs(b.head.history)
+  readonly #byAge = new Heap<KeyedList>(slotsAt(0), (a, b) => byOrder(a.head, b.head) < 0)
+  readonly #byExpiry = new Heap<KeyedList>(slotsAt(1), (a, b) => {
+    const difference = expiresMs(a.head.metadata) - expiresMs(b.head.metadata)
     // Infinity minus infinity is NaN.
     return difference < 0 || (!(difference > 0) && byOrder(a.head, b.head) < 0)
   })
@@ -58,15 +58,15 @@ export class Lines {
   }
 
   append(key: string, run: MessageRun): void {
-    const line = this.#line(key)
-    line.append(run)
-    this.#changed(line, run.count)
+    const list = this.#list(key)
+    list.append(run)
+    this.#changed(list, run.count)
   }
 
-  giveBack(key: string, run: MessageRun): void {
-    const line = this.#line(key)
-    line.giveBack(run)
-    this.#changed(line, run.count)
+  requeue(key: string, run: MessageRun): void {
+    const list = this.#list(key)
+    list.requeue(run)
+    this.#changed(list, run.count)
   }
 
   /** Takes the first message of all lists, and those that follow it directly, at most `most` in all. */
@@ -86,48 +86,48 @@ export class Lines {
 
   /** Returns the next key in their order. */
   keyAfter(key: string): string | undefined {
-    const place = this.#placeOf(key)
-    return this.#keys[place] === key ? this.#keys[place + 1] : this.#keys[place]
+    const slot = this.#indexOf(key)
+    return this.#keys[slot] === key ? this.#keys[slot + 1] : this.#keys[slot]
   }
 
   /** In the order of the keys. */
-  capture(): CapturedLine[] {
+  capture(): CapturedList[] {
     return this.#keys.map((key) => this.#byKey.get(key)!.capture())
   }
 
   /** Returns the first index in `#keys` whose key is not below this one. */
-  #placeOf(key: string): number {
+  #indexOf(key: string): number {
     return partitionPoint(this.#keys.length, (i) => this.#keys[i]! < key)
   }
 
-  #line(key: string): KeyedLine {
+  #list(key: string): KeyedList {
     const known = this.#byKey.get(key)
     if (known !== undefined) return known
-    const line = new KeyedLine(key)
-    this.#byKey.set(key, line)
-    this.#keys.splice(this.#placeOf(key), 0, key)
-    return line
+    const list = new KeyedList(key)
+    this.#byKey.set(key, list)
+    this.#keys.splice(this.#indexOf(key), 0, key)
+    return list
   }
 
-  #takeFrom(line: KeyedLine, most: number): MessageRun {
-    const run = line.take(most)
-    this.#changed(line, -run.count)
+  #takeFrom(list: KeyedList, most: number): MessageRun {
+    const run = list.take(most)
+    this.#changed(list, -run.count)
     return run
   }
 
   /** Updates the heaps after the list's length has changed by `more`. Deletes the list if it is empty. */
-  #changed(line: KeyedLine, more: number): void {
+  #changed(list: KeyedList, more: number): void {
     this.#length += more
-    const { first } = line
+    const { first } = list
     if (first !== undefined) {
-      line.head = first
-      this.#byAge.put(line)
-      this.#byExpiry.put(line)
+      list.head = first
+      this.#byAge.put(list)
+      this.#byExpiry.put(list)
       return
     }
-    this.#byAge.remove(line)
-    this.#byExpiry.remove(line)
-    this.#byKey.delete(line.key)
-    this.#keys.splice(this.#placeOf(line.key), 1)
+    this.#byAge.remove(list)
+    this.#byExpiry.remove(list)
+    this.#byKey.delete(list.key)
+    this.#keys.splice(this.#indexOf(list.key), 1)
   }
 }

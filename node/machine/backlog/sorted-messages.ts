@@ -21,8 +21,8 @@ export class SortedMessages {
   readonly #heapRowsMax: number
   #heaps: MessageHeap[] = []
   /**
-   * The first due time of each heap behind the first one, so that a search need not touch the heaps. Messages leave only the
-   * first heap, and go to the last heap that begins before them. So these times never change.
+   * The first due time of each heap behind the first one, so that a search need not touch the heaps. Messages leave
+   * only the first heap, and go to the last heap that begins before them. So these times never change.
    */
   #beginnings: number[] = []
   #length = 0
@@ -49,15 +49,15 @@ export class SortedMessages {
   push(dueMs: number, run: MessageRun): void {
     this.#length += run.count
     if (this.#heaps.length === 0) this.#heaps.push(new MessageHeap())
-    const place = this.#placeOf(dueMs, run)
-    const heap = this.#heaps[place]!
-    const target = heap.rowCount < this.#heapRowsMax ? heap : this.#makeRoom(place, dueMs, run)
+    const slot = this.#indexOf(dueMs, run)
+    const heap = this.#heaps[slot]!
+    const target = heap.rowCount < this.#heapRowsMax ? heap : this.#ensureCapacity(slot, dueMs, run)
     target.push(dueMs, run)
   }
 
   /**
-   * Takes the first message, and those of the same run, at most `most` in all. The list must not be empty. A list from a
-   * checkpoint has other runs than the original, so the state must not depend on how many messages come at once.
+   * Takes the first message, and those of the same run, at most `most` in all. The list must not be empty. A list from
+   * a checkpoint has other runs than the original, so the state must not depend on how many messages come at once.
    */
   take(most = 1): MessageRun {
     const heap = this.#heaps[0]!
@@ -76,7 +76,10 @@ export class SortedMessages {
     this.#length = 0
   }
 
-  /** Returns a list with the same messages, which the caller may empty, or undefined if there are none. No message is copied. */
+  /**
+   * Returns a list with the same messages, which the caller may empty, or undefined if there are none. No message is
+   * copied.
+   */
   capture(): SortedMessages | undefined {
     if (this.#length === 0) return undefined
     const copy = new SortedMessages(this.#heapRowsMax)
@@ -94,7 +97,7 @@ export class SortedMessages {
   }
 
   /** Returns the index of the last heap that begins before the run, or 0 if none does. */
-  #placeOf(dueMs: number, run: MessageRun): number {
+  #indexOf(dueMs: number, run: MessageRun): number {
     const beginnings = this.#beginnings
     let low = 0
     let high = beginnings.length
@@ -109,18 +112,18 @@ export class SortedMessages {
   }
 
   /** Splits the full heap at this index, or appends a new heap. Returns the heap that the run belongs in. */
-  #makeRoom(place: number, dueMs: number, run: MessageRun): MessageHeap {
-    const full = this.#heaps[place]!
+  #ensureCapacity(slot: number, dueMs: number, run: MessageRun): MessageHeap {
+    const full = this.#heaps[slot]!
     // Messages mostly come in their order. The last heap then stays full, and a new one begins.
-    if (place === this.#heaps.length - 1 && endsBefore(full, dueMs, run)) {
+    if (slot === this.#heaps.length - 1 && endsBefore(full, dueMs, run)) {
       const last = new MessageHeap()
       this.#heaps.push(last)
       this.#beginnings.push(dueMs)
       return last
     }
     const front = full.splitOff(Math.floor(this.#heapRowsMax / 2))
-    this.#heaps.splice(place, 0, front)
-    this.#beginnings.splice(place, 0, full.dueAt(0))
+    this.#heaps.splice(slot, 0, front)
+    this.#beginnings.splice(slot, 0, full.dueAt(0))
     return full.comesBefore(0, dueMs, run) ? full : front
   }
 }

@@ -3,13 +3,14 @@
  * delivery number. The numbers are consecutive, so settling a run of deliveries takes one search and a scan.
  *
  * A settled delivery leaves a hole. The hole goes away when all rows before it are gone too, or when the columns are
- * full and are compacted. So memory follows the number of unacked deliveries, even if the oldest one stays open for long.
+ * full and are compacted. So memory follows the number of unacked deliveries, even if the oldest one stays open for
+ * long.
  *
  * A row number is valid until the next `add`. Callers check `isOpen` before they read or remove a row. A capture shares
  * the columns with the list (copy on write).
  */
-import type { History } from './message-metadata.ts'
-import { isRare, RareColumns } from './optional-columns.ts'
+import type { MessageMetadata } from './message-metadata.ts'
+import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import type { MessageRun } from './order-key.ts'
 
 const ROWS_MIN = 16
@@ -20,7 +21,7 @@ const NO_HALVES = new Uint16Array(0)
 /** Empty columns of at most this many rows are kept for the next deliveries. */
 const ROWS_KEPT = 1024
 
-export class OpenDeliveries {
+export class UnackedDeliveries {
   #deliveries = NO_FLOATS
   #indexes = NO_FLOATS
   #positions = NO_WORDS
@@ -29,7 +30,7 @@ export class OpenDeliveries {
   #deadlines = NO_FLOATS
   #starts = NO_FLOATS
   /** Undefined while each message is an ordinary one. */
-  #rare: RareColumns | undefined
+  #optional: OptionalColumns | undefined
   #start = 0
   #end = 0
   #size = 0
@@ -56,8 +57,8 @@ export class OpenDeliveries {
    */
   add(firstDelivery: number, run: MessageRun, attempt: number, deadlineMs: number, startMs = 0): void {
     const { index, position, count } = run
-    if (this.#end + count > this.#deliveries.length) this.#makeRoom(count)
-    if (isRare(run)) this.#rare ??= new RareColumns(this.#deliveries.length)
+    if (this.#end + count > this.#deliveries.length) this.#ensureCapacity(count)
+    if (needsOptionalColumns(run)) this.#optional ??= new OptionalColumns(this.#deliveries.length)
     const first = this.#end
     for (let i = 0; i < count; i++) {
       const row = first + i
@@ -68,7 +69,7 @@ export class OpenDeliveries {
       this.#deadlines[row] = deadlineMs
       this.#starts[row] = startMs
     }
-    if (this.#rare !== undefined) for (let i = 0; i < count; i++) this.#rare.set(first + i, run, i)
+    if (this.#optional !== undefined) for (let i = 0; i < count; i++) this.#optional.set(first + i, run, i)
     this.#end = first + count
     this.#size += count
   }
@@ -108,22 +109,22 @@ export class OpenDeliveries {
     const index = this.#indexes[row]!
     const position = this.#positions[row]!
     const attempts = this.#attempts[row]!
-    const rare = this.#rare
-    const orderIndex = rare === undefined ? 0 : rare.indexAt(row)
-    const orderNumber = orderIndex === 0 ? 0 : rare!.numberAt(row)
-    const history = rare?.historyAt(row)
+    const optional = this.#optional
+    const orderIndex = optional === undefined ? 0 : optional.indexAt(row)
+    const orderNumber = orderIndex === 0 ? 0 : optional!.numberAt(row)
+    const metadata = optional?.metadataAt(row)
     let count = 1
     for (let next = row + 1; next < endRow; next++, count++) {
       if (this.#positions[next] !== position + count || this.#indexes[next] !== index) break
       if (this.#attempts[next] !== attempts) break
-      if (rare !== undefined && !rare.isAlike(next, orderIndex, history)) break
-      if (orderIndex !== 0 && rare!.numberAt(next) !== orderNumber + count) break
+      if (optional !== undefined && !optional.isAlike(next, orderIndex, metadata)) break
+      if (orderIndex !== 0 && optional!.numberAt(next) !== orderNumber + count) break
     }
-    return { index, position, count, attempts, orderIndex, orderNumber, history }
+    return { index, position, count, attempts, orderIndex, orderNumber, metadata }
   }
 
-  historyAt(row: number): History | undefined {
-    return this.#rare?.historyAt(row)
+  metadataAt(row: number): MessageMetadata | undefined {
+    return this.#optional?.metadataAt(row)
   }
 
   /** Machine time, milliseconds. */
@@ -154,14 +155,14 @@ export class OpenDeliveries {
     this.#start = 0
     this.#end = 0
     this.#size = 0
-    this.#rare = undefined
-    if (this.#deliveries.length > ROWS_KEPT) this.#columns(new OpenDeliveries())
+    this.#optional = undefined
+    if (this.#deliveries.length > ROWS_KEPT) this.#columns(new UnackedDeliveries())
   }
 
   /** Returns a copy of the unacked deliveries, to be read later, or undefined if there are none. */
-  capture(): OpenDeliveries | undefined {
+  capture(): UnackedDeliveries | undefined {
     if (this.#size === 0) return undefined
-    const copy = new OpenDeliveries()
+    const copy = new UnackedDeliveries()
     copy.#columns(this)
     copy.#start = this.#start
     copy.#end = this.#end
@@ -172,14 +173,14 @@ export class OpenDeliveries {
   }
 
   /** Takes over the columns of another list. */
-  #columns(of: OpenDeliveries): void {
+  #columns(of: UnackedDeliveries): void {
     this.#deliveries = of.#deliveries
     this.#indexes = of.#indexes
     this.#positions = of.#positions
     this.#attempts = of.#attempts
     this.#deadlines = of.#deadlines
     this.#starts = of.#starts
-    this.#rare = of.#rare
+    this.#optional = of.#optional
     this.#isShared = of.#isShared
   }
 
@@ -190,7 +191,7 @@ export class OpenDeliveries {
     this.#attempts = this.#attempts.slice()
     this.#deadlines = this.#deadlines.slice()
     this.#starts = this.#starts.slice()
-    this.#rare = this.#rare?.resized(this.#deliveries.length, this.#end)
+    this.#optional = this.#optional?.resized(this.#deliveries.length, this.#end)
     this.#isShared = false
   }
 
@@ -198,7 +199,7 @@ export class OpenDeliveries {
    * Removes the holes, and ensures capacity for `count` more rows. The columns grow if more than half of their rows are
    * open. If a capture shares the columns, they stay unchanged, and this list gets new ones.
    */
-  #makeRoom(count: number): void {
+  #ensureCapacity(count: number): void {
     let rows = Math.max(ROWS_MIN, 2 * this.#size > this.#end ? 2 * this.#end : this.#end)
     while (rows < this.#size + count) rows *= 2
     const moves = rows > this.#deliveries.length || this.#isShared
@@ -208,7 +209,7 @@ export class OpenDeliveries {
     const attempts = moves ? new Uint16Array(rows) : this.#attempts
     const deadlines = moves ? new Float64Array(rows) : this.#deadlines
     const starts = moves ? new Float64Array(rows) : this.#starts
-    const rare = moves ? this.#rare?.resized(rows, this.#end) : this.#rare
+    const optional = moves ? this.#optional?.resized(rows, this.#end) : this.#optional
     let to = 0
     for (let row = this.#start; row < this.#end; row++) {
       if (this.#attempts[row] === 0) continue
@@ -218,7 +219,7 @@ export class OpenDeliveries {
       attempts[to] = this.#attempts[row]!
       deadlines[to] = this.#deadlines[row]!
       starts[to] = this.#starts[row]!
-      rare?.move(row, to)
+      optional?.move(row, to)
       to++
     }
     this.#deliveries = deliveries
@@ -227,7 +228,7 @@ export class OpenDeliveries {
     this.#attempts = attempts
     this.#deadlines = deadlines
     this.#starts = starts
-    this.#rare = rare
+    this.#optional = optional
     this.#isShared = false
     this.#start = 0
     this.#end = to

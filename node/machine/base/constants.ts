@@ -65,14 +65,15 @@ export const ROUTES_CACHED_MAX = 65_536
 export const ROUTE_ITEMS_CACHED_MAX = 1_048_576
 
 /** Maximum length of a destination (exchange and routing keys) whose route is cached. */
-export const PLACE_CHARS_CACHED_MAX = 1024
+export const DESTINATION_CHARS_CACHED_MAX = 1024
 
 /** The attempt counter of a delivery saturates at this value (u16 on the wire). */
 export const ATTEMPTS_MAX = 65_535
 
 /**
- * From this attempt on, the timeout of a consumer's oldest delivery is a failure even if no handler was reported to have
- * started it. So a message that never reaches a handler, or whose reports are always lost, still reaches `maxAttempts`.
+ * From this attempt on, the timeout of a consumer's oldest delivery is a failure even if no handler was reported to
+ * have started it. So a message that never reaches a handler, or whose reports are always lost, still reaches
+ * `maxAttempts`.
  */
 export const UNSTARTED_ATTEMPTS_MAX = 20
 
@@ -83,7 +84,7 @@ export const FAILURES_REPORTED = 20
  * Maximum number of dead-letter records (one for each queue and reason) of a message. Beyond it the oldest record is
  * dropped, except for the very first.
  */
-export const DEATHS_KEPT_MAX = 64
+export const DEAD_LETTER_RECORDS_MAX = 64
 
 /** The maximum number of copies of a dead letter that is republished repeatedly, with no rejection in between. */
 export const DEAD_LETTER_COPIES_MAX = 256

@@ -1,9 +1,9 @@
 /** An indexed binary heap: it tracks the position of each item, so an item can be moved or removed without a search. */
 
 /** Reads and writes the heap position of an item. The position is -1 while the item is not in the heap. */
-export interface Places<T> {
+export interface Positions<T> {
   of(item: T): number
-  set(item: T, place: number): void
+  set(item: T, position: number): void
 }
 
 /** An item that stores its own positions in several heaps. */
@@ -12,23 +12,23 @@ export interface Slots {
 }
 
 /** Returns the accessor for entry `which` of the items' `slots`. */
-export function slotsAt<T extends Slots>(which: number): Places<T> {
+export function slotsAt<T extends Slots>(which: number): Positions<T> {
   return {
     of: (item) => item.slots[which]!,
-    set(item, place) {
-      item.slots[which] = place
+    set(item, position) {
+      item.slots[which] = position
     },
   }
 }
 
 export class Heap<T> {
   readonly #items: T[] = []
-  readonly #places: Places<T>
+  readonly #positions: Positions<T>
   /** No two items may be equal in this order. */
   readonly #isBefore: (a: T, b: T) => boolean
 
-  constructor(places: Places<T>, isBefore: (a: T, b: T) => boolean) {
-    this.#places = places
+  constructor(positions: Positions<T>, isBefore: (a: T, b: T) => boolean) {
+    this.#positions = positions
     this.#isBefore = isBefore
   }
 
@@ -42,51 +42,51 @@ export class Heap<T> {
 
   /** Adds the item, or repositions it if its sort key has changed. */
   put(item: T): void {
-    let place = this.#places.of(item)
-    if (place < 0) {
-      place = this.#items.length
-      this.#place(item, place)
+    let position = this.#positions.of(item)
+    if (position < 0) {
+      position = this.#items.length
+      this.#write(item, position)
     }
-    this.#settle(item, place)
+    this.#sift(item, position)
   }
 
   remove(item: T): void {
-    const place = this.#places.of(item)
-    if (place < 0) return
+    const position = this.#positions.of(item)
+    if (position < 0) return
     const last = this.#items.pop()!
-    this.#places.set(item, -1)
+    this.#positions.set(item, -1)
     if (last === item) return
-    this.#place(last, place)
-    this.#settle(last, place)
+    this.#write(last, position)
+    this.#sift(last, position)
   }
 
   /** Restores the heap order for the item at position `from`. */
-  #settle(item: T, from: number): void {
-    const place = this.#emptyAbove(item, from)
-    const to = place === from ? this.#emptyBelow(item, from) : place
-    if (to !== from) this.#place(item, to)
+  #sift(item: T, from: number): void {
+    const position = this.#siftUp(item, from)
+    const to = position === from ? this.#siftDown(item, from) : position
+    if (to !== from) this.#write(item, to)
   }
 
   /** Moves the ancestors of `from` that sort after the item down. Returns the position that becomes free. */
-  #emptyAbove(item: T, from: number): number {
-    let place = from
-    while (place > 0) {
-      const above = (place - 1) >> 1
+  #siftUp(item: T, from: number): number {
+    let position = from
+    while (position > 0) {
+      const above = (position - 1) >> 1
       const parent = this.#items[above]!
       if (!this.#isBefore(item, parent)) break
-      this.#place(parent, place)
-      place = above
+      this.#write(parent, position)
+      position = above
     }
-    return place
+    return position
   }
 
   /** Moves the descendants of `from` that sort before the item up. Returns the position that becomes free. */
-  #emptyBelow(item: T, from: number): number {
+  #siftDown(item: T, from: number): number {
     const items = this.#items
-    let place = from
+    let position = from
     for (;;) {
-      let below = 2 * place + 1
-      if (below >= items.length) return place
+      let below = 2 * position + 1
+      if (below >= items.length) return position
       let child = items[below]!
       if (below + 1 < items.length) {
         const right = items[below + 1]!
@@ -95,14 +95,14 @@ export class Heap<T> {
           below++
         }
       }
-      if (!this.#isBefore(child, item)) return place
-      this.#place(child, place)
-      place = below
+      if (!this.#isBefore(child, item)) return position
+      this.#write(child, position)
+      position = below
     }
   }
 
-  #place(item: T, place: number): void {
-    this.#items[place] = item
-    this.#places.set(item, place)
+  #write(item: T, position: number): void {
+    this.#items[position] = item
+    this.#positions.set(item, position)
   }
 }

@@ -21,14 +21,14 @@ export interface Burst {
 export class RateLimiter {
   #bursts: Burst[]
   /** True while nothing may be delivered. Cleared by a call of `check` at `checkMs` or later. */
-  isResting: boolean
+  isThrottled: boolean
   /** The machine time at which throttling ends or, if not throttled, at which the last burst leaves the window. */
-  lookMs: number
+  checkMs: number
 
-  constructor(bursts: Burst[] = [], isResting = false, lookMs = 0) {
+  constructor(bursts: Burst[] = [], isThrottled = false, checkMs = 0) {
     this.#bursts = bursts
-    this.isResting = isResting
-    this.lookMs = lookMs
+    this.isThrottled = isThrottled
+    this.checkMs = checkMs
   }
 
   /** Oldest first. */
@@ -37,8 +37,8 @@ export class RateLimiter {
   }
 
   /** How many messages may be delivered now. Has no side effects, since the invariant checks call it. */
-  room({ count, perMs }: Rate, nowMs: number): number {
-    if (this.isResting) return 0
+  capacity({ count, perMs }: Rate, nowMs: number): number {
+    if (this.isThrottled) return 0
     const used = this.#bursts.reduce((sum, burst) => sum + (burst.untilMs + perMs > nowMs ? burst.count : 0), 0)
     return Math.max(0, count - used)
   }
@@ -50,22 +50,22 @@ export class RateLimiter {
     if (isTogether) this.#bursts.pop()
     const fromMs = isTogether ? last.fromMs : nowMs
     this.#bursts.push({ fromMs, untilMs: nowMs, count: messages + (isTogether ? last.count : 0) })
-    this.look(rate, nowMs)
+    this.check(rate, nowMs)
   }
 
   /** Drops expired bursts, and starts or ends throttling. Call it at `checkMs`, and when the rate has changed. */
-  look({ count, perMs }: Rate, nowMs: number): void {
+  check({ count, perMs }: Rate, nowMs: number): void {
     this.#bursts = this.#bursts.filter(({ untilMs }) => untilMs + perMs > nowMs)
     let used = this.#used()
-    this.isResting = used >= count
+    this.isThrottled = used >= count
     let end = this.#bursts.at(-1)
-    if (this.isResting) {
+    if (this.isThrottled) {
       end = this.#bursts.find((burst) => {
         used -= burst.count
         return used < count
       })
     }
-    this.lookMs = end === undefined ? 0 : end.untilMs + perMs
+    this.checkMs = end === undefined ? 0 : end.untilMs + perMs
   }
 
   #used(): number {

@@ -11,7 +11,7 @@ import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import type { References } from '../entry/live-messages.ts'
-import { nextInTurn, takersOf } from '../state/consumer-ring.ts'
+import { nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import {
   BootState,
   type Consumer,
@@ -32,7 +32,7 @@ import {
 import { DedupRows } from './dedup-ids.ts'
 import { captureExchanges } from './exchanges.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
-import { PlaceWriter } from './message-columns.ts'
+import { MessageColumnWriter } from './message-columns.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureUsers } from './users.ts'
 
@@ -59,7 +59,7 @@ export class Capture {
     const subjects = { consumer: consumers, queue: queues, session: sessions, boot: boots }
     // A deleted queue that still has consumers is the subject of deferred work, so none is missed.
     for (const { type, about } of state.work) (subjects[workSubjects[type]] as Set<typeof about>).add(about)
-    for (const queue of state.unassigned) queues.add(queue)
+    for (const queue of state.dirtyQueues) queues.add(queue)
     for (const { session, queue } of consumers) {
       queues.add(queue)
       sessions.add(session)
@@ -84,7 +84,7 @@ export class Capture {
       ...this.#deliveryRows(),
       storedRedrives.capture(Section.redrives, [...state.redrives.values()], state),
       ...this.#dedupRows(),
-      this.#rankRows(),
+      this.#levelRows(),
     ])
   }
 
@@ -146,38 +146,38 @@ export class Capture {
         bindings.put(queue.id)
       }
     }
-    const disuse = new TableRows(Section.disuse, 2)
+    const idleExpiry = new TableRows(Section.idleExpiry, 2)
     for (const queue of this.#queues) {
-      if (queue.disuse.slot < 0) continue
-      disuse.row()
-      disuse.put(queue.id)
-      disuse.put(queue.disuse.atMs)
+      if (queue.idleExpiry.slot < 0) continue
+      idleExpiry.row()
+      idleExpiry.put(queue.id)
+      idleExpiry.put(queue.idleExpiry.atMs)
     }
-    return [storedQueues.capture(Section.queues, this.#queues, this.#state), bindings, disuse]
+    return [storedQueues.capture(Section.queues, this.#queues, this.#state), bindings, idleExpiry]
   }
 
   /** The keys in use, which precede their messages, and the bursts of the rate limiters of queues and keys. */
   #keyRows(): Rows[] {
     const keys = new TableRows(Section.keys, 4, 0, 1)
     const bursts = new TableRows(Section.bursts, 5)
-    const put = (queue: Queue, key: number, pace: RateLimiter | undefined) => {
-      for (const { fromMs, untilMs, count } of pace?.bursts ?? []) {
+    const put = (queue: Queue, key: number, limiter: RateLimiter | undefined) => {
+      for (const { fromMs, untilMs, count } of limiter?.bursts ?? []) {
         bursts.row()
         for (const value of [queue.id, key, fromMs, untilMs, count]) bursts.put(value)
       }
     }
     for (const queue of this.#queues) {
       if (queue.deleted) continue
-      put(queue, 0, queue.pace)
+      put(queue, 0, queue.limiter)
       let number = 0
-      for (const { key, turn, pace } of queue.backlog.keys) {
+      for (const { key, turn, limiter } of queue.backlog.keys) {
         keys.row()
         keys.text(key)
         keys.put(queue.id)
         keys.put(turn)
-        keys.put(Number(pace?.isResting === true))
-        keys.put(pace?.lookMs ?? Number.POSITIVE_INFINITY)
-        put(queue, ++number, pace)
+        keys.put(Number(limiter?.isThrottled === true))
+        keys.put(limiter?.checkMs ?? Number.POSITIVE_INFINITY)
+        put(queue, ++number, limiter)
       }
     }
     return [keys, bursts]
@@ -195,7 +195,7 @@ export class Capture {
         held.put(count)
       }
       const deliveries = consumer.open.capture()
-      if (deliveries !== undefined) open.push(new OpenRows(consumer.id, deliveries, this.#places(), hasStarts))
+      if (deliveries !== undefined) open.push(new OpenRows(consumer.id, deliveries, this.#messageColumns(), hasStarts))
     }
     return [
       storedConsumers.capture(Section.consumers, this.#consumers, this.#state),
@@ -220,30 +220,30 @@ export class Capture {
       members.put(id)
       members.put(channel.number)
     }
-    return [channels, members, this.#claimRows()]
+    return [channels, members, this.#optionRows()]
   }
 
-  #claimRows(): Rows {
-    const claims = new TableRows(Section.claims, 3)
+  #optionRows(): Rows {
+    const options = new TableRows(Section.consumerOptions, 3)
     for (const { id, priority, isExclusive } of this.#consumers) {
       if (priority === 0 && !isExclusive) continue
-      claims.row()
-      for (const value of [id, priority, Number(isExclusive)]) claims.put(value)
+      options.row()
+      for (const value of [id, priority, Number(isExclusive)]) options.put(value)
     }
-    return claims
+    return options
   }
 
   /** The unacked deliveries that are flagged as handed over, kept or started. */
   #deliveryRows(): Rows[] {
-    const touched = new TableRows(Section.touched, 3)
+    const handedOver = new TableRows(Section.handedOver, 3)
     const kept = new TableRows(Section.kept, 2)
     const started = new TableRows(Section.started, 2)
     for (const consumer of this.#consumers) {
-      for (const [first, count] of consumer.touched ?? []) {
-        touched.row()
-        touched.put(consumer.id)
-        touched.put(first)
-        touched.put(count)
+      for (const [first, count] of consumer.handedOver ?? []) {
+        handedOver.row()
+        handedOver.put(consumer.id)
+        handedOver.put(first)
+        handedOver.put(count)
       }
       for (const delivery of [...consumer.kept].sort((a, b) => a - b)) {
         kept.row()
@@ -256,17 +256,17 @@ export class Capture {
         started.put(delivery)
       }
     }
-    return [touched, kept, started]
+    return [handedOver, kept, started]
   }
 
   #orderRows(): Rows[] {
-    const turns = new TableRows(Section.turns, 2, this.#consumers.length)
+    const rings = new TableRows(Section.rings, 2, this.#consumers.length)
     for (const queue of this.#queues) {
-      if (nextInTurn(queue) === undefined) continue
-      for (const { id } of takersOf(queue)) {
-        turns.row()
-        turns.put(queue.id)
-        turns.put(id)
+      if (nextInRing(queue) === undefined) continue
+      for (const { id } of ringMembers(queue)) {
+        rings.row()
+        rings.put(queue.id)
+        rings.put(id)
       }
     }
     const work = new TableRows(Section.work, 2)
@@ -276,29 +276,29 @@ export class Capture {
       work.put(types.indexOf(type))
       work.put(about instanceof BootState ? this.#boots.indexOf(about) : about.id)
     }
-    const unassigned = new TableRows(Section.unassigned, 1)
-    for (const { id } of this.#state.unassigned) {
-      unassigned.row()
-      unassigned.put(id)
+    const dirtyQueues = new TableRows(Section.dirtyQueues, 1)
+    for (const { id } of this.#state.dirtyQueues) {
+      dirtyQueues.row()
+      dirtyQueues.put(id)
     }
-    return [turns, work, unassigned]
+    return [rings, work, dirtyQueues]
   }
 
   #messageRows(): Rows[] {
     const rows: Rows[] = []
-    for (const [id, { lines, suspects, delayed, coming, scheduled, keyed }] of this.#backlogs) {
+    for (const [id, { lists, suspects, delayed, pending, scheduled, keyed }] of this.#backlogs) {
       const addHeap = (section: Section, messages: SortedMessages | undefined) => {
-        if (messages !== undefined) rows.push(new HeapRows(section, id, messages, this.#places()))
+        if (messages !== undefined) rows.push(new HeapRows(section, id, messages, this.#messageColumns()))
       }
-      for (const { returned, ready } of lines) {
+      for (const { returned, ready } of lists) {
         addHeap(Section.returned, returned)
-        if (ready !== undefined) rows.push(new ReadyRows(id, ready, this.#places(true)))
+        if (ready !== undefined) rows.push(new ReadyRows(id, ready, this.#messageColumns(true)))
       }
       for (const messages of suspects) addHeap(Section.returned, messages)
       addHeap(Section.delayed, delayed)
-      addHeap(Section.coming, coming)
+      addHeap(Section.pending, pending)
       addHeap(Section.scheduled, scheduled)
-      if (keyed !== undefined) rows.push(new KeyedRows(id, keyed, this.#places()))
+      if (keyed !== undefined) rows.push(new KeyedRows(id, keyed, this.#messageColumns()))
     }
     return rows
   }
@@ -307,20 +307,20 @@ export class Capture {
     return this.#state.dedup.size === 0 ? [] : [new DedupRows(this.#state)]
   }
 
-  #rankRows(): Rows {
-    const ranks = new TableRows(Section.ranks, 4)
+  #levelRows(): Rows {
+    const levels = new TableRows(Section.priorityLevels, 4)
     for (const { id, backlog } of this.#queues) {
-      const { last, ranks: all } = backlog.turns
+      const { last, levels: all } = backlog.turns
       for (const { priority, turn } of all) {
-        ranks.row()
-        for (const value of [id, priority, turn, last]) ranks.put(value)
+        levels.row()
+        for (const value of [id, priority, turn, last]) levels.put(value)
       }
     }
-    return ranks
+    return levels
   }
 
-  #places(isReady = false): PlaceWriter {
-    return new PlaceWriter({ machineVersion: this.#state.machineVersion, isReady }, this.#references)
+  #messageColumns(isReady = false): MessageColumnWriter {
+    return new MessageColumnWriter({ machineVersion: this.#state.machineVersion, isReady }, this.#references)
   }
 }
 

@@ -44,8 +44,8 @@ export class MachineCheckpoint {
   }
 
   /**
-   * The entries and messages that the state refers to, including messages that are delivered and not settled. Known only
-   * after the last chunk.
+   * The entries and messages that the state refers to, including messages that are delivered and not settled. Known
+   * only after the last chunk.
    */
   references(): References {
     if (!this.#isWritten) throw new InvariantError('the references were asked for before the last chunk')

@@ -194,11 +194,11 @@ export const storedQueues = stored<Queue>()(
     overflow: since(4, timer, Number.POSITIVE_INFINITY),
     isPaused: since(4, flag, false),
     resumption: since(4, timer, Number.POSITIVE_INFINITY),
-    rest: since(4, timer, Number.POSITIVE_INFINITY),
-    isResting: flagSince4(({ pace }) => pace?.isResting === true),
+    throttle: since(4, timer, Number.POSITIVE_INFINITY),
+    isThrottled: flagSince4(({ limiter }) => limiter?.isThrottled === true),
     /** Infinity if the queue has no rate limiter. The section `bursts` has the limiter's other data. */
-    lookMs: {
-      of: ({ pace }) => pace?.lookMs ?? Number.POSITIVE_INFINITY,
+    checkMs: {
+      of: ({ limiter }) => limiter?.checkMs ?? Number.POSITIVE_INFINITY,
       read: real.read,
       machineVersion: 4,
       byDefault: Number.POSITIVE_INFINITY,
@@ -213,18 +213,18 @@ export const storedQueues = stored<Queue>()(
     'consumers',
     'receives',
     'backlog',
-    'turn',
-    'otherTurns',
+    'ring',
+    'otherRings',
     'reserved',
     'active',
-    'shares',
-    'pace',
+    'policy',
+    'limiter',
     'unsettled',
     'returning',
-    'marked',
+    'isDirty',
     'length',
     'deadLetterOf',
-    'disuse',
+    'idleExpiry',
   ],
 )
 
@@ -251,16 +251,16 @@ export const storedConsumers = stored<Consumer>()(
     visibility: timer,
     isReturning: computedFlag(({ held }) => held !== undefined),
     wait: { of: ({ wait }) => wait?.atMs ?? Number.POSITIVE_INFINITY, read: real.read },
-    isDead: since(4, flag, false),
+    hasCrashed: since(4, flag, false),
     /** The section `handedOver` lists these deliveries. */
-    hasTouched: flagSince4(({ touched }) => touched !== undefined),
+    hasHandedOver: flagSince4(({ handedOver }) => handedOver !== undefined),
     isReserved: flagSince4((consumer) => consumer.queue.reserved === consumer),
     isActive: flagSince4((consumer) => consumer.queue.active === consumer),
     fence: since(4, integer, 0),
     reportsStarts: since(5, flag, false),
     isSuspended: since(5, flag, false),
   },
-  ['channel', 'isExclusive', 'priority', 'open', 'held', 'touched', 'kept', 'started', 'next', 'previous'],
+  ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'next', 'previous'],
 )
 
 export const storedRedrives = stored<Redrive>()(

@@ -9,7 +9,7 @@
 
 import { RELEASED } from '../state/dedup-accounts.ts'
 import type { CapturedIds, Sweep } from '../state/dedup-ids.ts'
-import { DedupName } from '../state/dedup-key.ts'
+import { DedupKey } from '../state/dedup-key.ts'
 import type { State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK } from './rows.ts'
@@ -32,7 +32,7 @@ export class DedupRows implements Rows {
   #user = ''
 
   constructor(state: State) {
-    this.#timerMs = state.forgetting.atMs
+    this.#timerMs = state.dedupExpiry.atMs
     this.#sweep = state.dedup.sweep
     this.#ids = state.dedup.capture()
     this.#hasOwners = hasOwners(state)
@@ -68,16 +68,16 @@ export class DedupRows implements Rows {
 
 /** Reads one piece. */
 export function restoreDedupIds(state: State, rows: number, from: ChunkReader): void {
-  const { dedup, forgetting, timers, timeMs } = state
+  const { dedup, dedupExpiry, timers, timeMs } = state
   const timerMs = from.number()
-  if (timerMs !== Number.POSITIVE_INFINITY) timers.set(forgetting, timerMs)
+  if (timerMs !== Number.POSITIVE_INFINITY) timers.set(dedupExpiry, timerMs)
   if (hasOwners(state)) {
     const sweep = { timeMs: from.number(), left: from.integer() }
     dedup.sweep = sweep.timeMs === Number.POSITIVE_INFINITY ? undefined : sweep
   }
   let user = ''
   for (let row = 0; row < rows; row++) {
-    const name = new DedupName(from.text())
+    const name = new DedupKey(from.text())
     const first = { session: from.integer(), sequence: from.integer() }
     const untilMs = from.number()
     const owner = hasOwners(state) ? from.integer() : SAME_USER

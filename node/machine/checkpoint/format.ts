@@ -44,7 +44,7 @@ export const Section = {
   exchanges: 39,
   exchangeBindings: 40,
   /** The times at which unused queues are deleted. */
-  disuse: 52,
+  idleExpiry: 52,
   keys: 32,
   /** The recent deliveries of rate-limited queues and keys. */
   bursts: 34,
@@ -53,27 +53,27 @@ export const Section = {
   /** Consumers that belong to channels. */
   channelConsumers: 51,
   /** Consumers that have a priority or are exclusive. */
-  claims: 53,
+  consumerOptions: 53,
   held: 11,
   open: 12,
-  turns: 13,
+  rings: 13,
   work: 14,
-  unassigned: 15,
+  dirtyQueues: 15,
   returned: 16,
   delayed: 17,
   ready: 18,
   overrides: 20,
-  touched: 21,
+  handedOver: 21,
   kept: 22,
   /** Unacked deliveries that a handler has started. */
   started: 70,
   redrives: 23,
-  coming: 24,
+  pending: 24,
   scheduled: 25,
   dedup: 27,
   /** Messages with keys, key by key. */
   keyed: 31,
-  ranks: 33,
+  priorityLevels: 33,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
   end: 19,
 } as const
@@ -90,8 +90,9 @@ export function inSectionOrder<T extends { readonly section: Section }>(items: r
 
 /** Whether a piece of the section may follow one of the section `before`. */
 export function mayFollow(section: number, before: number): boolean {
-  // Release 0.2.0 wrote `disuse` before the exchanges. Neither refers to the other, so both orders can be read.
-  if (before === Section.disuse && (section === Section.exchanges || section === Section.exchangeBindings)) return true
+  // Release 0.2.0 wrote `idleExpiry` before the exchanges. Neither refers to the other, so both orders can be read.
+  if (before === Section.idleExpiry && (section === Section.exchanges || section === Section.exchangeBindings))
+    return true
   return sectionOrder.indexOf(section) >= sectionOrder.indexOf(before)
 }
 

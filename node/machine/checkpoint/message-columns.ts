@@ -25,17 +25,23 @@
  */
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
-import { type Death, type History, historyOf, isSameHistory, MARKS_MAX } from '../backlog/message-metadata.ts'
+import {
+  CRASH_COUNT_MAX,
+  type Death,
+  internMetadata,
+  isSameMetadata,
+  type MessageMetadata,
+} from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
-import { DEATHS_KEPT_MAX } from '../base/constants.ts'
+import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import type { EntrySet } from '../base/index-set.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { rulesOf } from '../base/rules.ts'
 import type { References } from '../entry/live-messages.ts'
-import { PRIORITY_PLACE_MAX } from '../state/priorities.ts'
+import { PRIORITY_LEVEL_MAX } from '../state/priorities.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './format.ts'
 
-export type Place = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'history'>
+export type MessageColumns = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
 /** Flags of metadata, beside 1 for a dead letter and 2 for an order. */
 const [SENT, GIVEN, JOINED, TRANSFER] = [16, 32, 64, 128]
@@ -51,20 +57,20 @@ function hasFlag(flags: number, value: number): boolean {
 }
 
 /** What writer and reader must know about the rows. */
-interface PlaceFormat {
+interface RowFormat {
   readonly machineVersion: number
   /** The rows are messages that were never delivered, in their order. */
   readonly isReady: boolean
 }
 
-export class PlaceWriter {
-  readonly #format: PlaceFormat
+export class MessageColumnWriter {
+  readonly #format: RowFormat
   readonly #references: References
   #index = 0
-  #history: History | undefined
+  #metadata: MessageMetadata | undefined
 
   /** Adds the bodies and errors that the messages need to `references`. */
-  constructor(format: PlaceFormat, references: References) {
+  constructor(format: RowFormat, references: References) {
     this.#format = format
     this.#references = references
   }
@@ -72,17 +78,17 @@ export class PlaceWriter {
   /** Begins a piece. Its first row does not depend on the row before. */
   begin(): void {
     this.#index = 0
-    this.#history = undefined
+    this.#metadata = undefined
   }
 
   /** Writes the first of `count` adjacent messages. */
-  write(out: ChunkWriter, { index, position, orderIndex, orderNumber, history }: Place, count: number): void {
+  write(out: ChunkWriter, { index, position, orderIndex, orderNumber, metadata }: MessageColumns, count: number): void {
     const ahead = index - this.#index
     this.#index = index
     if (!rulesOf(this.#format.machineVersion).extendsCheckpoints) {
       // The first release can't read compacted entries.
       this.#references.addEntry(index)
-      if (orderIndex !== 0 || history !== undefined) {
+      if (orderIndex !== 0 || metadata !== undefined) {
         throw new InvariantError('a message has an order key or metadata before machine version 4')
       }
       if (this.#format.isReady) out.number(ahead)
@@ -92,38 +98,38 @@ export class PlaceWriter {
     }
     this.#references.add(index, position, count)
     out.signed(ahead)
-    out.number(4 * position + (history === undefined ? 0 : 2) + (orderIndex === 0 ? 0 : 1))
+    out.number(4 * position + (metadata === undefined ? 0 : 2) + (orderIndex === 0 ? 0 : 1))
     if (orderIndex !== 0) {
       out.number(orderIndex - index)
       out.number(orderNumber)
     }
-    if (history !== undefined) this.#writeHistory(out, history)
+    if (metadata !== undefined) this.#writeMetadata(out, metadata)
   }
 
-  #writeHistory(out: ChunkWriter, history: History): void {
-    const { failures, marks, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = history
-    const { joinedMs, transfer } = history
+  #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
+    const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
+    const { enqueuedMs, transfer } = metadata
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
-    if (isSameHistory(this.#history, history)) {
+    if (isSameMetadata(this.#metadata, metadata)) {
       out.number(0)
       return
     }
-    this.#history = history
+    this.#metadata = metadata
     const hasOrder = key !== undefined || priority !== defaults.priority
     const flags =
       flag(isDead, 1) + flag(hasOrder, 2) + flag(sent !== undefined, SENT) + flag(given !== undefined, GIVEN)
-    out.number(1 + 4 * marks + flags + flag(joinedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
+    out.number(1 + 4 * crashCount + flags + flag(enqueuedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
     out.number(expiresMs)
     out.number(bytes)
     out.number(deaths.length)
-    for (const death of deaths) writeDeath(out, death)
+    for (const record of deaths) writeRecord(out, record)
     if (hasOrder) out.number(2 * priority + (key === undefined ? 0 : 1))
     if (key !== undefined) out.text(key)
     if (sent !== undefined) out.text(sent)
     if (given !== undefined) out.number(given)
-    if (joinedMs !== 0) out.number(joinedMs)
+    if (enqueuedMs !== 0) out.number(enqueuedMs)
     if (transfer !== undefined) {
       out.number(transfer.hops)
       out.number(transfer.copies)
@@ -131,7 +137,7 @@ export class PlaceWriter {
   }
 }
 
-function writeDeath(out: ChunkWriter, death: Death): void {
+function writeRecord(out: ChunkWriter, record: Death): void {
   const {
     queue,
     reason,
@@ -145,7 +151,7 @@ function writeDeath(out: ChunkWriter, death: Death): void {
     to,
     origin,
     owner,
-  } = death
+  } = record
   out.text(queue)
   const flags = flag(count > 1, AGAIN) + flag(from !== undefined, FROM) + flag(to !== undefined, TO)
   out.number(
@@ -169,63 +175,68 @@ function writeDeath(out: ChunkWriter, death: Death): void {
   if (owner !== undefined) out.text(owner)
 }
 
-export class PlaceReader {
-  readonly #format: PlaceFormat
+export class MessageColumnReader {
+  readonly #format: RowFormat
   readonly #references: EntrySet
   #index = 0
-  #history: History | undefined
+  #metadata: MessageMetadata | undefined
 
-  constructor(format: PlaceFormat, references: EntrySet) {
+  constructor(format: RowFormat, references: EntrySet) {
     this.#format = format
     this.#references = references
   }
 
-  read(from: ChunkReader): Place {
+  read(from: ChunkReader): MessageColumns {
     const isFirst = !rulesOf(this.#format.machineVersion).extendsCheckpoints
     this.#index += isFirst && this.#format.isReady ? from.integer() : from.signed()
     const index = this.#index
     if (index < 1 || !Number.isSafeInteger(index)) throw new CheckpointFormatError(`${index} is no log index`)
     this.#references.add(index)
-    if (isFirst) return { index, position: from.uint32(), orderIndex: 0, orderNumber: 0, history: undefined }
+    if (isFirst) return { index, position: from.uint32(), orderIndex: 0, orderNumber: 0, metadata: undefined }
     const mixed = from.integer()
     const position = Math.floor(mixed / 4)
     if (position >>> 0 !== position) throw new CheckpointFormatError(`${position} has more than 32 bits`)
     const hasKey = mixed % 2 === 1
     const orderIndex = hasKey ? index + from.integer() : 0
     const orderNumber = hasKey ? from.integer() : 0
-    const history = mixed % 4 >= 2 ? this.#readHistory(from) : undefined
-    return { index, position, orderIndex, orderNumber, history }
+    const metadata = mixed % 4 >= 2 ? this.#readMetadata(from) : undefined
+    return { index, position, orderIndex, orderNumber, metadata }
   }
 
-  #readHistory(from: ChunkReader): History {
+  #readMetadata(from: ChunkReader): MessageMetadata {
     const mixed = from.integer()
-    if (mixed > 0) this.#history = this.#readNewHistory(from, mixed - 1)
-    if (this.#history === undefined)
+    if (mixed > 0) this.#metadata = this.#readNewMetadata(from, mixed - 1)
+    if (this.#metadata === undefined)
       throw new CheckpointFormatError('a message refers to the metadata of an earlier one, but there is none')
-    return this.#history
+    return this.#metadata
   }
 
-  #readNewHistory(from: ChunkReader, flags: number): History {
-    const marks = Math.floor(flags / 4) % 4
+  #readNewMetadata(from: ChunkReader, flags: number): MessageMetadata {
+    const crashCount = Math.floor(flags / 4) % 4
     const failures = from.integer()
     const ttlMs = from.number()
     const expiresMs = from.number()
     const bytes = from.integer()
     const count = from.integer()
     const isDead = hasFlag(flags, 1)
-    if (marks > MARKS_MAX || flags >= 2 * TRANSFER || count > DEATHS_KEPT_MAX || (isDead && count === 0)) {
+    if (
+      crashCount > CRASH_COUNT_MAX ||
+      flags >= 2 * TRANSFER ||
+      count > DEAD_LETTER_RECORDS_MAX ||
+      (isDead && count === 0)
+    ) {
       throw new CheckpointFormatError('a message has invalid metadata')
     }
-    const deaths = Array.from({ length: count }, () => this.#readDeath(from))
+    const deaths = Array.from({ length: count }, () => this.#readRecord(from))
     const order = hasFlag(flags, 2) ? readOrder(from) : { key: undefined, priority: defaults.priority }
     const sent = hasFlag(flags, SENT) ? from.text() : undefined
     const given = hasFlag(flags, GIVEN) ? from.integer() : undefined
-    const times = { ttlMs, expiresMs, joinedMs: hasFlag(flags, JOINED) ? from.number() : 0 }
+    const times = { ttlMs, expiresMs, enqueuedMs: hasFlag(flags, JOINED) ? from.number() : 0 }
     const transfer = hasFlag(flags, TRANSFER) ? { hops: from.integer(), copies: from.integer() } : undefined
-    return historyOf({ failures, marks, deaths, isDead, ...times, bytes, ...order, given, sent, transfer })
+    return internMetadata({ failures, crashCount, deaths, isDead, ...times, bytes, ...order, given, sent, transfer })
   }
 
-  #readDeath(from: ChunkReader): Death {
+  #readRecord(from: ChunkReader): Death {
     const queue = from.text()
     const mixed = from.integer()
     const reason = deathReasons[mixed % AGAIN]
@@ -252,9 +263,9 @@ export class PlaceReader {
   }
 }
 
-function readOrder(from: ChunkReader): Pick<History, 'key' | 'priority'> {
+function readOrder(from: ChunkReader): Pick<MessageMetadata, 'key' | 'priority'> {
   const mixed = from.integer()
   const priority = Math.floor(mixed / 2)
-  if (priority > PRIORITY_PLACE_MAX) throw new CheckpointFormatError(`${priority} is no priority`)
+  if (priority > PRIORITY_LEVEL_MAX) throw new CheckpointFormatError(`${priority} is no priority`)
   return { key: mixed % 2 === 1 ? from.text() : undefined, priority }
 }

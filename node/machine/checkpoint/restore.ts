@@ -16,8 +16,8 @@ import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
 import { restoreTtl } from '../delivery/ttl.ts'
 import { countSettings } from '../lifecycle/queues.ts'
-import { joinTurns } from '../state/consumer-ring.ts'
-import { restoreShares } from '../state/dispatch-policy.ts'
+import { joinRing } from '../state/consumer-ring.ts'
+import { restorePolicy } from '../state/dispatch-policy.ts'
 import {
   BootState,
   Channel,
@@ -45,7 +45,7 @@ import {
 import { restoreDedupIds } from './dedup-ids.ts'
 import { restoreBinding, restoreExchange } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
-import { type Place, PlaceReader } from './message-columns.ts'
+import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { UserRestoration } from './users.ts'
 
 export class Restoration {
@@ -58,7 +58,7 @@ export class Restoration {
   readonly #queues = new Map<number, Queue>()
   readonly #consumers = new Map<number, Consumer>()
   readonly #held = new Map<Consumer, Run[]>()
-  readonly #touched = new Map<Consumer, Run[]>()
+  readonly #handedOver = new Map<Consumer, Run[]>()
   /** For each queue, the bursts of its own rate limiter, then those of each of its keys. */
   readonly #bursts = new Map<Queue, Burst[][]>()
   /** Copies found in queues. */
@@ -69,7 +69,7 @@ export class Restoration {
     if (section === Section.open) return this.#open(rows, from)
     if (section === Section.outcomes) return this.#outcomes(rows, from)
     if (section === Section.returned || section === Section.delayed) return this.#heap(section, rows, from)
-    if (section === Section.coming || section === Section.scheduled) return this.#coming(section, rows, from)
+    if (section === Section.pending || section === Section.scheduled) return this.#pending(section, rows, from)
     if (section === Section.ready) return this.#ready(rows, from)
     if (section === Section.dedup) return restoreDedupIds(this.state, rows, from)
     if (section === Section.keyed) return this.#keyed(rows, from)
@@ -81,7 +81,7 @@ export class Restoration {
     this.#users.finish()
     for (const queue of this.state.queues.values()) {
       countSettings(this.state, queue, 1)
-      restoreShares(this.state, queue)
+      restorePolicy(this.state, queue)
       restoreTtl(this.state, queue)
     }
     if (this.#copies === queuedCopies(this.state)) return
@@ -119,28 +119,28 @@ export class Restoration {
         return restoreExchange(this.state, from)
       case Section.exchangeBindings:
         return restoreBinding(this.state, this.#queues, from)
-      case Section.disuse:
-        return this.#setTimer(known(this.#queues, from.integer()).disuse, from.number())
+      case Section.idleExpiry:
+        return this.#setTimer(known(this.#queues, from.integer()).idleExpiry, from.number())
       case Section.consumers:
         return this.#consumer(from)
       case Section.channels:
         return this.#channel(from)
       case Section.channelConsumers:
         return this.#member(from)
-      case Section.claims:
-        return this.#claim(from)
+      case Section.consumerOptions:
+        return this.#consumerOptions(from)
       case Section.held:
         return this.#heldRun(from)
-      case Section.turns:
-        return this.#turn(from)
+      case Section.rings:
+        return this.#ringMember(from)
       case Section.work:
         return this.#work(from)
-      case Section.unassigned:
-        return this.#unassigned(from)
+      case Section.dirtyQueues:
+        return this.#dirtyQueue(from)
       case Section.overrides:
         return this.state.overrides.set(storedOverrides.read(from, this.state))
-      case Section.touched:
-        return this.#touchedRun(from)
+      case Section.handedOver:
+        return this.#handedOverRun(from)
       case Section.started:
         known(this.#consumers, from.integer()).started.add(from.integer())
         return
@@ -153,7 +153,7 @@ export class Restoration {
         return this.#key(from)
       case Section.bursts:
         return this.#burst(from)
-      case Section.ranks:
+      case Section.priorityLevels:
         known(this.#queues, from.integer()).backlog.restoreTurn(from.integer(), from.integer(), from.integer())
         return
       default:
@@ -232,16 +232,16 @@ export class Restoration {
 
   #queue(from: ChunkReader): void {
     const row = storedQueues.read(from, this.state)
-    const { id, name, durable, owner: ownerId, isResting, lookMs, ...others } = row
-    const { release, expiry, overflow, resumption, rest, schedule, ...figures } = others
+    const { id, name, durable, owner: ownerId, isThrottled, checkMs, ...others } = row
+    const { release, expiry, overflow, resumption, throttle, schedule, ...fields } = others
     const owner = ownerId === 0 ? undefined : known(this.#sessions, ownerId)
-    const queue = Object.assign(new Queue(id, name, durable, owner), figures)
-    queue.pace = this.#pace(queue, isResting, lookMs)
+    const queue = Object.assign(new Queue(id, name, durable, owner), fields)
+    queue.limiter = this.#limiter(queue, isThrottled, checkMs)
     this.#setTimer(queue.release, release)
     this.#setTimer(queue.expiry, expiry)
     this.#setTimer(queue.overflow, overflow)
     this.#setTimer(queue.resumption, resumption)
-    this.#setTimer(queue.rest, rest)
+    this.#setTimer(queue.throttle, throttle)
     if (schedule !== Number.POSITIVE_INFINITY) this.state.clockTimers.set(queue.schedule, schedule)
     addNew(this.#queues, id, queue)
     if (queue.deleted) return
@@ -253,16 +253,16 @@ export class Restoration {
     const key = from.text()
     const queue = known(this.#queues, from.integer())
     const turn = from.integer()
-    queue.backlog.restoreKey(key, turn, this.#pace(queue, from.flag(), from.number()))
+    queue.backlog.restoreKey(key, turn, this.#limiter(queue, from.flag(), from.number()))
   }
 
   /** Creates the rate limiter of the queue, or of its next key. The bursts are restored later. */
-  #pace(queue: Queue, isResting: boolean, lookMs: number): RateLimiter | undefined {
+  #limiter(queue: Queue, isThrottled: boolean, checkMs: number): RateLimiter | undefined {
     const all = this.#bursts.get(queue) ?? []
     this.#bursts.set(queue, all)
     const bursts: Burst[] = []
     all.push(bursts)
-    return lookMs === Number.POSITIVE_INFINITY ? undefined : new RateLimiter(bursts, isResting, lookMs)
+    return checkMs === Number.POSITIVE_INFINITY ? undefined : new RateLimiter(bursts, isThrottled, checkMs)
   }
 
   #burst(from: ChunkReader): void {
@@ -286,8 +286,8 @@ export class Restoration {
     consumer.served = row.served
     consumer.nextDelivery = row.nextDelivery
     consumer.ended = row.ended
-    consumer.isDead = row.isDead
-    if (row.hasTouched) consumer.touched = this.#touchedOf(consumer)
+    consumer.hasCrashed = row.hasCrashed
+    if (row.hasHandedOver) consumer.handedOver = this.#handedOverOf(consumer)
     consumer.fence = row.fence
     consumer.reportsStarts = row.reportsStarts
     consumer.isSuspended = row.isSuspended
@@ -325,7 +325,7 @@ export class Restoration {
     if (!consumer.ended) channel.consumers.set(consumer.id, consumer)
   }
 
-  #claim(from: ChunkReader): void {
+  #consumerOptions(from: ChunkReader): void {
     const consumer = known(this.#consumers, from.integer())
     consumer.priority = from.number()
     consumer.isExclusive = from.integer() === 1
@@ -344,17 +344,17 @@ export class Restoration {
     held.push([from.integer(), from.integer()])
   }
 
-  #touchedOf(consumer: Consumer): Run[] {
-    const touched: Run[] = []
-    this.#touched.set(consumer, touched)
-    return touched
+  #handedOverOf(consumer: Consumer): Run[] {
+    const handedOver: Run[] = []
+    this.#handedOver.set(consumer, handedOver)
+    return handedOver
   }
 
-  #touchedRun(from: ChunkReader): void {
-    const touched = this.#touched.get(known(this.#consumers, from.integer()))
-    if (touched === undefined)
+  #handedOverRun(from: ChunkReader): void {
+    const handedOver = this.#handedOver.get(known(this.#consumers, from.integer()))
+    if (handedOver === undefined)
       throw new CheckpointFormatError('a consumer has handed-over deliveries without a pending requeue')
-    touched.push([from.integer(), from.integer()])
+    handedOver.push([from.integer(), from.integer()])
   }
 
   #redrive(from: ChunkReader): void {
@@ -375,41 +375,41 @@ export class Restoration {
   #open(rows: number, from: ChunkReader): void {
     const consumer = known(this.#consumers, from.integer())
     const { open, session, queue, channel } = consumer
-    const places = this.#places()
+    const messageColumns = this.#messageColumns()
     let delivery = 0
     let deadlineMs = 0
     let startMs = 0
     const hasStarts = this.state.rules.storesDeliveryTimes
     for (let row = 0; row < rows; row++) {
       delivery += from.integer()
-      const place = places.read(from)
+      const columns = messageColumns.read(from)
       const mixed = from.integer()
       if (mixed % 2 === 1) deadlineMs = from.number()
       if (mixed % 2 === 1 && hasStarts) startMs = from.number()
       const isRising = open.size === 0 || delivery > open.deliveryAt(open.endRow - 1)
       if (!isRising || delivery >= consumer.nextDelivery) throw new CheckpointFormatError('a delivery out of order')
       const attempts = attemptsOf(Math.floor(mixed / 2))
-      const run = runOf(place, 1, attempts)
+      const run = runOf(columns, 1, attempts)
       open.add(delivery, run, attempts, deadlineMs, startMs)
       if (!queue.deleted) queue.backlog.hold(run)
     }
     session.open += rows
     if (channel !== undefined) {
       channel.open += rows
-      channel.isFull = channel.room <= 0
+      channel.isFull = channel.capacity <= 0
     }
     if (queue.deleted) return
     queue.unsettled += rows
     this.#copies += rows
   }
 
-  #turn(from: ChunkReader): void {
+  #ringMember(from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
     const consumer = known(this.#consumers, from.integer())
     if (consumer.queue !== queue || consumer.next !== undefined) {
       throw new CheckpointFormatError('a consumer is in a ring twice, or in the ring of another queue')
     }
-    joinTurns(consumer)
+    joinRing(consumer)
   }
 
   #work(from: ChunkReader): void {
@@ -424,39 +424,39 @@ export class Restoration {
     return known<Consumer | Queue | Session>(objects[kind], from.integer())
   }
 
-  #unassigned(from: ChunkReader): void {
+  #dirtyQueue(from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
-    if (queue.marked) throw new CheckpointFormatError('a queue is listed as dirty twice')
-    queue.marked = true
-    this.state.unassigned.push(queue)
+    if (queue.isDirty) throw new CheckpointFormatError('a queue is listed as dirty twice')
+    queue.isDirty = true
+    this.state.dirtyQueues.push(queue)
   }
 
   #heap(section: number, rows: number, from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
-    const places = this.#places()
+    const messageColumns = this.#messageColumns()
     for (let row = 0; row < rows; row++) {
       const dueMs = from.number()
       if (dueMs > 0 !== (section === Section.delayed))
         throw new CheckpointFormatError('the due time of a message does not match its section')
-      const place = places.read(from)
+      const columns = messageColumns.read(from)
       const attempts = from.integer()
       // A delivery that reached no handler is not an attempt, so a requeued message may have 0 attempts.
-      const isUntouched = attempts === 0 && this.state.rules.countsFailures
-      const run = runOf(place, 1, isUntouched ? 0 : attemptsOf(attempts))
+      const isUnattempted = attempts === 0 && this.state.rules.countsFailures
+      const run = runOf(columns, 1, isUnattempted ? 0 : attemptsOf(attempts))
       queue.backlog.hold(run)
-      queue.backlog.giveBack(run, dueMs)
+      queue.backlog.requeue(run, dueMs)
     }
     this.#copies += rows
   }
 
   /** Delayed and scheduled messages that are not enqueued yet. */
-  #coming(section: number, rows: number, from: ChunkReader): void {
+  #pending(section: number, rows: number, from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
-    const places = this.#places()
+    const messageColumns = this.#messageColumns()
     for (let row = 0; row < rows; row++) {
       const dueMs = from.number()
-      const run = runOf(places.read(from), 1, 0)
-      if (section === Section.coming) queue.backlog.postpone(run, dueMs)
+      const run = runOf(messageColumns.read(from), 1, 0)
+      if (section === Section.pending) queue.backlog.postpone(run, dueMs)
       else queue.backlog.schedule(run, dueMs)
       if (from.integer() !== 0) throw new CheckpointFormatError('a message was delivered before it was enqueued')
     }
@@ -465,10 +465,10 @@ export class Restoration {
 
   #ready(rows: number, from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
-    const places = this.#places(true)
+    const messageColumns = this.#messageColumns(true)
     let before: MessageRun | undefined
     for (let row = 0; row < rows; row++) {
-      const run = runOf(places.read(from), from.uint32(), 0)
+      const run = runOf(messageColumns.read(from), from.uint32(), 0)
       if (run.count === 0 || (before !== undefined && !isBehind(run, before))) {
         throw new CheckpointFormatError('a run of messages is empty or out of order')
       }
@@ -480,17 +480,17 @@ export class Restoration {
 
   #keyed(rows: number, from: ChunkReader): void {
     const queue = known(this.#queues, from.integer())
-    const places = this.#places()
+    const messageColumns = this.#messageColumns()
     for (let row = 0; row < rows; row++) {
-      const run = runOf(places.read(from), from.uint32(), from.integer())
-      if (run.count === 0 || !hasKey(run.history)) throw new CheckpointFormatError('a message has no key')
+      const run = runOf(messageColumns.read(from), from.uint32(), from.integer())
+      if (run.count === 0 || !hasKey(run.metadata)) throw new CheckpointFormatError('a message has no key')
       queue.backlog.restoreKeyed(run)
       this.#copies += run.count
     }
   }
 
-  #places(isReady = false): PlaceReader {
-    return new PlaceReader({ machineVersion: this.state.machineVersion, isReady }, this.references)
+  #messageColumns(isReady = false): MessageColumnReader {
+    return new MessageColumnReader({ machineVersion: this.state.machineVersion, isReady }, this.references)
   }
 
   #setTimer(timer: Timer<Due>, atMs: number): void {
@@ -513,9 +513,9 @@ function readOutcome(from: ChunkReader): OutcomeNotice {
 }
 
 /** Field by field: a spread object takes 40 times as long to make, and there may be millions. */
-function runOf(place: Place, count: number, attempts: number): MessageRun {
-  const { index, position, orderIndex, orderNumber, history } = place
-  return { index, position, count, attempts, orderIndex, orderNumber, history }
+function runOf(columns: MessageColumns, count: number, attempts: number): MessageRun {
+  const { index, position, orderIndex, orderNumber, metadata } = columns
+  return { index, position, count, attempts, orderIndex, orderNumber, metadata }
 }
 
 function attemptsOf(value: number): number {

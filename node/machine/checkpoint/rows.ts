@@ -7,10 +7,10 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { CapturedKeyed } from '../backlog/keyed-messages.ts'
 import type { CapturedMessages } from '../backlog/message-fifo.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
-import type { OpenDeliveries } from '../backlog/unacked.ts'
+import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { type ChunkWriter, Section } from './format.ts'
-import type { PlaceWriter } from './message-columns.ts'
+import type { MessageColumnWriter } from './message-columns.ts'
 
 /** Rows of one section that can be read without others, such as the unacked deliveries of one consumer. */
 export interface Rows {
@@ -128,19 +128,19 @@ export class OutcomeRows implements Rows {
 export class OpenRows implements Rows {
   readonly section = Section.open
   readonly #consumer: number
-  readonly #open: OpenDeliveries
-  readonly #places: PlaceWriter
+  readonly #open: UnackedDeliveries
+  readonly #messageColumns: MessageColumnWriter
   #row: number
   #delivery = 0
   #deadlineMs = 0
   #startMs = 0
   readonly #hasStarts: boolean
 
-  constructor(consumer: number, open: OpenDeliveries, places: PlaceWriter, hasStarts: boolean) {
+  constructor(consumer: number, open: UnackedDeliveries, messageColumns: MessageColumnWriter, hasStarts: boolean) {
     this.#consumer = consumer
     this.#hasStarts = hasStarts
     this.#open = open
-    this.#places = places
+    this.#messageColumns = messageColumns
     this.#row = open.startRow
   }
 
@@ -150,7 +150,7 @@ export class OpenRows implements Rows {
 
   begin(out: ChunkWriter): void {
     out.number(this.#consumer)
-    this.#places.begin()
+    this.#messageColumns.begin()
     this.#delivery = 0
     this.#deadlineMs = 0
     this.#startMs = 0
@@ -163,7 +163,7 @@ export class OpenRows implements Rows {
     const deadlineMs = open.deadlineAt(row)
     const message = open.runAt(row, row + 1)
     out.number(delivery - this.#delivery)
-    this.#places.write(out, message, message.count)
+    this.#messageColumns.write(out, message, message.count)
     const startMs = this.#hasStarts ? open.startAt(row) : 0
     // Deliveries that one entry made have the same times, so these are written only when one differs from the last one.
     const isSame = deadlineMs === this.#deadlineMs && startMs === this.#startMs
@@ -183,17 +183,17 @@ export class OpenRows implements Rows {
 abstract class MessageRows implements Rows {
   readonly section: Section
   readonly #queue: number
-  protected readonly places: PlaceWriter
+  protected readonly messageColumns: MessageColumnWriter
 
-  constructor(section: Section, queue: number, places: PlaceWriter) {
+  constructor(section: Section, queue: number, messageColumns: MessageColumnWriter) {
     this.section = section
     this.#queue = queue
-    this.places = places
+    this.messageColumns = messageColumns
   }
 
   begin(out: ChunkWriter): void {
     out.number(this.#queue)
-    this.places.begin()
+    this.messageColumns.begin()
   }
 
   abstract get isDone(): boolean
@@ -205,8 +205,8 @@ export class HeapRows extends MessageRows {
   readonly #messages: SortedMessages
 
   /** The list must be a capture. */
-  constructor(section: Section, queue: number, messages: SortedMessages, places: PlaceWriter) {
-    super(section, queue, places)
+  constructor(section: Section, queue: number, messages: SortedMessages, messageColumns: MessageColumnWriter) {
+    super(section, queue, messageColumns)
     this.#messages = messages
   }
 
@@ -217,7 +217,7 @@ export class HeapRows extends MessageRows {
   write(out: ChunkWriter): void {
     out.number(this.#messages.dueMs)
     const run = this.#messages.take()
-    this.places.write(out, run, run.count)
+    this.messageColumns.write(out, run, run.count)
     out.number(run.attempts)
     out.count(HEAP_WORK)
   }
@@ -227,8 +227,8 @@ export class HeapRows extends MessageRows {
 export class KeyedRows extends MessageRows {
   readonly #messages: CapturedKeyed
 
-  constructor(queue: number, messages: CapturedKeyed, places: PlaceWriter) {
-    super(Section.keyed, queue, places)
+  constructor(queue: number, messages: CapturedKeyed, messageColumns: MessageColumnWriter) {
+    super(Section.keyed, queue, messageColumns)
     this.#messages = messages
   }
 
@@ -238,7 +238,7 @@ export class KeyedRows extends MessageRows {
 
   write(out: ChunkWriter): void {
     const run = this.#messages.next()
-    this.places.write(out, run, run.count)
+    this.messageColumns.write(out, run, run.count)
     out.number(run.count)
     out.number(run.attempts)
     out.count(HEAP_WORK)
@@ -249,8 +249,8 @@ export class KeyedRows extends MessageRows {
 export class ReadyRows extends MessageRows {
   readonly #messages: CapturedMessages
 
-  constructor(queue: number, messages: CapturedMessages, places: PlaceWriter) {
-    super(Section.ready, queue, places)
+  constructor(queue: number, messages: CapturedMessages, messageColumns: MessageColumnWriter) {
+    super(Section.ready, queue, messageColumns)
     this.#messages = messages
   }
 
@@ -260,7 +260,7 @@ export class ReadyRows extends MessageRows {
 
   write(out: ChunkWriter): void {
     const run = this.#messages.next()
-    this.places.write(out, run, run.count)
+    this.messageColumns.write(out, run, run.count)
     out.number(run.count)
     out.count(READY_WORK)
   }

@@ -9,7 +9,7 @@
 
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { Timer } from '../base/timers.ts'
-import { takersOf } from '../state/consumer-ring.ts'
+import { ringMembers } from '../state/consumer-ring.ts'
 import { type Consumer, type Queue, type Session, type State, totalNames, type Work } from '../state/state.ts'
 import { MachineCheckpoint } from './checkpoint.ts'
 
@@ -34,7 +34,7 @@ function hashFirstVersion(hash: Hash, state: State): void {
   for (const queue of sorted(state.queues.values(), (queue) => queue.id)) hashQueue(hash, queue)
   for (const consumer of sorted(state.consumers.values(), (consumer) => consumer.id)) hashConsumer(hash, consumer)
   for (const item of state.work) hashWork(hash, item)
-  for (const queue of state.unassigned) hash.numbers(queue.id)
+  for (const queue of state.dirtyQueues) hash.numbers(queue.id)
 }
 
 function hashSession(hash: Hash, session: Session): void {
@@ -60,10 +60,10 @@ function hashSession(hash: Hash, session: Session): void {
 function hashQueue(hash: Hash, queue: Queue): void {
   hash.text(queue.name)
   hash.numbers(queue.id, Number(queue.durable), queue.owner?.id ?? -1, queue.unsettled, queue.returning)
-  hash.numbers(queue.published, queue.delivered, queue.settled, queue.redelivered, Number(queue.marked))
+  hash.numbers(queue.published, queue.delivered, queue.settled, queue.redelivered, Number(queue.isDirty))
   for (const pattern of [...queue.bindings].sort()) hash.text(pattern)
-  const { lines, delayed } = queue.backlog.capture()
-  const { ready, returned } = lines[0]!
+  const { lists, delayed } = queue.backlog.capture()
+  const { ready, returned } = lists[0]!
   hash.numbers(ready?.left ?? 0, returned?.length ?? 0, delayed?.length ?? 0)
   while (ready !== undefined && ready.left > 0) {
     const { index, position, count } = ready.next()
@@ -77,7 +77,7 @@ function hashQueue(hash: Hash, queue: Queue): void {
     }
   }
   hashTimer(hash, queue.release)
-  for (const { id } of takersOf(queue)) hash.numbers(id)
+  for (const { id } of ringMembers(queue)) hash.numbers(id)
 }
 
 function hashConsumer(hash: Hash, consumer: Consumer): void {

@@ -1,4 +1,6 @@
-/** The users in a checkpoint, and the sessions that belong to them. Clusters without users have none of these sections. */
+/**
+ * The users in a checkpoint, and the sessions that belong to them. Clusters without users have none of these sections.
+ */
 import { QUOTAS } from '../../../wire/model/quotas.ts'
 import { type PatternRight, type PlainRight, patternRights, plainRights } from '../../../wire/model/rights.ts'
 import type { Session, State } from '../state/state.ts'
@@ -20,11 +22,11 @@ export function captureUsers({ users, rules }: State, sessions: readonly Session
   const tokens = new TableRows(Section.userTokens, 1, 0, 2)
   const patterns = new TableRows(Section.userRights, 2, 0, 1)
   let number = 0
-  const putPattern = (pattern: string, place: number) => {
+  const putPattern = (pattern: string, index: number) => {
     patterns.row()
     patterns.text(pattern)
     patterns.put(number)
-    patterns.put(place)
+    patterns.put(index)
   }
   for (const user of users) {
     all.row()
@@ -38,9 +40,9 @@ export function captureUsers({ users, rules }: State, sessions: readonly Session
       tokens.text(digest)
       tokens.put(number)
     }
-    for (const [place, right] of PATTERN_RIGHTS.entries()) {
-      for (const pattern of user.rights[right] ?? []) putPattern(pattern, place)
-      for (const pattern of user.denied[right] ?? []) putPattern(pattern, place + DENIED)
+    for (const [index, right] of PATTERN_RIGHTS.entries()) {
+      for (const pattern of user.rights[right] ?? []) putPattern(pattern, index)
+      for (const pattern of user.denied[right] ?? []) putPattern(pattern, index + DENIED)
     }
     number++
   }
@@ -88,9 +90,9 @@ export class UserRestoration {
   pattern(from: ChunkReader): void {
     const pattern = from.text()
     const both = this.#rights.get(this.#userAt(from))!
-    const place = from.integer()
-    const rights = place < DENIED ? both.rights : both.denied
-    const right = PATTERN_RIGHTS[place < DENIED ? place : place - DENIED]
+    const index = from.integer()
+    const rights = index < DENIED ? both.rights : both.denied
+    const right = PATTERN_RIGHTS[index < DENIED ? index : index - DENIED]
     if (right === undefined) throw new CheckpointFormatError('a user has a right that is unknown')
     const patterns = rights[right] ?? []
     patterns.push(pattern)

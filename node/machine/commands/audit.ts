@@ -8,7 +8,7 @@ import { limits } from '../../../wire/limits.ts'
 import { settingsText } from '../checkpoint/settings.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { isSubscription } from '../routing/authorize.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import type { Session, State } from '../state/state.ts'
 
@@ -44,7 +44,7 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
  * Call it before the command. Returns the function that reports the result, or undefined if the command is not audited.
  */
 export function auditOf(
-  { state, effects }: Step,
+  { state, effects }: ApplyContext,
   session: Session,
   to: Attachment,
   fields: Fields,

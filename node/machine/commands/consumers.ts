@@ -2,12 +2,12 @@
 import { limits } from '../../../wire/limits.ts'
 import { isRun, normalizeRuns, type Runs } from '../base/ranges.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
-import { type Claim, endConsumer, retireConsumer, startConsumer, useChannel } from '../lifecycle/consumers.ts'
+import { type ConsumerOptions, endConsumer, retireConsumer, startConsumer, useChannel } from '../lifecycle/consumers.ts'
 import { isPresent } from '../queries/stats.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { Channel, type Queue, type Session, type State, settingOf } from '../state/state.ts'
-import { invalid, isIn, limitExceeded, onQueue, type Verdict } from './result.ts'
+import { type CommandResult, invalid, isIn, limitExceeded, onQueue } from './result.ts'
 
 /** The limit of machine version 3. */
 const FORMER_CONSUMERS_PER_SESSION_MAX = 1024
@@ -18,20 +18,24 @@ const PRIORITY_MAX = 2 ** 31
 /** The numbers of AMQP's channels have 16 bits. */
 const CHANNEL_NUMBER_MAX = 65_535
 
-export const consume = onQueue((step, queue, session, fields) => {
+export const consume = onQueue((context, queue, session, fields) => {
   const { prefetch } = fields
   if (!isIn(prefetch, limits.prefetchMax)) return invalid(`prefetch is not from 1 to ${limits.prefetchMax}`)
-  return startedConsumer(step, queue, session, fields, prefetch)
+  return startedConsumer(context, queue, session, fields, prefetch)
 })
 
-export function limitChannel(step: Step, session: Session, { channel: number, prefetch }: Fields): Verdict {
+export function limitChannel(
+  context: ApplyContext,
+  session: Session,
+  { channel: number, prefetch }: Fields,
+): CommandResult {
   if (prefetch !== 0 && !isIn(prefetch, limits.channelPrefetchMax)) {
     return invalid(`prefetch is not from 0 to ${limits.channelPrefetchMax}`)
   }
   const channel = channelOf(session, number)
   if (!(channel instanceof Channel)) return channel
   channel.limit = prefetch === 0 ? Number.POSITIVE_INFINITY : prefetch
-  useChannel(step.state, channel)
+  useChannel(context.state, channel)
   return undefined
 }
 
@@ -50,41 +54,43 @@ function channelOf(session: Session, number: Value): Channel | Rejection {
   return channel
 }
 
-export const receive = onQueue((step, queue, session, fields) => {
+export const receive = onQueue((context, queue, session, fields) => {
   const { max, waitMs } = fields
   if (!isIn(max, limits.receiveMessagesMax)) return invalid(`max is not from 1 to ${limits.receiveMessagesMax}`)
   if (waitMs !== 0 && !isIn(waitMs, limits.delayMsMax)) return invalid(`waitMs is not from 0 to ${limits.delayMsMax}`)
-  return startedConsumer(step, queue, session, fields, max, waitMs)
+  return startedConsumer(context, queue, session, fields, max, waitMs)
 })
 
 function startedConsumer(
-  step: Step,
+  context: ApplyContext,
   queue: Queue,
   session: Session,
   fields: Fields,
   prefetch: number,
   waitMs?: number,
-): Verdict {
-  const mayDiffer = step.state.rules.hasConsumerOptions && fields.isDefaultTimeout === true
-  const ofQueue = mayDiffer ? settingOf(step.state, queue, 'visibilityTimeoutMs') : undefined
+): CommandResult {
+  const mayDiffer = context.state.rules.hasConsumerOptions && fields.isDefaultTimeout === true
+  const ofQueue = mayDiffer ? settingOf(context.state, queue, 'visibilityTimeoutMs') : undefined
   const visibilityTimeoutMs = ofQueue ?? fields.visibilityTimeoutMs
   if (!isIn(visibilityTimeoutMs, limits.delayMsMax)) {
     return invalid(`visibilityTimeoutMs is not from 1 to ${limits.delayMsMax}`)
   }
-  const mostOfSession = step.state.rules.hasConsumerOptions
+  const mostOfSession = context.state.rules.hasConsumerOptions
     ? limits.consumersPerSessionMax
     : FORMER_CONSUMERS_PER_SESSION_MAX
   if (session.consumers.size >= mostOfSession) {
     return limitExceeded(`the session has ${mostOfSession} consumers already`)
   }
-  if (step.state.consumers.size >= limits.consumersMax) {
+  if (context.state.consumers.size >= limits.consumersMax) {
     return limitExceeded(`there are ${limits.consumersMax} consumers already`)
   }
-  const claim =
-    step.state.rules.hasConsumerOptions && waitMs === undefined ? claimOf(step.state, session, queue, fields) : {}
-  if ('code' in claim) return claim
-  const consumer = startConsumer(step, session, queue, prefetch, visibilityTimeoutMs, waitMs, claim)
-  consumer.reportsStarts = step.state.rules.tracksStarts && waitMs === undefined && fields.reportsStarts === true
+  const options =
+    context.state.rules.hasConsumerOptions && waitMs === undefined
+      ? optionsOf(context.state, session, queue, fields)
+      : {}
+  if ('code' in options) return options
+  const consumer = startConsumer(context, session, queue, prefetch, visibilityTimeoutMs, waitMs, options)
+  consumer.reportsStarts = context.state.rules.tracksStarts && waitMs === undefined && fields.reportsStarts === true
   const result = {
     consumer: consumer.id,
     ...(ofQueue !== undefined && { visibilityTimeoutMs }),
@@ -93,7 +99,7 @@ function startedConsumer(
   return { result }
 }
 
-function claimOf(state: State, session: Session, queue: Queue, fields: Fields): Claim | Rejection {
+function optionsOf(state: State, session: Session, queue: Queue, fields: Fields): ConsumerOptions | Rejection {
   const { channel: number, exclusive = false, priority = 0 } = fields
   if (typeof exclusive !== 'boolean') return invalid('exclusive is not a boolean')
   if (!Number.isInteger(priority) || Math.abs(priority as number) > PRIORITY_MAX) {
@@ -110,13 +116,13 @@ function claimOf(state: State, session: Session, queue: Queue, fields: Fields): 
   return { channel, isExclusive: exclusive, priority: priority as number }
 }
 
-export function cancel(step: Step, session: Session, fields: Fields): Verdict {
+export function cancel(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const consumer = typeof fields.consumer === 'number' ? session.consumers.get(fields.consumer) : undefined
   if (consumer === undefined || consumer.queue.deleted) {
     return { code: 'NotFound', message: 'the session has no such consumer' }
   }
-  if (step.state.rules.hasConsumerOptions && fields.keeps === true) retireConsumer(step.state, consumer)
-  else endConsumer(step.state, consumer, { touched: readRuns(fields.touched) })
+  if (context.state.rules.hasConsumerOptions && fields.keeps === true) retireConsumer(context.state, consumer)
+  else endConsumer(context.state, consumer, { handedOver: readRuns(fields.touched) })
   return undefined
 }
 

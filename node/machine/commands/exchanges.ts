@@ -11,19 +11,19 @@ import {
 } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, patternProblem, routingKeyProblem } from '../../../wire/model/names.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
-import { bind, lackOfBindings, unbindExchange as takeAway, unbind } from '../lifecycle/queues.ts'
+import { bind, lackOfBindings, unbindExchange as removeBinding, unbind } from '../lifecycle/queues.ts'
 import { noSuchExchange } from '../routing/exchanges.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import { type Binding, Exchange } from '../state/exchanges.ts'
 import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { Queue, type QueueExchange, type Session, type State } from '../state/state.ts'
-import { invalid, limitExceeded, noSuchQueue, notYours, type Verdict } from './result.ts'
+import { type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 
 const flags = ['durable', 'autoDelete', 'internal'] as const
 const compared = ['kind', ...flags, 'alternate'] as const
 
-export function declareExchange({ state }: Step, _session: Session, fields: Fields): Verdict {
+export function declareExchange({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { exchange: name, kind, alternate } = fields
   if (typeof name !== 'string') return invalid('the exchange name is not a string')
   const problem = exchangeNameProblem(name)
@@ -57,7 +57,11 @@ function differenceOf(existing: QueueExchange, declared: QueueExchange): Rejecti
   return { code: 'Precondition', message }
 }
 
-export function deleteExchange({ state }: Step, _session: Session, { exchange: name, ifUnused }: Fields): Verdict {
+export function deleteExchange(
+  { state }: ApplyContext,
+  _session: Session,
+  { exchange: name, ifUnused }: Fields,
+): CommandResult {
   if (typeof name !== 'string') return invalid('the exchange name is not a string')
   if (ifUnused !== undefined && typeof ifUnused !== 'boolean') return invalid('ifUnused is not a boolean')
   const exchange = state.exchanges.get(name)
@@ -80,7 +84,7 @@ function reserved(name: string): Rejection {
   }
 }
 
-export function bindExchange({ state }: Step, session: Session, fields: Fields): Verdict {
+export function bindExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
   const { from, to } = binding
@@ -98,11 +102,11 @@ export function bindExchange({ state }: Step, session: Session, fields: Fields):
   return undefined
 }
 
-export function unbindExchange({ state }: Step, session: Session, fields: Fields): Verdict {
+export function unbindExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
   if (isOfTopics(binding)) unbind(state, binding.to as Queue, binding.key)
-  else takeAway(state, binding)
+  else removeBinding(state, binding)
   return undefined
 }
 

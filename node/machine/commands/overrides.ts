@@ -2,35 +2,35 @@
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import { isQueueSetting, queueSettings, type SettingChanges } from '../../../wire/model/queue-settings.ts'
-import { mark } from '../delivery/dispatch.ts'
+import { markDirty } from '../delivery/dispatch.ts'
 import { overflowOf } from '../delivery/enqueue.ts'
 import { type Fields, isFields } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { releaseDeadLetterQueue } from '../lifecycle/queues.ts'
 import { lack } from '../routing/authorize.ts'
-import type { Step } from '../state/apply-context.ts'
-import { applyShares } from '../state/dispatch-policy.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { TopicTrie } from '../state/topic-trie.ts'
-import { invalid, limitExceeded, type Verdict } from './result.ts'
-import { changedSettings, changeProblem, circleRefusal, settingsRefusal } from './settings.ts'
+import { type CommandResult, invalid, limitExceeded } from './result.ts'
+import { changedSettings, changeProblem, cycleRejection, settingsRejection } from './settings.ts'
 
-export function overrideSettings(step: Step, session: Session, fields: Fields): Verdict {
-  const { state } = step
+export function overrideSettings(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
   const former = typeof fields.queues === 'string' ? state.overrides.get(fields.queues) : undefined
-  const verdict = changeOverrides(step, session, fields)
-  if (verdict !== undefined) return verdict
+  const result = changeOverrides(context, session, fields)
+  if (result !== undefined) return result
   if (state.rules.appliesSettingsByMatch) {
-    for (const queue of queuesMatching(state, fields.queues as string)) applySettings(step, queue)
+    for (const queue of queuesMatching(state, fields.queues as string)) applySettings(context, queue)
     releaseDeadLetterQueue(state, former?.settings)
     return undefined
   }
   for (const queue of state.queues.values()) {
-    applyShares(state, queue)
+    applyPolicy(state, queue)
     countUse(state, queue)
-    if (queue.shares !== undefined) mark(state, queue)
-    if (overflowOf(state, queue) === 'drop-oldest') step.crowded.add(queue)
+    if (queue.policy !== undefined) markDirty(state, queue)
+    if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
   }
   return undefined
 }
@@ -44,7 +44,11 @@ function queuesMatching(state: State, pattern: string): Queue[] {
   return queues
 }
 
-function changeOverrides({ state }: Step, session: Session, { queues: pattern, settings }: Fields): Verdict {
+function changeOverrides(
+  { state }: ApplyContext,
+  session: Session,
+  { queues: pattern, settings }: Fields,
+): CommandResult {
   if (typeof pattern !== 'string') return invalid('the pattern is not a string')
   const problem = patternProblem(pattern)
   if (problem !== undefined) return invalid(problem)
@@ -66,16 +70,16 @@ function changeOverrides({ state }: Step, session: Session, { queues: pattern, s
   if (former === undefined && state.overrides.size >= limits.overridesMax) {
     return limitExceeded(`there are settings for ${limits.overridesMax} patterns of queues already`)
   }
-  const refusal = settingsRefusal(state, changed, state.queues.get(pattern)?.settings.overflow)
-  if (refusal !== undefined) return refusal
+  const rejection = settingsRejection(state, changed, state.queues.get(pattern)?.settings.overflow)
+  if (rejection !== undefined) return rejection
   const all = [...state.overrides]
   state.walked += all.length
   const isNoAdmin = state.rules.protectsDeadLetterOrigins && lack(state, session, 'admin') !== undefined
   const sparesExclusive = settings.deadLetter === undefined ? former?.sparesExclusive === true : isNoAdmin
   state.overrides.set({ pattern, settings: changed, sparesExclusive })
-  const circle = typeof changed.deadLetter === 'string' ? circleRefusal(state, changed.deadLetter) : undefined
-  if (circle !== undefined) state.overrides.replaceAll(all)
-  return circle
+  const cycle = typeof changed.deadLetter === 'string' ? cycleRejection(state, changed.deadLetter) : undefined
+  if (cycle !== undefined) state.overrides.replaceAll(all)
+  return cycle
 }
 
 /** A value of null unsets the setting. */

@@ -10,7 +10,7 @@ import {
   type SettingChanges,
 } from '../../../wire/model/queue-settings.ts'
 import { settingText } from '../base/setting-text.ts'
-import { mark } from '../delivery/dispatch.ts'
+import { markDirty } from '../delivery/dispatch.ts'
 import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
@@ -26,37 +26,38 @@ import {
   unbind,
 } from '../lifecycle/queues.ts'
 import { countsOf } from '../queries/stats.ts'
-import type { Step } from '../state/apply-context.ts'
-import { applyShares } from '../state/dispatch-policy.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
-import { invalid, isIn, limitExceeded, notYours, onQueue, type Verdict } from './result.ts'
-import { changedSettings, changeProblem, changeRefusal, deletionRefusal } from './settings.ts'
+import { type CommandResult, invalid, isIn, limitExceeded, notYours, onQueue } from './result.ts'
+import { changedSettings, changeProblem, changeRejection, deletionRejection } from './settings.ts'
 
-export function declareQueue(step: Step, session: Session, fields: Fields): Verdict {
+export function declareQueue(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { queue: name, durable = true, exclusive = false } = fields
   if (typeof name !== 'string') return invalid('the queue name is not a string')
   if (typeof durable !== 'boolean' || typeof exclusive !== 'boolean') return invalid('a setting is not a boolean')
   const problem = queueNameProblem(name)
   if (problem !== undefined) return invalid(problem)
   const owner = exclusive ? session : undefined
-  if (exclusive) takeOver(step.state, name, session, durable)
-  const existing = step.state.queues.get(name)
+  if (exclusive) takeOver(context.state, name, session, durable)
+  const existing = context.state.queues.get(name)
   if (existing === undefined) {
-    if (step.state.queues.size >= limits.queuesMax) return limitExceeded(`there are ${limits.queuesMax} queues already`)
+    if (context.state.queues.size >= limits.queuesMax)
+      return limitExceeded(`there are ${limits.queuesMax} queues already`)
     if (exclusive && session.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax) {
       return limitExceeded(`the session has ${limits.exclusiveQueuesPerSessionMax} exclusive queues already`)
     }
-    const excess = quotaRejection(step.state, session.user, 'queues')
+    const excess = quotaRejection(context.state, session.user, 'queues')
     if (excess !== undefined) return excess
-    const queue = createQueue(step, name, durable, owner, session.user)
-    if (step.state.rules.appliesSettingsByMatch) applySettings(step, queue)
+    const queue = createQueue(context, name, durable, owner, session.user)
+    if (context.state.rules.appliesSettingsByMatch) applySettings(context, queue)
     return undefined
   }
   if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
   if (existing.durable === durable && existing.owner === owner) {
-    countUse(step.state, existing)
+    countUse(context.state, existing)
     return undefined
   }
   return { code: 'Precondition', message: `the queue '${name}' exists with other settings` }
@@ -66,23 +67,27 @@ export function declareQueue(step: Step, session: Session, fields: Fields): Verd
  * Creates the queue, or changes the named settings and leaves the others. With `mustMatch`, an existing queue is only
  * compared, and never changed.
  */
-export function configureQueue(step: Step, session: Session, { queue: name, settings, mustMatch }: Fields): Verdict {
+export function configureQueue(
+  context: ApplyContext,
+  session: Session,
+  { queue: name, settings, mustMatch }: Fields,
+): CommandResult {
   if (typeof name !== 'string') return invalid('the queue name is not a string')
   if (!isFields(settings)) return invalid('the settings are not a map')
-  const problem = queueNameProblem(name) ?? settingsProblem(step.state, settings)
+  const problem = queueNameProblem(name) ?? settingsProblem(context.state, settings)
   if (problem !== undefined) return invalid(problem)
   const { durable, exclusive, ...changes } = settings as FixedSettings & SettingChanges
-  const { state } = step
+  const { state } = context
   const former = state.queues.get(name)
   const isKept = mustMatch === true && former !== undefined
   const changed = changedSettings(isKept ? {} : (former?.settings ?? {}), changes)
-  const refusal = isKept ? undefined : changeRefusal(state, former, changed)
-  if (refusal !== undefined) return refusal
+  const rejection = isKept ? undefined : changeRejection(state, former, changed)
+  if (rejection !== undefined) return rejection
   if (exclusive) takeOver(state, name, session, durable)
   const existing = state.queues.get(name)
   if (existing === undefined) {
-    const verdict = declareQueue(step, session, { queue: name, durable, exclusive })
-    if (verdict !== undefined) return verdict
+    const result = declareQueue(context, session, { queue: name, durable, exclusive })
+    if (result !== undefined) return result
   } else {
     if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
     const is = { durable: existing.durable, exclusive: existing.owner !== undefined, ...existing.settings }
@@ -99,17 +104,20 @@ export function configureQueue(step: Step, session: Session, { queue: name, sett
   changeSettings(state, queue, changed)
   releaseDeadLetterQueue(state, before)
   if (state.rules.appliesSettingsByMatch) {
-    applySettings(step, queue)
+    applySettings(context, queue)
     return undefined
   }
-  if (changed.overflow !== undefined) step.crowded.add(queue)
-  applyShares(state, queue)
+  if (changed.overflow !== undefined) context.overLimit.add(queue)
+  applyPolicy(state, queue)
   countUse(state, queue)
-  mark(state, queue)
+  markDirty(state, queue)
   return undefined
 }
 
-/** Says which fixed setting differs from the wanted one, if one is wanted. With `inAll`, every setting must be as wanted. */
+/**
+ * Says which fixed setting differs from the wanted one, if one is wanted. With `inAll`, every setting must be as
+ * wanted.
+ */
 function differenceOf(
   is: QueueSettings,
   wanted: Readonly<Record<string, unknown>>,
@@ -128,25 +136,25 @@ function differenceOf(
  * disconnected for longer than its grace period, and the new client has the same name and user. Otherwise a service
  * whose process was killed would not get its queue back before the lease of its former session expires.
  */
-function takeOver(state: State, name: string, heir: Session, durable: boolean | undefined): void {
+function takeOver(state: State, name: string, successor: Session, durable: boolean | undefined): void {
   const queue = state.queues.get(name)
   const owner = queue?.owner
-  if (queue === undefined || owner === undefined || owner === heir || !state.rules.hasQueueConditions) return
+  if (queue === undefined || owner === undefined || owner === successor || !state.rules.hasQueueConditions) return
   if (durable !== undefined && durable !== queue.durable) return
   const isGone = owner.attached === undefined && owner.grace.slot < 0
   if (
     !isGone ||
-    owner.name !== heir.name ||
-    owner.user !== heir.user ||
-    heir.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax
+    owner.name !== successor.name ||
+    owner.user !== successor.user ||
+    successor.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax
   )
     return
   // All consumers belong to the owner. A queue that is not durable is deleted with the last one.
   for (const consumer of [...queue.consumers.values()]) endConsumer(state, consumer)
   if (queue.deleted) return
   owner.exclusiveQueues.delete(queue)
-  heir.exclusiveQueues.add(queue)
-  queue.owner = heir
+  successor.exclusiveQueues.add(queue)
+  queue.owner = successor
 }
 
 function settingsProblem(state: State, settings: Fields): string | undefined {
@@ -160,14 +168,14 @@ function settingsProblem(state: State, settings: Fields): string | undefined {
 }
 
 export const removeQueue = onQueue(({ state }, queue, _session, { ifUnused, ifEmpty }) => {
-  const refusal =
-    deletionRefusal(state, queue) ??
-    (state.rules.hasQueueConditions ? useRefusal(state, queue, ifUnused, ifEmpty) : undefined)
-  if (refusal === undefined) deleteQueue(state, queue)
-  return refusal
+  const rejection =
+    deletionRejection(state, queue) ??
+    (state.rules.hasQueueConditions ? useRejection(state, queue, ifUnused, ifEmpty) : undefined)
+  if (rejection === undefined) deleteQueue(state, queue)
+  return rejection
 })
 
-function useRefusal(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
+function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
   state.walked += queue.consumers.size
   const { ready, consumers } = countsOf(queue)
   const use = ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && ready > 0 ? 'messages' : undefined
@@ -180,7 +188,7 @@ export const countMessages = onQueue(({ state }, queue) => {
   return { result: countsOf(queue) }
 })
 
-export const dropMessages = onQueue((step, queue) => ({ result: purgeQueue(step.state, queue) }))
+export const dropMessages = onQueue((context, queue) => ({ result: purgeQueue(context.state, queue) }))
 
 export const pause = onQueue(({ state }, queue, _session, { forMs }) => {
   if (forMs !== undefined && !isIn(forMs, limits.ageMsMax)) return invalid(`forMs is not from 1 to ${limits.ageMsMax}`)
@@ -193,17 +201,17 @@ export const resume = onQueue(({ state }, queue) => {
   return undefined
 })
 
-export const addBinding = onQueue((step, queue, _session, fields) => {
+export const addBinding = onQueue((context, queue, _session, fields) => {
   const { pattern } = fields
   if (typeof pattern !== 'string') return invalid('the pattern is not a string')
   const problem = patternProblem(pattern)
   if (problem !== undefined) return invalid(problem)
-  const full = bind(step.state, queue, pattern)
+  const full = bind(context.state, queue, pattern)
   return full === undefined ? undefined : limitExceeded(full)
 })
 
-export const removeBinding = onQueue((step, queue, _session, fields) => {
+export const removeBinding = onQueue((context, queue, _session, fields) => {
   if (typeof fields.pattern !== 'string') return invalid('the pattern is not a string')
-  unbind(step.state, queue, fields.pattern)
+  unbind(context.state, queue, fields.pattern)
   return undefined
 })

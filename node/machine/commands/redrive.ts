@@ -2,11 +2,11 @@
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import { REDRIVES_MAX } from '../base/constants.ts'
-import { endRedrive, hasRoomForRedrive } from '../delivery/redrive.ts'
+import { endRedrive, freeRedriveSlot } from '../delivery/redrive.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, Redrive, type Session } from '../state/state.ts'
-import { invalid, isIn, limitExceeded, noSuchQueue, notYours, onQueue, type Verdict } from './result.ts'
+import { type CommandResult, invalid, isIn, limitExceeded, noSuchQueue, notYours, onQueue } from './result.ts'
 import { redriveUser } from './rights.ts'
 
 /** The maximum `perSecond` of a redrive. */
@@ -15,18 +15,18 @@ const PER_SECOND_MAX = 1_000_000
 /** The maximum `max` of a move. */
 const MOVED_MAX = 1_000_000_000
 
-export const redrive = onQueue((step, queue, session, { to, origin, reason, perSecond, mayStop }) => {
-  return begin(step, queue, session, { to, origin, reason, perSecond, mayStop }, false)
+export const redrive = onQueue((context, queue, session, { to, origin, reason, perSecond, mayStop }) => {
+  return begin(context, queue, session, { to, origin, reason, perSecond, mayStop }, false)
 })
 
-export const move = onQueue((step, queue, session, { to, perSecond, max, mayStop }) => {
+export const move = onQueue((context, queue, session, { to, perSecond, max, mayStop }) => {
   if (to === undefined) return invalid('a move has no queue to go to')
   if (max !== undefined && !isIn(max, MOVED_MAX)) return invalid(`max is not from 1 to ${MOVED_MAX}`)
-  return begin(step, queue, session, { to, perSecond, max, mayStop }, true)
+  return begin(context, queue, session, { to, perSecond, max, mayStop }, true)
 })
 
-function begin(step: Step, queue: Queue, session: Session, fields: Fields, isMove: boolean): Verdict {
-  const { state } = step
+function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fields, isMove: boolean): CommandResult {
+  const { state } = context
   const { to: name, origin, reason, perSecond, max } = fields
   for (const each of [name, origin]) {
     if (each === undefined) continue
@@ -42,10 +42,10 @@ function begin(step: Step, queue: Queue, session: Session, fields: Fields, isMov
   if (name !== undefined && to === undefined) return noSuchQueue(name as string)
   if (to?.owner !== undefined && to.owner !== session) return notYours(to)
   if (to === queue) return { code: 'Precondition', message: `the messages are in the queue '${queue.name}' already` }
-  if (!hasRoomForRedrive(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
-  const { orderIndex: endIndex, orderNumber: endNumber } = step.join(0)
+  if (!freeRedriveSlot(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
+  const { orderIndex: endIndex, orderNumber: endNumber } = context.nextOrderKey(0)
   const begun = new Redrive({
-    id: step.mint(),
+    id: context.generateId(),
     queue,
     isMove,
     mayStop: state.rules.movesByQueueRules && fields.mayStop === true,
@@ -63,10 +63,10 @@ function begin(step: Step, queue: Queue, session: Session, fields: Fields, isMov
   return { result: { redrive: begun.id } }
 }
 
-export const stopRedrive = onQueue((step, queue, _session, { redrive: id }) => {
-  const known = typeof id === 'number' ? step.state.redrives.get(id) : undefined
+export const stopRedrive = onQueue((context, queue, _session, { redrive: id }) => {
+  const known = typeof id === 'number' ? context.state.redrives.get(id) : undefined
   if (known?.queue !== queue) return { code: 'NotFound', message: 'the queue has no such redrive' }
-  endRedrive(step.state, known)
+  endRedrive(context.state, known)
   return undefined
 })
 

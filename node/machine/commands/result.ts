@@ -3,26 +3,28 @@
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session } from '../state/state.ts'
 
 /** Undefined stands for plain success. */
-export type Verdict = Rejection | { readonly result: NonNullable<OutcomeNotice['result']> } | undefined
+export type CommandResult = Rejection | { readonly result: NonNullable<OutcomeNotice['result']> } | undefined
 
 /**
  * Validates the fields and applies the command. Never throws. The fields come from a client, so each may be anything.
  */
-export type Command = (step: Step, session: Session, fields: Fields) => Verdict
+export type Command = (context: ApplyContext, session: Session, fields: Fields) => CommandResult
 
 /** Wraps a command on a queue that must exist and must not be exclusive to another session. */
-export function onQueue(command: (step: Step, queue: Queue, session: Session, fields: Fields) => Verdict): Command {
-  return (step, session, fields) => {
+export function onQueue(
+  command: (context: ApplyContext, queue: Queue, session: Session, fields: Fields) => CommandResult,
+): Command {
+  return (context, session, fields) => {
     if (typeof fields.queue !== 'string') return invalid('the queue name is not a string')
-    const queue = step.state.queues.get(fields.queue)
+    const queue = context.state.queues.get(fields.queue)
     if (queue === undefined) return noSuchQueue(fields.queue)
     if (queue.owner !== undefined && queue.owner !== session) return notYours(queue)
-    return command(step, queue, session, fields)
+    return command(context, queue, session, fields)
   }
 }
 

@@ -36,20 +36,23 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     const isForItself = exclusive === true && typeof queue === 'string' && isSubscription(state, queue)
     return isForItself ? undefined : useQueue(state, session, fields)
   },
-  configureQueue: (state, session, fields) => useQueue(state, session, fields) ?? lackOfGrave(state, session, fields),
+  configureQueue: (state, session, fields) =>
+    useQueue(state, session, fields) ?? lackOfDeadLetterTarget(state, session, fields),
   overrideSettings: (state, session, fields) =>
-    lack(state, session, 'manage') ?? lackOfGrave(state, session, fields) ?? lackOfOrigins(state, session, fields),
+    lack(state, session, 'manage') ??
+    lackOfDeadLetterTarget(state, session, fields) ??
+    lackOfOrigins(state, session, fields),
   deleteQueue: manageQueue,
   countQueue: useQueue,
   purgeQueue: (state, session, fields) => {
-    const refusal = manageQueue(state, session, fields)
-    return refusal !== undefined && state.rules.hasSelfService ? useQueue(state, session, fields) : refusal
+    const rejection = manageQueue(state, session, fields)
+    return rejection !== undefined && state.rules.hasSelfService ? useQueue(state, session, fields) : rejection
   },
   pauseQueue: manageQueue,
   resumeQueue: manageQueue,
   redrive: (state, session, fields) => {
-    const refusal = lackOfFullRedrive(state, session, fields)
-    return refusal !== undefined && state.rules.hasSelfService ? lackOfOwnRedrive(state, session, fields) : refusal
+    const rejection = lackOfFullRedrive(state, session, fields)
+    return rejection !== undefined && state.rules.hasSelfService ? lackOfOwnRedrive(state, session, fields) : rejection
   },
   move: (state, session, fields) => useQueue(state, session, fields) ?? useOf(state, session, fields.to),
   endRedrive: (state, session, fields) => {
@@ -62,8 +65,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   declareExchange: (state, session, fields) =>
     useExchange(state, session, fields) ?? lackOfTarget(state, session, fields.alternate, '#'),
   deleteExchange: useExchange,
-  bindExchange: lackOfWay,
-  unbindExchange: lackOfWay,
+  bindExchange: lackOfBinding,
+  unbindExchange: lackOfBinding,
   consume: useQueue,
   receive: useQueue,
   cancel: nothing,
@@ -96,8 +99,8 @@ export function redriveUser(state: State, session: Session, fields: Fields): str
 /** Says which right the session lacks to redrive dead letters whatever queues they came from. */
 function lackOfFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
-  const refusal = useQueue(state, session, fields)
-  if (refusal !== undefined) return refusal
+  const rejection = useQueue(state, session, fields)
+  if (rejection !== undefined) return rejection
   // Without a target and an origin the messages go back to whatever queues they came from.
   return to === undefined && origin === undefined ? lack(state, session, 'manage') : useOf(state, session, to ?? origin)
 }
@@ -106,8 +109,8 @@ function lackOfFullRedrive(state: State, session: Session, fields: Fields): Reje
 function lackOfOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { queue, to, origin } = fields
   const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !lack(state, session, 'queues')
-  const refusal = (isOpen ? undefined : useQueue(state, session, fields)) ?? useOf(state, session, to)
-  if (refusal !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return refusal
+  const rejection = (isOpen ? undefined : useQueue(state, session, fields)) ?? useOf(state, session, to)
+  if (rejection !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return rejection
   if (mayHaveDeadLettersOf(state, session.user, origin)) return undefined
   return lack(state, session, 'queues', origin) ?? exclusiveMessages(origin)
 }
@@ -135,8 +138,8 @@ function lackOfOrigins(state: State, session: Session, { queues: pattern, settin
   if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
   // With `false`, messages that fail too often go to the default dead-letter queue.
   if (to === false && lack(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
-  const refusal = lack(state, session, 'queues', pattern)
-  if (refusal !== undefined || state.queues.get(pattern)?.owner === undefined) return refusal
+  const rejection = lack(state, session, 'queues', pattern)
+  if (rejection !== undefined || state.queues.get(pattern)?.owner === undefined) return rejection
   return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
 }
 
@@ -155,7 +158,7 @@ function lackOfExchange(state: State, session: Session, name: Value): Rejection 
  * Says which right the session lacks to bind the named exchange. Binding from `amq.topic` needs the right of a
  * subscriber, and binding to it that of a publisher.
  */
-function lackOfWay(state: State, session: Session, fields: Fields): Rejection | undefined {
+function lackOfBinding(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { exchange, toExchange, queue, key } = fields
   // The command rejects what is not valid.
   if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
@@ -186,7 +189,7 @@ function lackOfPattern(
 }
 
 /** Says which right the session lacks for the dead-letter destination in the settings. */
-function lackOfGrave(state: State, session: Session, { settings }: Fields): Rejection | undefined {
+function lackOfDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
   if (!isFields(to)) return useOf(state, session, to)

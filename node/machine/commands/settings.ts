@@ -28,7 +28,7 @@ export function changedSettings(settings: KeptSettings, changes: FixedSettings &
 }
 
 /** Says why no queue can have these settings now. `declared` is the `overflow` that applies if they have none. */
-export function settingsRefusal(state: State, settings: KeptSettings, declared?: Overflow): Rejection | undefined {
+export function settingsRejection(state: State, settings: KeptSettings, declared?: Overflow): Rejection | undefined {
   const { maxAttempts, deadLetter, overflow = declared } = settings
   const limit = (['maxLength', 'maxBytes'] as const).find((name) => settings[name] !== undefined)
   if (limit !== undefined && overflow === undefined) {
@@ -41,28 +41,29 @@ export function settingsRefusal(state: State, settings: KeptSettings, declared?:
   }
   if (typeof deadLetter !== 'string') return undefined
   const target = state.queues.get(deadLetter)
-  if (target === undefined) return unfit(`there is no queue '${deadLetter}' for dead letters; declare it first`)
+  if (target === undefined) return precondition(`there is no queue '${deadLetter}' for dead letters; declare it first`)
   if (canKeepDeadLetters(target)) return undefined
-  return unfit(`the queue '${deadLetter}' cannot get dead letters, since it is exclusive or not durable`)
+  return precondition(`the queue '${deadLetter}' cannot get dead letters, since it is exclusive or not durable`)
 }
 
 /** Says why the queue, which may not exist yet, cannot have these settings now. Leaves the queue unchanged. */
-export function changeRefusal(state: State, queue: Queue | undefined, settings: KeptSettings): Rejection | undefined {
-  const refusal = settingsRefusal(state, settings)
+export function changeRejection(state: State, queue: Queue | undefined, settings: KeptSettings): Rejection | undefined {
+  const rejection = settingsRejection(state, settings)
   // No queue can name a dead-letter queue that does not exist, so a new queue is in no cycle.
-  if (refusal !== undefined || queue === undefined) return refusal
+  if (rejection !== undefined || queue === undefined) return rejection
   const former = queue.settings
   changeSettings(state, queue, settings)
-  const circle = circleRefusal(state, queue.name)
+  const cycle = cycleRejection(state, queue.name)
   changeSettings(state, queue, former)
-  return circle
+  return cycle
 }
 
 /** Returns a rejection if the dead letters of the queue `first` would enter a cycle with the current settings. */
-export function circleRefusal(state: State, first: string): Rejection | undefined {
+export function cycleRejection(state: State, first: string): Rejection | undefined {
   const seen = new Set<Queue>()
   for (let queue = state.queues.get(first); queue !== undefined; queue = deadLetterQueue(state, queue, 'failed')) {
-    if (seen.has(queue)) return unfit(`dead letters would go in a circle, from '${queue.name}' back to '${queue.name}'`)
+    if (seen.has(queue))
+      return precondition(`dead letters would go in a circle, from '${queue.name}' back to '${queue.name}'`)
     seen.add(queue)
     state.walked++
   }
@@ -70,15 +71,15 @@ export function circleRefusal(state: State, first: string): Rejection | undefine
 }
 
 /** Says why the queue cannot be deleted. */
-export function deletionRefusal(state: State, queue: Queue): Rejection | undefined {
+export function deletionRejection(state: State, queue: Queue): Rejection | undefined {
   const { name } = queue
   if (!state.rules.countsFailures) return undefined
-  if (name === DEAD_LETTERS) return unfit(`the queue '${name}' belongs to the cluster and cannot be deleted`)
+  if (name === DEAD_LETTERS) return precondition(`the queue '${name}' belongs to the cluster and cannot be deleted`)
   return isWanted(state, queue)
-    ? unfit(`the queue '${name}' gets the dead letters of others, whose deadLetter names it`)
+    ? precondition(`the queue '${name}' gets the dead letters of others, whose deadLetter names it`)
     : undefined
 }
 
-function unfit(message: string): Rejection {
+function precondition(message: string): Rejection {
   return { code: 'Precondition', message }
 }

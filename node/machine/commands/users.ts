@@ -15,10 +15,10 @@ import {
 } from '../../../wire/model/rights.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
 import { countPatterns, type StoredUser, type Users } from '../state/users.ts'
-import { invalid, limitExceeded, type Verdict } from './result.ts'
+import { type CommandResult, invalid, limitExceeded } from './result.ts'
 
 /** What a `setUser` changes. Null removes a password or a token. */
 interface Changes {
@@ -30,8 +30,8 @@ interface Changes {
 }
 
 /** Creates the user, or changes the named fields and leaves the others. */
-export function setUser(step: Step, session: Session, fields: Fields): Verdict {
-  const { state } = step
+export function setUser(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
   const { users } = state
   const { user: name } = fields
   if (typeof name !== 'string') return invalid('the name of the user is not a string')
@@ -41,31 +41,31 @@ export function setUser(step: Step, session: Session, fields: Fields): Verdict {
   const known = users.get(name)
   if (known === undefined && users.size >= limits.usersMax)
     return limitExceeded(`there are ${limits.usersMax} users already`)
-  const refusal = refusalOf(state, known, changes)
-  if (refusal !== undefined) return refusal
+  const rejection = rejectionOf(state, known, changes)
+  if (rejection !== undefined) return rejection
   if (isLastAdmin(users, session, known) && !staysAdmin(known!, changes)) return lastAdmin(name)
   const user = known ?? users.add(name)
   if (changes.password !== undefined) user.password = changes.password ?? ''
   for (const [token, digest] of changes.tokens) users.setToken(user, token, digest ?? undefined)
   users.setRights(user, { ...user.rights, ...changes.rights }, { ...user.denied, ...changes.denied })
   user.quotas = withoutNulls({ ...user.quotas, ...changes.quotas })
-  changed(step, name)
+  changed(context, name)
   return undefined
 }
 
-export function removeUser(step: Step, session: Session, { user: name }: Fields): Verdict {
-  const { users } = step.state
+export function removeUser(context: ApplyContext, session: Session, { user: name }: Fields): CommandResult {
+  const { users } = context.state
   const user = typeof name === 'string' ? users.get(name) : undefined
   if (user === undefined) return { code: 'NotFound', message: 'there is no such user' }
   if (isLastAdmin(users, session, user)) return lastAdmin(user.name)
   users.delete(user)
-  changed(step, user.name)
+  changed(context, user.name)
   return undefined
 }
 
-function changed(step: Step, user: string): void {
-  endForbidden(step, user)
-  step.effects.push({ type: 'userChanged', user })
+function changed(context: ApplyContext, user: string): void {
+  endForbidden(context, user)
+  context.effects.push({ type: 'userChanged', user })
 }
 
 function withoutNulls(quotas: QuotaChanges): UserQuotas {
@@ -114,7 +114,7 @@ function tokensAfter(known: StoredUser | undefined, { tokens }: Changes): Set<st
   return names
 }
 
-function refusalOf({ users }: State, known: StoredUser | undefined, changes: Changes): Verdict {
+function rejectionOf({ users }: State, known: StoredUser | undefined, changes: Changes): CommandResult {
   const { tokens, rights, denied } = changes
   const digests = new Set<string>()
   for (const [name, digest] of tokens) {
@@ -146,6 +146,6 @@ function staysAdmin(user: StoredUser, changes: Changes): boolean {
   return rights.admin !== false && (Boolean(password) || tokensAfter(user, changes).size > 0)
 }
 
-function lastAdmin(name: string): Verdict {
+function lastAdmin(name: string): CommandResult {
   return { code: 'Precondition', message: `the user '${name}' is the last one with the right 'admin'` }
 }

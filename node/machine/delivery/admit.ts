@@ -4,45 +4,45 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange } from '../../../wire/model/destination.ts'
-import { type History, roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
+import { type MessageMetadata, roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import { messagePosition } from '../entry/entry.ts'
-import { type Memory, memoryOf, rememberedOf } from '../routing/dead-letters.ts'
-import type { Step } from '../state/apply-context.ts'
+import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { countSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
 import { makeDeadLetters } from './dead-letters.ts'
-import { schedule, scheduleRefusal } from './deliver-at.ts'
-import { joined, joinQueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
+import { schedule, scheduleRejection } from './deliver-at.ts'
+import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
 import { countsBytes, findFull, runsBySize } from './overflow.ts'
 
 /** How many more messages each of these queues can take. */
-export function roomIn(state: State, queues: readonly Queue[]): number {
+export function capacityIn(state: State, queues: readonly Queue[]): number {
   if (queues.length === 0) return limits.frameMessagesMax
-  let room = Math.floor((limits.queuedMessagesMax - queuedCopies(state)) / queues.length)
-  for (const queue of queues) room = Math.min(room, limits.queueMessagesMax - queue.length)
+  let capacity = Math.floor((limits.queuedMessagesMax - queuedCopies(state)) / queues.length)
+  for (const queue of queues) capacity = Math.min(capacity, limits.queueMessagesMax - queue.length)
   // Dead letters are never rejected, so a queue may exceed its limit.
-  return Math.max(0, room)
+  return Math.max(0, capacity)
 }
 
 /** Returns why a routed message is rejected, apart from the lengths of its queues. */
-export function refusalOf(
+export function rejectionOf(
   state: State,
   { queues }: Route,
   topic: string,
   attributes: CommonAttributes | undefined,
 ): Rejection | undefined {
-  const unfit = attributes && scheduleRefusal(state, attributes)
-  if (unfit !== undefined || queues.length > 0) return unfit
+  const invalid = attributes && scheduleRejection(state, attributes)
+  if (invalid !== undefined || queues.length > 0) return invalid
   return attributes?.requireQueue ? { code: 'Unroutable', message: unroutable(topic) } : undefined
 }
 
 function unroutable(destination: string): string {
-  const way = destinedExchange(destination)
-  if (way === undefined) return `no queue is bound to '${destination}'`
-  return `no queue gets messages with the key '${way.keys[0]}' from the exchange '${way.exchange}'`
+  const target = destinedExchange(destination)
+  if (target === undefined) return `no queue is bound to '${destination}'`
+  return `no queue gets messages with the key '${target.keys[0]}' from the exchange '${target.exchange}'`
 }
 
 export function queueFull(queues: readonly Queue[]): Rejection {
@@ -58,39 +58,39 @@ export function queueFull(queues: readonly Queue[]): Rejection {
  * Stores the run of messages in all queues in the same entry, so either all of them get it, or none. The messages have
  * the same key and the same priority. Returns the number of runs that were enqueued, in all queues together.
  */
-export function put(
-  step: Step,
+export function store(
+  context: ApplyContext,
   queues: readonly Queue[],
   published: PublishFrame,
   first: number,
   count: number,
   attributes: CommonAttributes | undefined,
 ): number {
-  const { state } = step
+  const { state } = context
   countPublished(state, queues, count)
-  const usual = publishedRun(step, published, first, count)
-  const known: { [M in Memory]?: readonly Part[] } = {}
-  let usualBySize: readonly MessageRun[] | undefined
+  const plain = publishedRun(context, published, first, count)
+  const known: { [M in StoredDestination]?: readonly Part[] } = {}
+  let plainBySize: readonly MessageRun[] | undefined
   let runs = 0
-  const putAll = (queue: Queue, all: Iterable<MessageRun>) => {
+  const storeAll = (queue: Queue, all: Iterable<MessageRun>) => {
     for (const run of all) {
-      putRun(step, queue, run, attributes)
+      storeRun(context, queue, run, attributes)
       runs++
     }
   }
   for (const queue of queues) {
-    const memory = memoryOf(state, queue)
-    const isWeighed = countsBytes(state, queue)
-    if (queue.settings.maxPriority === undefined && memory === 'nothing') {
-      if (isWeighed) usualBySize ??= [...runsBySize(published, first, usual)]
-      putAll(queue, isWeighed ? usualBySize! : [usual])
+    const stored = storedDestinationOf(state, queue)
+    const isSized = countsBytes(state, queue)
+    if (queue.settings.maxPriority === undefined && stored === 'nothing') {
+      if (isSized) plainBySize ??= [...runsBySize(published, first, plain)]
+      storeAll(queue, isSized ? plainBySize! : [plain])
       continue
     }
-    known[memory] ??= partsOf(published, first, count, memory)
-    for (const part of known[memory]) {
-      const position = usual.position + part.first - first
-      const run = { ...usual, position, count: part.count, history: historyIn(state, queue, published, part) }
-      putAll(queue, isWeighed ? runsBySize(published, part.first, run) : [run])
+    known[stored] ??= partsOf(published, first, count, stored)
+    for (const part of known[stored]) {
+      const position = plain.position + part.first - first
+      const run = { ...plain, position, count: part.count, metadata: metadataIn(state, queue, published, part) }
+      storeAll(queue, isSized ? runsBySize(published, part.first, run) : [run])
     }
   }
   if (queues.length > 0 && !countsBytes(state, queues[0]!)) countSizes(state, queues, published, first, count)
@@ -101,11 +101,11 @@ export function put(
  * How many messages `store` may take at once. If each may become a separate run, the remaining routing budget limits
  * the number.
  */
-export function putMax(step: Step, queues: readonly Queue[]): number {
-  const { state } = step
+export function storeMax(context: ApplyContext, queues: readonly Queue[]): number {
+  const { state } = context
   if (!state.rules.countsSplitRuns || queues.length === 0) return limits.frameMessagesMax
   const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders
-  return maySplit ? Math.max(1, Math.floor(step.routing / queues.length)) : limits.frameMessagesMax
+  return maySplit ? Math.max(1, Math.floor(context.routing / queues.length)) : limits.frameMessagesMax
 }
 
 /** Consecutive messages that store the same destination. */
@@ -115,12 +115,12 @@ interface Part {
   readonly sent: string | undefined
 }
 
-function partsOf(published: PublishFrame, first: number, count: number, memory: Memory): Part[] {
+function partsOf(published: PublishFrame, first: number, count: number, stored: StoredDestination): Part[] {
   // Without headers, all of them store the same destination.
-  if (memory !== 'headers') return [{ first, count, sent: rememberedOf(published, first, memory) }]
+  if (stored !== 'headers') return [{ first, count, sent: rememberedOf(published, first, stored) }]
   const parts: Part[] = []
   for (let i = first; i < first + count; i++) {
-    const sent = rememberedOf(published, i, memory)
+    const sent = rememberedOf(published, i, stored)
     const last = parts.at(-1)
     if (last !== undefined && last.sent === sent) parts[parts.length - 1] = { ...last, count: last.count + 1 }
     else parts.push({ first: i, count: 1, sent })
@@ -132,41 +132,37 @@ function partsOf(published: PublishFrame, first: number, count: number, memory: 
  * Whether messages with these attributes need no per-queue processing. On this fast path `append` adds them to the
  * queues, and `finishAppend` does once what `store` does for each run.
  */
-export function takeAsTheyCome(
-  state: State,
-  queues: readonly Queue[],
-  attributes: CommonAttributes | undefined,
-): boolean {
+export function isFastPath(state: State, queues: readonly Queue[], attributes: CommonAttributes | undefined): boolean {
   if (attributes?.ttlMs !== undefined || isLater(state, attributes)) return false
   for (const queue of queues) {
     if (queue.settings.maxPriority !== undefined || countsBytes(state, queue)) return false
-    if (memoryOf(state, queue) !== 'nothing') return false
+    if (storedDestinationOf(state, queue) !== 'nothing') return false
     if (ttlOf(state, queue) !== Number.POSITIVE_INFINITY) return false
   }
   return true
 }
 
 export function append(
-  step: Step,
+  context: ApplyContext,
   queues: readonly Queue[],
   published: PublishFrame,
   first: number,
   count: number,
 ): void {
-  const run = publishedRun(step, published, first, count)
+  const run = publishedRun(context, published, first, count)
   for (const queue of queues) queue.backlog.append(run)
 }
 
-export function joinAll(
-  step: Step,
+export function finishAppend(
+  context: ApplyContext,
   queues: readonly Queue[],
   published: PublishFrame,
   first: number,
   count: number,
 ): void {
-  countSizes(step.state, queues, published, first, count)
-  countPublished(step.state, queues, count)
-  for (const queue of queues) joined(step, queue, count)
+  countSizes(context.state, queues, published, first, count)
+  countPublished(context.state, queues, count)
+  for (const queue of queues) afterEnqueue(context, queue, count)
 }
 
 function countPublished({ totals }: State, queues: readonly Queue[], count: number): void {
@@ -177,22 +173,27 @@ function countPublished({ totals }: State, queues: readonly Queue[], count: numb
 
 /** Returns a run for messages of the frame with the same key and priority, in the form that most queues store. */
 function publishedRun(
-  { state, index, frame }: Step,
+  { state, index, frame }: ApplyContext,
   published: PublishFrame,
   first: number,
   count: number,
 ): MessageRun {
-  const history = published.isOrdered
+  const metadata = published.isOrdered
     ? orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
     : undefined
   // Field by field: a spread object takes several times as long as all the rest of `store`.
-  return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, history }
+  return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, metadata }
 }
 
 /** The metadata of messages that are published into this queue. They have the same key and the same priority. */
-function historyIn(state: State, queue: Queue, published: PublishFrame, { first, sent }: Part): History | undefined {
-  const history = orderedIn(state, queue.settings.maxPriority, published.keyOf(first), published.priorityOf(first))
-  return sent === undefined ? history : withDestination(history, sent)
+function metadataIn(
+  state: State,
+  queue: Queue,
+  published: PublishFrame,
+  { first, sent }: Part,
+): MessageMetadata | undefined {
+  const metadata = orderedIn(state, queue.settings.maxPriority, published.keyOf(first), published.priorityOf(first))
+  return sent === undefined ? metadata : withDestination(metadata, sent)
 }
 
 /**
@@ -201,35 +202,35 @@ function historyIn(state: State, queue: Queue, published: PublishFrame, { first,
  *
  * A message with a `dedupId` is stored nowhere. Its publisher retries, and each retry would leave another copy.
  */
-export function divide(
-  step: Step,
+export function enqueueWhereNotFull(
+  context: ApplyContext,
   queues: readonly Queue[],
   firstFull: Queue,
   published: PublishFrame,
   i: number,
   attributes: CommonAttributes | undefined,
 ): void {
-  if (step.state.rules.keepsNoRefusedDedupCopy && published.hasDedupId(i)) return
+  if (context.state.rules.keepsNoRefusedDedupCopy && published.hasDedupId(i)) return
   if (destinedExchange(published.topic(published.topicNumber(i))) === undefined) {
-    return putAside(step, firstFull, published, i)
+    return deadLetterRejected(context, firstFull, published, i)
   }
-  const full = new Set(queues.filter((queue) => findFull(step, [queue], published.countedSize(i)) !== undefined))
+  const full = new Set(queues.filter((queue) => findFull(context, [queue], published.countedSize(i)) !== undefined))
   const others = queues.filter((queue) => !full.has(queue))
-  if (others.length > 0 && roomIn(step.state, others) > 0) put(step, others, published, i, 1, attributes)
-  for (const queue of full) putAside(step, queue, published, i)
+  if (others.length > 0 && capacityIn(context.state, others) > 0) store(context, others, published, i, 1, attributes)
+  for (const queue of full) deadLetterRejected(context, queue, published, i)
 }
 
 /** Dead-letters a message that the full queue has rejected, if its `overflow` is 'reject-dead-letter'. */
-function putAside(step: Step, queue: Queue, published: PublishFrame, i: number): void {
-  const { state, index, frame } = step
+function deadLetterRejected(context: ApplyContext, queue: Queue, published: PublishFrame, i: number): void {
+  const { state, index, frame } = context
   if (overflowOf(state, queue) !== 'reject-dead-letter') return
-  const [part] = partsOf(published, i, 1, memoryOf(state, queue))
-  const history = withSize(
-    historyIn(state, queue, published, part!),
+  const [part] = partsOf(published, i, 1, storedDestinationOf(state, queue))
+  const metadata = withSize(
+    metadataIn(state, queue, published, part!),
     state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
-  const place = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
-  makeDeadLetters(step, queue, { ...place, history }, 'length', undefined)
+  const run = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
+  makeDeadLetters(context, queue, { ...run, metadata }, 'length', undefined)
 }
 
 /** Whether the messages are delayed or scheduled. */
@@ -238,9 +239,14 @@ export function isLater({ clockMs }: State, attributes: CommonAttributes | undef
   return delayMs !== undefined || (deliverAtMs !== undefined && deliverAtMs > clockMs)
 }
 
-function putRun(step: Step, queue: Queue, run: MessageRun, attributes: CommonAttributes | undefined): void {
+function storeRun(
+  context: ApplyContext,
+  queue: Queue,
+  run: MessageRun,
+  attributes: CommonAttributes | undefined,
+): void {
   const { ttlMs, delayMs, deliverAtMs } = attributes ?? {}
-  if (!isLater(step.state, attributes)) joinQueue(step, queue, run, ttlMs)
-  else if (deliverAtMs === undefined) postpone(step.state, queue, run, delayMs!, ttlMs)
-  else schedule(step.state, queue, run, deliverAtMs, ttlMs)
+  if (!isLater(context.state, attributes)) enqueue(context, queue, run, ttlMs)
+  else if (deliverAtMs === undefined) postpone(context.state, queue, run, delayMs!, ttlMs)
+  else schedule(context.state, queue, run, deliverAtMs, ttlMs)
 }

@@ -5,18 +5,18 @@
 import { defaultRetryRule, type RetryRule } from '../../../wire/model/queue-settings.ts'
 
 /** Returns milliseconds: between half and all of the rule's backoff after this failure. */
-export function retryPauseMs(rule: RetryRule, failures: number, index: number, position: number): number {
+export function retryBackoffMs(rule: RetryRule, failures: number, index: number, position: number): number {
   const { initialMs, factor, maxMs } = { ...defaultRetryRule, ...rule }
-  let pauseMs = Math.min(initialMs, maxMs)
-  for (let i = 1; i < failures && pauseMs < maxMs && pauseMs > 0 && factor > 1; i++) {
-    pauseMs = Math.min(maxMs, pauseMs * factor)
+  let backoffMs = Math.min(initialMs, maxMs)
+  for (let i = 1; i < failures && backoffMs < maxMs && backoffMs > 0 && factor > 1; i++) {
+    backoffMs = Math.min(maxMs, backoffMs * factor)
   }
-  const half = Math.ceil(pauseMs / 2)
-  return half + (mixed(index, position, failures) % (pauseMs - half + 1))
+  const half = Math.ceil(backoffMs / 2)
+  return half + (hashOf(index, position, failures) % (backoffMs - half + 1))
 }
 
 /** Returns a pseudo-random 32-bit hash of the values. */
-function mixed(...values: readonly number[]): number {
+function hashOf(...values: readonly number[]): number {
   let bits = 0x811c9dc5
   for (const value of values) {
     bits = Math.imul(bits ^ ((value % 2 ** 32) | 0), 0x01000193)

@@ -5,10 +5,10 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import {
   type Death,
-  type ErrorPlace,
-  type History,
-  isSameDeath,
-  withDeath,
+  type ErrorLocation,
+  isSameRecord,
+  type MessageMetadata,
+  withDeadLetterRecord,
   withTransfer,
 } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
@@ -19,11 +19,11 @@ import {
   nextHop,
   queuesPassed,
 } from '../routing/dead-letters.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { Queue, type State, settingOf } from '../state/state.ts'
-import { joinQueue } from './enqueue.ts'
+import { enqueue } from './enqueue.ts'
 
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.
@@ -50,12 +50,12 @@ export function deadLetterQueue(state: State, queue: Queue, reason: DeathReason)
   // Only an operator can set maxAttempts for such a queue.
   if (setting === false && reason !== 'failed') return undefined
   const named = typeof setting === 'string' && setting !== queue.name ? state.queues.get(setting) : undefined
-  return named ?? commonQueue(state)
+  return named ?? defaultQueue(state)
 }
 
-function commonQueue({ queues }: State): Queue | undefined {
-  const common = queues.get(DEAD_LETTERS)
-  return common !== undefined && canKeepDeadLetters(common) ? common : undefined
+function defaultQueue({ queues }: State): Queue | undefined {
+  const fallback = queues.get(DEAD_LETTERS)
+  return fallback !== undefined && canKeepDeadLetters(fallback) ? fallback : undefined
 }
 
 /** Queues that are exclusive or not durable are deleted automatically, and would lose their dead letters. */
@@ -68,19 +68,19 @@ export function canKeepDeadLetters({ durable, owner }: Queue): boolean {
  * removal.
  */
 export function makeDeadLetters(
-  step: Step,
+  context: ApplyContext,
   queue: Queue,
   run: MessageRun,
   reason: DeathReason,
-  error: ErrorPlace | undefined,
+  error: ErrorLocation | undefined,
 ): void {
-  const { state } = step
+  const { state } = context
   const setting = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
   if (route !== undefined && 'drop' in route) return
-  const to = route && deadLetterDestination(route, run.history)
-  const origin = state.rules.tracksTransfers && run.history?.isDead ? run.history.deaths[0]!.queue : undefined
-  const death = shared(step, {
+  const to = route && deadLetterDestination(route, run.metadata)
+  const origin = state.rules.tracksTransfers && run.metadata?.isDead ? run.metadata.deaths[0]!.queue : undefined
+  const record = sharedRecord(context, {
     queue: queue.name,
     reason,
     attempts: run.attempts,
@@ -91,26 +91,27 @@ export function makeDeadLetters(
     ...(origin !== undefined && { origin }),
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
   })
-  const died = withDeath(withEstimatedSize(queue, run.history), death)
-  const history = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.history, reason)) : died
-  const common = commonQueue(state)
-  if (to !== undefined && common !== undefined && mustDefer(step, common)) defer(step, queue, common, run, history)
+  const died = withDeadLetterRecord(withEstimatedSize(queue, run.metadata), record)
+  const metadata = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.metadata, reason)) : died
+  const fallback = defaultQueue(state)
+  if (to !== undefined && fallback !== undefined && mustDefer(context, fallback))
+    defer(context, queue, fallback, run, metadata)
   else {
-    const named = route === undefined ? deadLetterQueue(state, queue, reason) : common
-    const targets = to === undefined ? namedTargets(state, named, history) : routedTargets(step, history)
+    const named = route === undefined ? deadLetterQueue(state, queue, reason) : fallback
+    const targets = to === undefined ? namedTargets(state, named, metadata) : routedTargets(context, metadata)
     if (targets.length === 0) return
     state.totals.joined += run.count * targets.length
-    joinDead(step, queue, targets, run, history)
+    enqueueDead(context, queue, targets, run, metadata)
   }
   queue.deadLettered += run.count
-  step.deaths ??= new Map()
-  step.deaths.set(reason, (step.deaths.get(reason) ?? 0) + run.count)
+  context.deaths ??= new Map()
+  context.deaths.set(reason, (context.deaths.get(reason) ?? 0) + run.count)
 }
 
 /** A dead letter that would enter a cycle goes to the default dead-letter queue. */
-function namedTargets(state: State, named: Queue | undefined, history: History): readonly Queue[] {
-  const isCircle = named !== undefined && (hasTooManyHops(history) || queuesPassed(history)?.has(named.name))
-  const target = isCircle ? commonQueue(state) : named
+function namedTargets(state: State, named: Queue | undefined, metadata: MessageMetadata): readonly Queue[] {
+  const isCycle = named !== undefined && (hasTooManyHops(metadata) || queuesPassed(metadata)?.has(named.name))
+  const target = isCycle ? defaultQueue(state) : named
   return target === undefined ? [] : [target]
 }
 
@@ -118,13 +119,19 @@ function namedTargets(state: State, named: Queue | undefined, history: History):
  * If the route is unknown, forbidden or exceeds the limit of hops or copies, the default dead-letter queue gets the
  * message.
  */
-function routedTargets(step: Step, history: History): readonly Queue[] {
-  const { queues, cost } = deadLetterRoute(step.state, history)
-  step.deadLetterRouting -= cost
-  return queues ?? [commonQueue(step.state)].filter((queue) => queue !== undefined)
+function routedTargets(context: ApplyContext, metadata: MessageMetadata): readonly Queue[] {
+  const { queues, cost } = deadLetterRoute(context.state, metadata)
+  context.deadLetterRouting -= cost
+  return queues ?? [defaultQueue(context.state)].filter((queue) => queue !== undefined)
 }
 
-function joinDead(step: Step, from: Queue, targets: readonly Queue[], run: MessageRun, died: History): void {
+function enqueueDead(
+  context: ApplyContext,
+  from: Queue,
+  targets: readonly Queue[],
+  run: MessageRun,
+  died: MessageMetadata,
+): void {
   const { index, position, count } = run
   const { transfer, deaths } = died
   const dead =
@@ -132,47 +139,56 @@ function joinDead(step: Step, from: Queue, targets: readonly Queue[], run: Messa
   // A republished message is an ordinary message again, except in the default dead-letter queue.
   const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false }
   for (const to of targets) {
-    const history = reordered(step.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
-    joinQueue(step, to, { index, position, count, attempts: 0, ...step.join(count), history })
+    const metadata = reordered(context.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
+    enqueue(context, to, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
   }
 }
 
 /** Whether the entry's routing budget for dead letters is used up, or earlier ones still wait to be routed. */
-function mustDefer(step: Step, common: Queue): boolean {
-  return step.state.rules.boundsDeadLetters && (step.deadLetterRouting <= 0 || common.backlog.unrouted > 0)
+function mustDefer(context: ApplyContext, fallback: Queue): boolean {
+  return context.state.rules.boundsDeadLetters && (context.deadLetterRouting <= 0 || fallback.backlog.unrouted > 0)
 }
 
 /**
  * Holds dead letters until a later entry routes them. They wait as delayed messages of the default dead-letter queue,
  * since their own queue may be deleted meanwhile.
  */
-function defer(step: Step, from: Queue, common: Queue, { index, position, count }: MessageRun, died: History): void {
-  const { state } = step
-  const history = reordered(state, from, common, died)
+function defer(
+  context: ApplyContext,
+  from: Queue,
+  fallback: Queue,
+  { index, position, count }: MessageRun,
+  died: MessageMetadata,
+): void {
+  const { state } = context
+  const metadata = reordered(state, from, fallback, died)
   state.totals.joined += count
-  common.backlog.postpone({ index, position, count, attempts: 0, ...step.join(count), history }, state.timeMs)
-  state.timers.setNoLater(common.release, state.timeMs)
+  fallback.backlog.postpone(
+    { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata },
+    state.timeMs,
+  )
+  state.timers.setNoLater(fallback.release, state.timeMs)
 }
 
 /** Routes dead letters that `defer` has held. One copy of each is counted already. */
-export function routeDeferred(step: Step, common: Queue, run: MessageRun): void {
-  const { totals } = step.state
-  const targets = routedTargets(step, run.history!)
+export function routeDeferred(context: ApplyContext, fallback: Queue, run: MessageRun): void {
+  const { totals } = context.state
+  const targets = routedTargets(context, run.metadata!)
   if (targets.length === 0) totals.dropped += run.count
   else totals.joined += run.count * (targets.length - 1)
-  joinDead(step, common, targets, run, run.history!)
+  enqueueDead(context, fallback, targets, run, run.metadata!)
 }
 
 /** Dead-letters expired messages, which must not be in flight. Returns their number. */
-export function expire(step: Step, queue: Queue, run: MessageRun): number {
+export function expire(context: ApplyContext, queue: Queue, run: MessageRun): number {
   queue.settled += run.count
-  step.state.totals.died += run.count
-  makeDeadLetters(step, queue, run, 'expired', undefined)
+  context.state.totals.died += run.count
+  makeDeadLetters(context, queue, run, 'expired', undefined)
   return run.count
 }
 
 /** Returns the previous record if it is equal, so that messages that are dead-lettered together share one object. */
-function shared(step: Step, death: Death): Death {
-  if (step.lastDeath === undefined || !isSameDeath(step.lastDeath, death)) step.lastDeath = death
-  return step.lastDeath
+function sharedRecord(context: ApplyContext, record: Death): Death {
+  if (context.lastRecord === undefined || !isSameRecord(context.lastRecord, record)) context.lastRecord = record
+  return context.lastRecord
 }

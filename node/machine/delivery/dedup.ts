@@ -10,7 +10,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from '../../../wire/model/destination.ts'
 import type { FirstMessage } from '../state/dedup-ids.ts'
-import type { DedupName } from '../state/dedup-key.ts'
+import type { DedupKey } from '../state/dedup-key.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
@@ -25,12 +25,12 @@ const CHARACTERS_PER_QUOTA_ID = 1024
  * Returns the prefix of the dedup keys for this destination. The id follows it. A queue is identified by its id, since
  * a later queue of the same name has not got the message. Neither topics nor queue names contain a space.
  */
-export function dedupPlace({ queues }: Route, destination: string): string {
+export function dedupPrefix({ queues }: Route, destination: string): string {
   if (destinedQueue(destination) !== undefined) return `#${queues[0]!.id} `
-  const way = destinedExchange(destination)
-  if (way === undefined) return `${destination} `
+  const target = destinedExchange(destination)
+  if (target === undefined) return `${destination} `
   // A routing key may contain spaces, so the prefix ends with NUL, which a key cannot contain.
-  return `${exchangeDestination({ exchange: way.exchange, keys: way.keys })}\0 `
+  return `${exchangeDestination({ exchange: target.exchange, keys: target.keys })}\0 `
 }
 
 /** Returns why `count` more ids, with keys of this total length, cannot be retained. Undefined: they fit. */
@@ -73,21 +73,21 @@ function excessOfUser(state: State, user: string, count: number, characters: num
 }
 
 /** Records the id of the message with the session's last sequence, for `forMs`. */
-export function remember(state: State, session: Session, name: DedupName, forMs = 0): void {
+export function remember(state: State, session: Session, name: DedupKey, forMs = 0): void {
   if (forMs === 0) return
   const first = { session: session.id, sequence: session.lastSequence }
   const { dedup, timeMs } = state
   const isCounted = session.user !== '' || name.queue !== 0
   const account = isCounted ? dedup.accounts.open(state.rules.hasQuotas ? session.user : '', name.queue) : undefined
   dedup.add(name, first, timeMs + forMs, timeMs, account)
-  state.timers.setNoLater(state.forgetting, dedup.dueMs)
+  state.timers.setNoLater(state.dedupExpiry, dedup.dueMs)
 }
 
 /** Releases the ids of messages that were sent to a deleted queue by name. No later message can have their keys. */
-export function releaseDedupIds({ dedup, forgetting, rules, timers }: State, queue: Queue): void {
+export function releaseDedupIds({ dedup, dedupExpiry, rules, timers }: State, queue: Queue): void {
   if (!rules.releasesDedupIds || dedup.size === 0) return
   dedup.release(queue.id)
-  timers.setNoLater(forgetting, dedup.dueMs)
+  timers.setNoLater(dedupExpiry, dedup.dueMs)
 }
 
 /** The result for the publisher of a duplicate: the session and sequence of the first message. */

@@ -4,15 +4,18 @@
  */
 import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
-import { type MessageRun, withHistory } from '../backlog/order-key.ts'
-import type { Step } from '../state/apply-context.ts'
+import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
-import { mark } from './dispatch.ts'
-import { joinLate, waitingHistory } from './enqueue.ts'
+import { markDirty } from './dispatch.ts'
+import { enqueueDelayed, pendingMetadata } from './enqueue.ts'
 
 /** Returns why the `deliverAt` of a message is invalid. */
-export function scheduleRefusal({ clockMs }: State, { delayMs, deliverAtMs }: CommonAttributes): Rejection | undefined {
+export function scheduleRejection(
+  { clockMs }: State,
+  { delayMs, deliverAtMs }: CommonAttributes,
+): Rejection | undefined {
   if (deliverAtMs === undefined) return undefined
   if (delayMs !== undefined) return { code: 'Validation', message: 'a message has delayMs or deliverAt, not both' }
   if (deliverAtMs - clockMs <= limits.ageMsMax) return undefined
@@ -21,22 +24,22 @@ export function scheduleRefusal({ clockMs }: State, { delayMs, deliverAtMs }: Co
 
 /** Holds the messages until the wall clock reaches `atMs`. Their TTL counts from then. */
 export function schedule(state: State, queue: Queue, run: MessageRun, atMs: number, ttlMs: number | undefined): void {
-  queue.backlog.schedule(withHistory(run, waitingHistory(run.history, ttlMs)), atMs)
+  queue.backlog.schedule(withMetadata(run, pendingMetadata(run.metadata, ttlMs)), atMs)
   state.clockTimers.setNoLater(queue.schedule, atMs)
 }
 
 /** Enqueues the scheduled messages that are due, at most `most`. Returns their number. */
-export function joinScheduled(step: Step, queue: Queue, most: number): number {
-  const { clockMs, clockTimers } = step.state
+export function enqueueScheduled(context: ApplyContext, queue: Queue, most: number): number {
+  const { clockMs, clockTimers } = context.state
   const { backlog } = queue
-  let joined = 0
-  while (joined < most && backlog.scheduledMs <= clockMs) {
-    const run = backlog.takeScheduled(most - joined)
-    joinLate(step, queue, run)
-    joined += run.count
+  let enqueued = 0
+  while (enqueued < most && backlog.scheduledMs <= clockMs) {
+    const run = backlog.takeScheduled(most - enqueued)
+    enqueueDelayed(context, queue, run)
+    enqueued += run.count
   }
   if (backlog.scheduledMs === Number.POSITIVE_INFINITY) clockTimers.stop(queue.schedule)
   else clockTimers.set(queue.schedule, backlog.scheduledMs)
-  mark(step.state, queue)
-  return joined
+  markDirty(context.state, queue)
+  return enqueued
 }

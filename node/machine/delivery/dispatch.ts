@@ -6,24 +6,24 @@
  * pending, since the requeued messages come first.
  */
 
-import { type Death, type History, isSuspect } from '../backlog/message-metadata.ts'
+import { type Death, isSuspect, type MessageMetadata } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
-import type { Step } from '../state/apply-context.ts'
-import { joinTurns, leaveTurns, nextInTurn, passTurn, takersOf } from '../state/consumer-ring.ts'
-import { countHandedOut, roomOf, setRest } from '../state/dispatch-policy.ts'
-import { type Channel, type Consumer, inForce, type Queue, type State } from '../state/state.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
+import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
+import { type Channel, type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 
 /** Marks the queue for dispatch before the entry ends. */
-export function mark(state: State, queue: Queue): void {
-  if (queue.marked || (queue.reserved === undefined && nextInTurn(queue) === undefined)) return
-  queue.marked = true
-  state.unassigned.push(queue)
+export function markDirty(state: State, queue: Queue): void {
+  if (queue.isDirty || (queue.reserved === undefined && nextInRing(queue) === undefined)) return
+  queue.isDirty = true
+  state.dirtyQueues.push(queue)
 }
 
 /**
- * Sets the timer for the next message that expires. Messages with nearly the same TTL share a list, so one that leaves may
- * uncover another that expires earlier.
+ * Sets the timer for the next message that expires. Messages with nearly the same TTL share a list, so one that leaves
+ * may uncover another that expires earlier.
  */
 export function watchExpiry({ rules, timers, timeMs }: State, { backlog, expiry }: Queue): void {
   if (rules.appliesTtlChanges) timers.setNoLater(expiry, Math.max(backlog.expiresMs, timeMs))
@@ -35,7 +35,7 @@ export function watchExpiry({ rules, timers, timeMs }: State, { backlog, expiry 
 export function watchRemoval(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
   watchExpiry(state, queue)
-  mark(state, queue)
+  markDirty(state, queue)
 }
 
 /**
@@ -48,21 +48,21 @@ export function hasExpired({ rules, timeMs }: State, { backlog, expiry }: Queue)
 /** Appends the consumer to its ring if it has credit and is not in the ring yet. */
 export function grantCredit(state: State, consumer: Consumer): void {
   const { queue } = consumer
-  if (queue.reserved !== undefined && queue.shares?.singleActive !== true)
+  if (queue.reserved !== undefined && queue.policy?.singleActive !== true)
     takeReservation(state, queue.reserved, consumer)
   if (consumer.next !== undefined || queue.deleted || !hasCredit(consumer)) return
-  if (inForce(consumer.session) === undefined) return
-  joinTurns(consumer)
-  mark(state, queue)
+  if (currentAttachment(consumer.session) === undefined) return
+  joinRing(consumer)
+  markDirty(state, queue)
 }
 
 /** Cancels the reservation of a busy consumer for a suspect if another consumer is idle. */
 function takeReservation(state: State, reserved: Consumer, consumer: Consumer): void {
   if (reserved.open.size === 0 || consumer.open.size > 0) return
-  if (!hasCredit(consumer) || inForce(consumer.session) === undefined) return
+  if (!hasCredit(consumer) || currentAttachment(consumer.session) === undefined) return
   consumer.queue.reserved = undefined
   grantCredit(state, reserved)
-  mark(state, consumer.queue)
+  markDirty(state, consumer.queue)
 }
 
 /** Whether the consumer may get a message now, if its session is attached. */
@@ -70,28 +70,28 @@ export function hasCredit(consumer: Consumer): boolean {
   const { ended, served, open, queue } = consumer
   if (ended || served || consumer.isSuspended || creditOf(consumer) <= 0 || queue.reserved === consumer) return false
   // A consumer that holds a suspect gets no other message.
-  return open.size !== 1 || !isSuspect(open.historyAt(open.startRow))
+  return open.size !== 1 || !isSuspect(open.metadataAt(open.startRow))
 }
 
 /** How many more messages the consumer may hold. */
 function creditOf({ open, prefetch, channel }: Consumer): number {
   const own = prefetch - open.size
-  return channel === undefined ? own : Math.min(own, channel.room)
+  return channel === undefined ? own : Math.min(own, channel.capacity)
 }
 
 function isBlocked({ channel }: Consumer): boolean {
-  return channel !== undefined && channel.room <= 0
+  return channel !== undefined && channel.capacity <= 0
 }
 
 /** Adds the channel's consumers to their rings or removes them, if the channel is no longer full or has become full. */
-export function shareRoom(state: State, channel: Channel): void {
-  const isFull = channel.room <= 0
+export function updateChannelRings(state: State, channel: Channel): void {
+  const isFull = channel.capacity <= 0
   if (isFull === channel.isFull) return
   channel.isFull = isFull
   const all = [...channel.consumers.values()]
   state.walked += all.length
   if (isFull) {
-    for (const consumer of all) leaveTurns(consumer)
+    for (const consumer of all) leaveRing(consumer)
     return
   }
   const next = Math.max(
@@ -101,42 +101,42 @@ export function shareRoom(state: State, channel: Channel): void {
   for (const consumer of [...all.slice(next), ...all.slice(0, next)]) {
     grantCredit(state, consumer)
     // It may get a suspect now.
-    if (consumer.queue.reserved === consumer) mark(state, consumer.queue)
+    if (consumer.queue.reserved === consumer) markDirty(state, consumer.queue)
   }
 }
 
 /** Ends the consumer's role as the reserved or single active consumer, so that the queue can choose another one. */
-export function stepDown(state: State, consumer: Consumer): void {
+export function releaseRole(state: State, consumer: Consumer): void {
   const { queue } = consumer
   const isReserved = queue.reserved === consumer
   if (isReserved) queue.reserved = undefined
-  if (isReserved || queue.active === consumer) mark(state, queue)
+  if (isReserved || queue.active === consumer) markDirty(state, queue)
 }
 
 /**
  * Returns a consumer that may get messages now. With `singleActive` it stays the same until its deliveries have ended.
  */
-function takerOf(queue: Queue): Consumer | undefined {
-  const { active, reserved, shares } = queue
-  const turn = nextInTurn(queue)
-  if (shares?.singleActive !== true || active === undefined) return turn
+function nextConsumer(queue: Queue): Consumer | undefined {
+  const { active, reserved, policy } = queue
+  const next = nextInRing(queue)
+  if (policy?.singleActive !== true || active === undefined) return next
   if (active.next !== undefined) return active
-  const mustWait = isBlocked(active) && !active.isSuspended && inForce(active.session) !== undefined
+  const mustWait = isBlocked(active) && !active.isSuspended && currentAttachment(active.session) !== undefined
   const isGone = active.ended || (active.open.size === 0 && reserved !== active && !mustWait)
-  return isGone ? turn : undefined
+  return isGone ? next : undefined
 }
 
 /** With `singleActive`, makes the consumer the active one. */
-function activate(step: Step, consumer: Consumer): void {
+function activate(context: ApplyContext, consumer: Consumer): void {
   const { queue } = consumer
-  if (queue.shares?.singleActive !== true || queue.active === consumer) return
+  if (queue.policy?.singleActive !== true || queue.active === consumer) return
   queue.active = consumer
-  consumer.fence = step.index
+  consumer.fence = context.index
 }
 
 /** The fencing token, which increases with each new active consumer. Undefined unless the queue has `singleActive`. */
 export function fenceOf({ queue, fence }: Consumer): number | undefined {
-  return queue.shares?.singleActive === true && fence > 0 ? fence : undefined
+  return queue.policy?.singleActive === true && fence > 0 ? fence : undefined
 }
 
 /** The queue has no suspect any more, so the consumer that was reserved for one gets other messages again. */
@@ -147,27 +147,27 @@ export function endReservation(state: State, queue: Queue): void {
 }
 
 /** Dispatches from the dirty queues in FIFO order. Whatever exceeds the entry's budget waits for the next entry. */
-export function assign(step: Step): void {
-  const { unassigned } = step.state
-  for (let queue = unassigned.first; queue !== undefined; queue = unassigned.first) {
-    if (step.assignments <= 0) return
-    step.assignments -= assignQueue(step, queue, step.assignments)
-    if (isAssignable(step.state, queue)) return
-    queue.marked = false
-    unassigned.shift()
+export function dispatch(context: ApplyContext): void {
+  const { dirtyQueues } = context.state
+  for (let queue = dirtyQueues.first; queue !== undefined; queue = dirtyQueues.first) {
+    if (context.assignments <= 0) return
+    context.assignments -= dispatchQueue(context, queue, context.assignments)
+    if (isDispatchable(context.state, queue)) return
+    queue.isDirty = false
+    dirtyQueues.shift()
   }
 }
 
 /** Whether the queue has a message that a consumer may get now. */
-export function isAssignable(state: State, queue: Queue): boolean {
+export function isDispatchable(state: State, queue: Queue): boolean {
   const { backlog, reserved } = queue
-  const taker = takerOf(queue)
-  if ((taker === undefined && reserved === undefined) || queue.deleted || queue.returning > 0) return false
+  const candidate = nextConsumer(queue)
+  if ((candidate === undefined && reserved === undefined) || queue.deleted || queue.returning > 0) return false
   if (queue.isPaused) return false
   // Due messages that are not yet requeued come first, and expired messages must be removed first.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
-  if (taker !== undefined && backlog.hasNext && roomOf(queue, state.timeMs) > 0) return true
-  return backlog.suspects > 0 && (reserved === undefined ? taker !== undefined : isIdle(reserved))
+  if (candidate !== undefined && backlog.hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
+  return backlog.suspects > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
 }
 
 /** Whether the consumer can take a suspect. */
@@ -180,20 +180,20 @@ function isIdle(consumer: Consumer): boolean {
  * nothing more until it has settled its deliveries. This prevents starvation of the suspect.
  */
 function idleConsumer(queue: Queue): Consumer | undefined {
-  const { reserved, shares } = queue
-  let consumer = reserved ?? takerOf(queue)
-  const hasChoice = reserved === undefined && consumer !== undefined && shares?.singleActive !== true
+  const { reserved, policy } = queue
+  let consumer = reserved ?? nextConsumer(queue)
+  const hasChoice = reserved === undefined && consumer !== undefined && policy?.singleActive !== true
   if (hasChoice && consumer!.open.size > 0) {
-    for (const taker of takersOf(queue)) {
-      if (taker.open.size > 0) continue
-      consumer = taker
+    for (const candidate of ringMembers(queue)) {
+      if (candidate.open.size > 0) continue
+      consumer = candidate
       break
     }
   }
   if (consumer === undefined) return undefined
   const isFree = isIdle(consumer)
   queue.reserved = isFree ? undefined : consumer
-  leaveTurns(consumer)
+  leaveRing(consumer)
   return isFree ? consumer : undefined
 }
 
@@ -210,76 +210,76 @@ interface Batch {
   readonly transferred: true[]
 }
 
-interface Figures {
+interface Counts {
   delivered: number
   redelivered: number
 }
 
 /** Returns how much of the allowance was used. */
-function assignQueue(step: Step, queue: Queue, allowance: number): number {
-  const { state } = step
-  if (!isAssignable(state, queue)) return 0
+function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): number {
+  const { state } = context
+  if (!isDispatchable(state, queue)) return 0
   const { backlog } = queue
   const batches = new Map<Consumer, Batch>()
-  const figures = { delivered: 0, redelivered: 0 }
+  const counts = { delivered: 0, redelivered: 0 }
   let used = 0
-  while (used < allowance && backlog.suspects > 0 && !hasExpired(state, queue)) {
+  while (used < budget && backlog.suspects > 0 && !hasExpired(state, queue)) {
     const consumer = idleConsumer(queue)
     if (consumer === undefined) break
-    activate(step, consumer)
+    activate(context, consumer)
     const alone = batchFor(state, consumer, batches)
-    used += alone === undefined ? 1 : give(state, alone, backlog.takeSuspect(), figures)
+    used += alone === undefined ? 1 : deliver(state, alone, backlog.takeSuspect(), counts)
   }
   let batch: Batch | undefined
-  let room = roomOf(queue, state.timeMs)
+  let capacity = rateCapacityOf(queue, state.timeMs)
   const mayExpire = queue.expiry.slot >= 0
-  while (used < allowance && room > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue))) {
-    const consumer = takerOf(queue)
+  while (used < budget && capacity > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue))) {
+    const consumer = nextConsumer(queue)
     if (consumer === undefined) break
     if (batch?.consumer !== consumer) batch = batchFor(state, consumer, batches)
     if (batch === undefined) {
-      leaveTurns(consumer)
+      leaveRing(consumer)
       used++
       continue
     }
-    activate(step, consumer)
+    activate(context, consumer)
     // The ring advances after each message. A sole consumer gets as many messages as it has credit for.
     const isAlone = consumer.next === consumer || queue.active === consumer
-    let most = isAlone ? Math.min(allowance - used, creditOf(consumer), room) : 1
+    let most = isAlone ? Math.min(budget - used, creditOf(consumer), capacity) : 1
     do {
-      const given = give(state, batch, backlog.take(most, state.timeMs), figures)
-      countHandedOut(state, queue, given)
-      used += given
-      room -= given
-      most -= given
+      const delivered = deliver(state, batch, backlog.take(most, state.timeMs), counts)
+      countDelivered(state, queue, delivered)
+      used += delivered
+      capacity -= delivered
+      most -= delivered
     } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
-    if (consumer.open.size >= consumer.prefetch) leaveTurns(consumer)
+    if (consumer.open.size >= consumer.prefetch) leaveRing(consumer)
     // If the channel has become full, its consumers have left their rings already.
-    else passTurn(consumer)
+    else advanceRing(consumer)
   }
-  count(state, queue, figures)
+  count(state, queue, counts)
   if (mayExpire) watchExpiry(state, queue)
-  if (queue.shares !== undefined) setRest(state, queue)
+  if (queue.policy !== undefined) setThrottleTimer(state, queue)
   for (const made of batches.values()) {
-    emit(step, made)
-    if (made.consumer.wait !== undefined) serve(step, made.consumer, made.indexes.length)
+    emit(context, made)
+    if (made.consumer.wait !== undefined) serve(context, made.consumer, made.indexes.length)
   }
   return used
 }
 
 /** Completes a receive that has got its messages. */
-function serve(step: Step, consumer: Consumer, count: number): void {
+function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   consumer.served = true
-  leaveTurns(consumer)
-  step.state.waits.stop(consumer.wait!)
-  step.effects.push({ type: 'received', to: inForce(consumer.session)!, consumer: consumer.id, count })
+  leaveRing(consumer)
+  context.state.waits.stop(consumer.wait!)
+  context.effects.push({ type: 'received', to: currentAttachment(consumer.session)!, consumer: consumer.id, count })
 }
 
 /** Undefined if the consumer is still in its ring, but its session is no longer attached. */
 function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch>): Batch | undefined {
   const known = batches.get(consumer)
   if (known !== undefined) return known
-  if (inForce(consumer.session) === undefined) return undefined
+  if (currentAttachment(consumer.session) === undefined) return undefined
   const firstDelivery = consumer.nextDelivery
   const batch = { consumer, firstDelivery, indexes: [], positions: [], attempts: [], deaths: [], transferred: [] }
   batches.set(consumer, batch)
@@ -288,41 +288,41 @@ function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch
 }
 
 /** Delivers the messages to the batch's consumer. Returns their number. */
-function give(state: State, batch: Batch, run: MessageRun, figures: Figures): number {
+function deliver(state: State, batch: Batch, run: MessageRun, counts: Counts): number {
   const { consumer, indexes, positions, attempts } = batch
-  const { index, position, count, history } = run
+  const { index, position, count, metadata } = run
   const attempt = Math.min(run.attempts + 1, ATTEMPTS_MAX)
   const startMs = state.rules.storesDeliveryTimes ? state.timeMs : 0
   consumer.open.add(consumer.nextDelivery, run, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
-  if (history !== undefined) describeRows(batch, history, count)
+  if (metadata !== undefined) describeRows(batch, metadata, count)
   for (let i = 0; i < count; i++) {
     indexes.push(index)
     positions.push(position + i)
     attempts.push(attempt)
   }
-  if (consumer.channel !== undefined) useRoom(state, consumer.channel, consumer, count)
-  figures.delivered += count
-  if (run.attempts > 0) figures.redelivered += count
+  if (consumer.channel !== undefined) useCapacity(state, consumer.channel, consumer, count)
+  counts.delivered += count
+  if (run.attempts > 0) counts.redelivered += count
   return count
 }
 
 /** Fills the sparse columns for the next `count` rows. */
-function describeRows({ indexes, deaths, transferred }: Batch, history: History, count: number): void {
-  for (let i = 0; i < count && history.deaths.length > 0; i++) deaths[indexes.length + i] = history.deaths
-  for (let i = 0; i < count && history.transfer !== undefined; i++) transferred[indexes.length + i] = true
+function describeRows({ indexes, deaths, transferred }: Batch, metadata: MessageMetadata, count: number): void {
+  for (let i = 0; i < count && metadata.deaths.length > 0; i++) deaths[indexes.length + i] = metadata.deaths
+  for (let i = 0; i < count && metadata.transfer !== undefined; i++) transferred[indexes.length + i] = true
 }
 
-function useRoom(state: State, channel: Channel, consumer: Consumer, count: number): void {
+function useCapacity(state: State, channel: Channel, consumer: Consumer, count: number): void {
   channel.open += count
   channel.last = consumer.id
-  if (channel.room > 0) return
+  if (channel.capacity > 0) return
   channel.isFull = true
   state.walked += channel.consumers.size
-  for (const each of channel.consumers.values()) leaveTurns(each)
+  for (const each of channel.consumers.values()) leaveRing(each)
 }
 
-function count(state: State, queue: Queue, { delivered, redelivered }: Figures): void {
+function count(state: State, queue: Queue, { delivered, redelivered }: Counts): void {
   queue.unsettled += delivered
   queue.delivered += delivered
   queue.redelivered += redelivered
@@ -330,10 +330,10 @@ function count(state: State, queue: Queue, { delivered, redelivered }: Figures):
   state.totals.redelivered += redelivered
 }
 
-function emit(step: Step, batch: Batch): void {
+function emit(context: ApplyContext, batch: Batch): void {
   const { consumer, firstDelivery, indexes, positions, attempts, deaths, transferred } = batch
   consumer.session.open += indexes.length
-  const to = inForce(consumer.session)!
+  const to = currentAttachment(consumer.session)!
   const fence = fenceOf(consumer)
   const rows = {
     firstDelivery,
@@ -344,5 +344,5 @@ function emit(step: Step, batch: Batch): void {
     ...(transferred.length > 0 && { transferred }),
     ...(fence && { fence }),
   }
-  step.effects.push({ type: 'deliver', to, consumer: consumer.id, ...rows })
+  context.effects.push({ type: 'deliver', to, consumer: consumer.id, ...rows })
 }

@@ -5,14 +5,14 @@
  * After it has ended deliveries, the caller updates the consumer's credit (`updateCredit` in lifecycle/consumers.ts).
  */
 import type { RetryRule } from '../../../wire/model/queue-settings.ts'
-import { type ErrorPlace, isSuspect, withFailure, withMark } from '../backlog/message-metadata.ts'
-import { type MessageRun, partOf, withHistory } from '../backlog/order-key.ts'
-import type { OpenDeliveries } from '../backlog/unacked.ts'
+import { type ErrorLocation, isSuspect, withCrash, withFailure } from '../backlog/message-metadata.ts'
+import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
+import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { FAILURES_REPORTED } from '../base/constants.ts'
 import { holdsRun, type Runs } from '../base/ranges.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
-import { retryPauseMs } from './backoff.ts'
+import { retryBackoffMs } from './backoff.ts'
 import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
 
 /** Why and how messages are requeued. */
@@ -25,100 +25,106 @@ export interface Return {
    * `failure`: the handler failed. `crash`: the client crashed, perhaps because of one of the messages. `none`: the
    * messages are not at fault.
    */
-  readonly fault: 'none' | 'failure' | 'death'
+  readonly fault: 'none' | 'failure' | 'crash'
   /** True: if the queue has a rule for retries, it replaces `dueMs`. */
   readonly isByRule: boolean
-  readonly error?: ErrorPlace | undefined
+  readonly error?: ErrorLocation | undefined
   /** True: the messages were not handed to a handler, so the delivery does not count as an attempt. */
-  readonly isUntouched?: boolean
+  readonly isUnhandled?: boolean
 }
 
 /** Why messages leave the queue. */
 type Departure = 'acked' | 'rejected'
 
 /** Ends the deliveries in these rows, which must all be open, and requeues their messages. */
-export function comeBack(step: Step, consumer: Consumer, firstRow: number, endRow: number, how: Return): void {
+export function requeueDelivered(
+  context: ApplyContext,
+  consumer: Consumer,
+  firstRow: number,
+  endRow: number,
+  how: Return,
+): void {
   const { open, queue } = consumer
-  const touched = how.why === 'returned' ? consumer.touched : undefined
+  const handedOver = how.why === 'returned' ? consumer.handedOver : undefined
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
-    const isTouched = !how.isUntouched && (touched === undefined || holdsRun(touched, open.deliveryAt(row)))
-    const run = open.runAt(row, touched === undefined ? endRow : alikeEnd(open, touched, row, endRow))
-    if (!isTouched) giveBack(step, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
-    else if (!step.state.rules.countsFailures) giveBack(step, queue, run, how.dueMs)
-    else judge(step, queue, run, how)
+    const isHandedOver = !how.isUnhandled && (handedOver === undefined || holdsRun(handedOver, open.deliveryAt(row)))
+    const run = open.runAt(row, handedOver === undefined ? endRow : sameGroupEnd(open, handedOver, row, endRow))
+    if (!isHandedOver) requeue(context, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
+    else if (!context.state.rules.countsFailures) requeue(context, queue, run, how.dueMs)
+    else applyFault(context, queue, run, how)
     row += run.count
   }
-  end(step, consumer, firstRow, endRow, how.why)
+  end(context, consumer, firstRow, endRow, how.why)
 }
 
 /** Ends the deliveries in these rows, which must all be open. Their messages leave the queue for good. */
-export function leave(
-  step: Step,
+export function removeDelivered(
+  context: ApplyContext,
   consumer: Consumer,
   firstRow: number,
   endRow: number,
   why: Departure,
-  error?: ErrorPlace,
+  error?: ErrorLocation,
 ): void {
   const { open, queue } = consumer
-  const isRejected = why === 'rejected' && step.state.rules.countsFailures
+  const isRejected = why === 'rejected' && context.state.rules.countsFailures
   for (let row = firstRow; isRejected && row < endRow; ) {
     const run = open.runAt(row, endRow)
-    queue.backlog.release(run.history, run.count)
-    makeDeadLetters(step, queue, run, 'rejected', error)
+    queue.backlog.release(run.metadata, run.count)
+    makeDeadLetters(context, queue, run, 'rejected', error)
     row += run.count
   }
   if (!isRejected && queue.backlog.hasKeys) {
-    for (let row = firstRow; row < endRow; row++) queue.backlog.release(open.historyAt(row), 1)
+    for (let row = firstRow; row < endRow; row++) queue.backlog.release(open.metadataAt(row), 1)
   }
   queue.settled += endRow - firstRow
-  end(step, consumer, firstRow, endRow, why)
+  end(context, consumer, firstRow, endRow, why)
 }
 
 /** Returns the end of the range of rows that are all in `handedOver`, or all outside it. */
-function alikeEnd(open: OpenDeliveries, touched: Runs, firstRow: number, endRow: number): number {
-  const isFirst = holdsRun(touched, open.deliveryAt(firstRow))
+function sameGroupEnd(open: UnackedDeliveries, handedOver: Runs, firstRow: number, endRow: number): number {
+  const isFirst = holdsRun(handedOver, open.deliveryAt(firstRow))
   let row = firstRow + 1
-  while (row < endRow && holdsRun(touched, open.deliveryAt(row)) === isFirst) row++
+  while (row < endRow && holdsRun(handedOver, open.deliveryAt(row)) === isFirst) row++
   return row
 }
 
 /** Counts a failure or a crash against the messages. Then requeues or dead-letters them. */
-function judge(step: Step, queue: Queue, run: MessageRun, how: Return): void {
+function applyFault(context: ApplyContext, queue: Queue, run: MessageRun, how: Return): void {
   const { fault, dueMs } = how
   // A dead letter counts no crashes, so it never becomes a suspect and stays where redrives and statistics find it.
-  if (fault === 'none' || (fault === 'death' && run.history?.isDead)) giveBack(step, queue, run, dueMs, true)
-  else if (fault === 'failure') fail(step, queue, run, how, how.isByRule ? ruleOf(step.state, queue) : undefined)
+  if (fault === 'none' || (fault === 'crash' && run.metadata?.isDead)) requeue(context, queue, run, dueMs, true)
+  else if (fault === 'failure') fail(context, queue, run, how, how.isByRule ? ruleOf(context.state, queue) : undefined)
   // A suspect was the only message of its consumer, so it caused the crash.
-  else if (isSuspect(run.history)) fail(step, queue, run, how, ruleOf(step.state, queue) ?? {})
-  else giveBack(step, queue, withHistory(run, withMark(run.history)), dueMs, true)
+  else if (isSuspect(run.metadata)) fail(context, queue, run, how, ruleOf(context.state, queue) ?? {})
+  else requeue(context, queue, withMetadata(run, withCrash(run.metadata)), dueMs, true)
 }
 
-function fail(step: Step, queue: Queue, run: MessageRun, how: Return, rule: RetryRule | undefined): void {
-  const { state } = step
-  const history = withFailure(run.history)
-  const { failures } = history
+function fail(context: ApplyContext, queue: Queue, run: MessageRun, how: Return, rule: RetryRule | undefined): void {
+  const { state } = context
+  const metadata = withFailure(run.metadata)
+  const { failures } = metadata
   state.totals.failed += run.count
   if (failures >= maxAttemptsOf(state, queue)) {
     queue.settled += run.count
     state.totals.died += run.count
-    queue.backlog.release(run.history, run.count)
-    makeDeadLetters(step, queue, run, 'failed', how.error)
+    queue.backlog.release(run.metadata, run.count)
+    makeDeadLetters(context, queue, run, 'failed', how.error)
     return
   }
-  const isWithoutEnd = settingOf(state, queue, 'maxAttempts') === undefined && queue.name !== DEAD_LETTERS
-  if (failures === FAILURES_REPORTED && isWithoutEnd) {
+  const isUnlimited = settingOf(state, queue, 'maxAttempts') === undefined && queue.name !== DEAD_LETTERS
+  if (failures === FAILURES_REPORTED && isUnlimited) {
     state.totals.failedOften += run.count
-    step.effects.push({ type: 'failsOften', queue: queue.name, failures })
+    context.effects.push({ type: 'failsOften', queue: queue.name, failures })
   }
   if (rule === undefined) {
-    giveBack(step, queue, withHistory(run, history), how.dueMs)
+    requeue(context, queue, withMetadata(run, metadata), how.dueMs)
     return
   }
   for (let i = 0; i < run.count; i++) {
-    const one = withHistory(partOf(run, i, 1), history)
-    const pauseMs = retryPauseMs(rule, failures, one.index, one.position)
-    giveBack(step, queue, one, pauseMs === 0 ? 0 : state.timeMs + pauseMs)
+    const one = withMetadata(partOf(run, i, 1), metadata)
+    const delayMs = retryBackoffMs(rule, failures, one.index, one.position)
+    requeue(context, queue, one, delayMs === 0 ? 0 : state.timeMs + delayMs)
   }
 }
 
@@ -134,23 +140,23 @@ function maxAttemptsOf(state: State, queue: Queue): number {
 }
 
 /** `isUndone`: the messages are not at fault, so they are delivered next. */
-function giveBack(step: Step, queue: Queue, run: MessageRun, dueMs: number, isUndone = false): void {
-  const { timers, timeMs } = step.state
-  const expiresMs = queue.backlog.expiresMsOf(run.history)
+function requeue(context: ApplyContext, queue: Queue, run: MessageRun, dueMs: number, isUndone = false): void {
+  const { timers, timeMs } = context.state
+  const expiresMs = queue.backlog.expiresMsOf(run.metadata)
   if (expiresMs <= timeMs) {
-    queue.backlog.release(run.history, run.count)
-    expire(step, queue, run)
+    queue.backlog.release(run.metadata, run.count)
+    expire(context, queue, run)
     return
   }
   // The delay ends no later than the message's TTL.
   const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
-  queue.backlog.giveBack(run, untilMs, isUndone)
+  queue.backlog.requeue(run, untilMs, isUndone)
   if (untilMs > 0) timers.setNoLater(queue.release, untilMs)
   else timers.setNoLater(queue.expiry, queue.backlog.expiresMs)
 }
 
 function end(
-  { state }: Step,
+  { state }: ApplyContext,
   consumer: Consumer,
   firstRow: number,
   endRow: number,

@@ -3,49 +3,49 @@
  * Their TTL counts from then.
  */
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
-import { type History, newlyJoined, withJoinTime, withTtl } from '../backlog/message-metadata.ts'
-import { type MessageRun, withHistory } from '../backlog/order-key.ts'
-import type { Step } from '../state/apply-context.ts'
+import { freshMetadata, type MessageMetadata, withEnqueueTime, withTtl } from '../backlog/message-metadata.ts'
+import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
-import { mark } from './dispatch.ts'
+import { markDirty } from './dispatch.ts'
 
 /** Enqueues the messages. They expire after `ttlMs`, or after the queue's TTL if that is shorter. */
-export function joinQueue(step: Step, queue: Queue, run: MessageRun, ttlMs = Number.POSITIVE_INFINITY): void {
-  const { state } = step
+export function enqueue(context: ApplyContext, queue: Queue, run: MessageRun, ttlMs = Number.POSITIVE_INFINITY): void {
+  const { state } = context
   const queueTtlMs = ttlOf(state, queue)
   const shortestMs = Math.min(ttlMs, queueTtlMs)
   if (shortestMs === Number.POSITIVE_INFINITY) {
     queue.backlog.append(run)
   } else {
-    const history = timedHistory(state, run.history, ttlMs, queueTtlMs)
-    queue.backlog.append(withHistory(run, history))
-    state.timers.setNoLater(queue.expiry, queue.backlog.expiresMsOf(history))
+    const metadata = timedMetadata(state, run.metadata, ttlMs, queueTtlMs)
+    queue.backlog.append(withMetadata(run, metadata))
+    state.timers.setNoLater(queue.expiry, queue.backlog.expiresMsOf(metadata))
     if (shortestMs === 0) {
-      step.passed ??= new Set()
-      step.passed.add(queue)
+      context.zeroTtlQueues ??= new Set()
+      context.zeroTtlQueues.add(queue)
     }
   }
-  joined(step, queue, run.count)
+  afterEnqueue(context, queue, run.count)
 }
 
 /** The queue's TTL may change, so the message stores when it was enqueued, and not when that TTL ends. */
-function timedHistory(
+function timedMetadata(
   { rules, timeMs }: State,
-  history: History | undefined,
+  metadata: MessageMetadata | undefined,
   ttlMs: number,
   queueTtlMs: number,
-): History | undefined {
-  if (!rules.appliesTtlChanges) return withTtl(history, Math.min(ttlMs, queueTtlMs), timeMs)
-  const own = ttlMs === Number.POSITIVE_INFINITY ? history : withTtl(history, ttlMs, timeMs)
-  return queueTtlMs === Number.POSITIVE_INFINITY ? own : withJoinTime(own, timeMs)
+): MessageMetadata | undefined {
+  if (!rules.appliesTtlChanges) return withTtl(metadata, Math.min(ttlMs, queueTtlMs), timeMs)
+  const own = ttlMs === Number.POSITIVE_INFINITY ? metadata : withTtl(metadata, ttlMs, timeMs)
+  return queueTtlMs === Number.POSITIVE_INFINITY ? own : withEnqueueTime(own, timeMs)
 }
 
 /** Updates the queue's counter and schedules dispatch after `count` messages were enqueued. */
-export function joined(step: Step, queue: Queue, count: number): void {
-  const { state } = step
+export function afterEnqueue(context: ApplyContext, queue: Queue, count: number): void {
+  const { state } = context
   queue.published += count
-  if (overflowOf(state, queue) === 'drop-oldest') step.crowded.add(queue)
-  mark(state, queue)
+  if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
+  markDirty(state, queue)
 }
 
 /** Holds the messages until the delay is over. Their TTL counts from then. */
@@ -57,21 +57,24 @@ export function postpone(
   ttlMs: number | undefined,
 ): void {
   const dueMs = state.timeMs + delayMs
-  queue.backlog.postpone(withHistory(run, waitingHistory(run.history, ttlMs)), dueMs)
+  queue.backlog.postpone(withMetadata(run, pendingMetadata(run.metadata, ttlMs)), dueMs)
   state.timers.setNoLater(queue.release, dueMs)
 }
 
 /** The metadata of messages that are not enqueued yet. It stores their TTL, which has not started. */
-export function waitingHistory(history: History | undefined, ttlMs: number | undefined): History | undefined {
-  return ttlMs === undefined ? history : { ...withTtl(history, ttlMs, 0), expiresMs: Number.POSITIVE_INFINITY }
+export function pendingMetadata(
+  metadata: MessageMetadata | undefined,
+  ttlMs: number | undefined,
+): MessageMetadata | undefined {
+  return ttlMs === undefined ? metadata : { ...withTtl(metadata, ttlMs, 0), expiresMs: Number.POSITIVE_INFINITY }
 }
 
 /** Enqueues delayed or scheduled messages that are due. */
-export function joinLate(step: Step, queue: Queue, run: MessageRun): void {
+export function enqueueDelayed(context: ApplyContext, queue: Queue, run: MessageRun): void {
   const { index, position, count, attempts } = run
-  const { orderIndex, orderNumber } = step.join(count)
-  const history = newlyJoined(run.history)
-  joinQueue(step, queue, { index, position, count, attempts, orderIndex, orderNumber, history }, run.history?.ttlMs)
+  const { orderIndex, orderNumber } = context.nextOrderKey(count)
+  const metadata = freshMetadata(run.metadata)
+  enqueue(context, queue, { index, position, count, attempts, orderIndex, orderNumber, metadata }, run.metadata?.ttlMs)
 }
 
 /** What happens when the queue is full. Runs for each publish, as `ttlOf` does. */

@@ -9,23 +9,23 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { MOMENT_MS, roundedSize, withSize } from '../backlog/message-metadata.ts'
-import { type MessageRun, partOf, withHistory } from '../backlog/order-key.ts'
-import type { Step } from '../state/apply-context.ts'
+import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { expire, makeDeadLetters } from './dead-letters.ts'
-import { assign, watchRemoval } from './dispatch.ts'
+import { dispatch, watchRemoval } from './dispatch.ts'
 import { overflowOf } from './enqueue.ts'
 
 /** Whether one of the queues may reject a message because of its settings. Runs for each publish. */
-export function mayRefuse(state: State, queues: readonly Queue[]): boolean {
+export function mayReject(state: State, queues: readonly Queue[]): boolean {
   for (const queue of queues) {
-    if (refuses(overflowOf(state, queue))) return true
+    if (rejects(overflowOf(state, queue))) return true
   }
   return false
 }
 
-function refuses(overflow: Overflow | undefined): boolean {
+function rejects(overflow: Overflow | undefined): boolean {
   return overflow === 'reject' || overflow === 'reject-dead-letter'
 }
 
@@ -45,18 +45,18 @@ export interface FullQueue {
 
 /** Returns the queue that rejects a message of this size. Undefined: all of them take it. */
 export function findFull(
-  step: Step,
+  context: ApplyContext,
   queues: readonly Queue[],
   bytes: number,
   aheadIn?: ReadonlyMap<Queue, Ahead>,
 ): FullQueue | undefined {
   for (const queue of queues) {
-    if (!refuses(overflowOf(step.state, queue))) continue
+    if (!rejects(overflowOf(context.state, queue))) continue
     const ahead = aheadIn?.get(queue)
-    let message = limitReached(step.state, queue, bytes, ahead)
-    if (message !== undefined && queue.marked) {
-      assign(step)
-      message = limitReached(step.state, queue, bytes, ahead)
+    let message = limitReached(context.state, queue, bytes, ahead)
+    if (message !== undefined && queue.isDirty) {
+      dispatch(context)
+      message = limitReached(context.state, queue, bytes, ahead)
     }
     if (message !== undefined) return { queue, rejection: { code: 'QueueFull', message } }
   }
@@ -77,11 +77,14 @@ function limitReached(state: State, queue: Queue, bytes: number, ahead = nothing
   return `${waiting}, whose maxBytes is ${maxBytes}, and this one has ${bytes}`
 }
 
-/** How many messages of this size the queue takes before it rejects one. The size is a rounded one, or 0 if it is unknown. */
+/**
+ * How many messages of this size the queue takes before it rejects one. The size is a rounded one, or 0 if it is
+ * unknown.
+ */
 export function capacityOf(state: State, queue: Queue, bytes: number): number {
   const { backlog, length } = queue
   const capacity = limits.queueMessagesMax - length
-  if (!refuses(overflowOf(state, queue))) return capacity
+  if (!rejects(overflowOf(state, queue))) return capacity
   const maxLength = settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
   const maxBytes = settingOf(state, queue, 'maxBytes')
   const freeBytes = maxBytes === undefined ? Number.POSITIVE_INFINITY : roundedSize(maxBytes) - backlog.waitingBytes
@@ -97,13 +100,15 @@ export function countsBytes(state: State, queue: Queue): boolean {
   return maxBytes !== undefined
 }
 
-/** Splits a run of published messages by their sizes, which go into their metadata. `first` is its number in the frame. */
+/**
+ * Splits a run of published messages by their sizes, which go into their metadata. `first` is its number in the frame.
+ */
 export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun): IterableIterator<MessageRun> {
   for (let i = 0; i < run.count; ) {
     const bytes = roundedSize(frame.countedSize(first + i))
     let end = i + 1
     while (end < run.count && roundedSize(frame.countedSize(first + end)) === bytes) end++
-    yield withHistory(partOf(run, i, end - i), withSize(run.history, bytes))
+    yield withMetadata(partOf(run, i, end - i), withSize(run.metadata, bytes))
     i = end
   }
 }
@@ -112,22 +117,22 @@ export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun)
  * Removes the messages that exceed a length limit, and those with a TTL of 0 that could not be delivered at once.
  * Dispatch runs first.
  */
-export function settleArrivals(step: Step): void {
-  const { crowded } = step
-  if (crowded.size === 0 && step.passed === undefined) return
-  assign(step)
-  while (crowded.size > 0 || step.passed !== undefined) {
-    const [full, left] = [byId(crowded), byId(step.passed ?? [])]
-    crowded.clear()
-    step.passed = undefined
+export function settleArrivals(context: ApplyContext): void {
+  const { overLimit } = context
+  if (overLimit.size === 0 && context.zeroTtlQueues === undefined) return
+  dispatch(context)
+  while (overLimit.size > 0 || context.zeroTtlQueues !== undefined) {
+    const [full, left] = [byId(overLimit), byId(context.zeroTtlQueues ?? [])]
+    overLimit.clear()
+    context.zeroTtlQueues = undefined
     for (const queue of full) {
-      step.work -= 1 + dropFrom(step, queue, step.work)
+      context.work -= 1 + dropFrom(context, queue, context.work)
       // The timer does the work that exceeds this entry's budget.
-      if (isCrowded(step.state, queue)) step.state.timers.setNoLater(queue.overflow, step.state.timeMs)
+      if (isOverLimit(context.state, queue)) context.state.timers.setNoLater(queue.overflow, context.state.timeMs)
     }
-    for (const queue of left) step.work -= 1 + expireAtOnce(step, queue)
+    for (const queue of left) context.work -= 1 + expireAtOnce(context, queue)
     // The dead letters may have filled another queue. Dispatch runs before that queue drops messages.
-    assign(step)
+    dispatch(context)
   }
 }
 
@@ -136,12 +141,12 @@ function byId(queues: Iterable<Queue>): Queue[] {
 }
 
 /** Removes the messages with a TTL of 0. The timer does the work that exceeds this entry's budget. */
-function expireAtOnce(step: Step, queue: Queue): number {
-  const { timers, timeMs } = step.state
+function expireAtOnce(context: ApplyContext, queue: Queue): number {
+  const { timers, timeMs } = context.state
   const { backlog } = queue
   let expired = 0
-  while (expired < step.work && !queue.deleted && backlog.expiresMs <= timeMs + MOMENT_MS) {
-    expired += expire(step, queue, backlog.takeExpiring(step.work - expired))
+  while (expired < context.work && !queue.deleted && backlog.expiresMs <= timeMs + MOMENT_MS) {
+    expired += expire(context, queue, backlog.takeExpiring(context.work - expired))
   }
   if (backlog.expiresMs === Number.POSITIVE_INFINITY) timers.stop(queue.expiry)
   else timers.set(queue.expiry, backlog.expiresMs)
@@ -149,23 +154,23 @@ function expireAtOnce(step: Step, queue: Queue): number {
 }
 
 /** Dead-letters the oldest messages while the queue exceeds its limits, at most `most`. Returns their number. */
-export function dropFrom(step: Step, queue: Queue, most: number): number {
+export function dropFrom(context: ApplyContext, queue: Queue, most: number): number {
   let dropped = 0
-  while (dropped < most && isCrowded(step.state, queue)) {
-    const maxLength = settingOf(step.state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
+  while (dropped < most && isOverLimit(context.state, queue)) {
+    const maxLength = settingOf(context.state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
     const excess = Math.max(1, queue.backlog.waiting - maxLength)
     const run = queue.backlog.takeOldest(Math.min(excess, most - dropped))
     dropped += run.count
     queue.settled += run.count
-    step.state.totals.died += run.count
-    makeDeadLetters(step, queue, run, 'length', undefined)
+    context.state.totals.died += run.count
+    makeDeadLetters(context, queue, run, 'length', undefined)
   }
-  if (dropped > 0) watchRemoval(step.state, queue)
+  if (dropped > 0) watchRemoval(context.state, queue)
   return dropped
 }
 
 /** Whether the queue exceeds a length limit and must drop messages. */
-export function isCrowded(state: State, queue: Queue): boolean {
+export function isOverLimit(state: State, queue: Queue): boolean {
   const { backlog, deleted } = queue
   if (deleted || overflowOf(state, queue) !== 'drop-oldest') return false
   const maxLength = settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY

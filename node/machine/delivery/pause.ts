@@ -4,7 +4,7 @@
  */
 
 import type { Queue, State } from '../state/state.ts'
-import { mark } from './dispatch.ts'
+import { markDirty } from './dispatch.ts'
 
 /** Pauses the queue for `forMs`, or until it is resumed. Replaces the end time of a running pause. */
 export function pauseQueue({ timers, timeMs }: State, queue: Queue, forMs: number | undefined): void {
@@ -16,5 +16,5 @@ export function pauseQueue({ timers, timeMs }: State, queue: Queue, forMs: numbe
 export function resumeQueue(state: State, queue: Queue): void {
   queue.isPaused = false
   state.timers.stop(queue.resumption)
-  mark(state, queue)
+  markDirty(state, queue)
 }

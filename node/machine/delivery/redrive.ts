@@ -6,45 +6,52 @@
  * A full target that rejects publishes also stops a transfer. The remaining messages stay in the source queue.
  */
 
-import { type History, isSuspect, NO_HOPS, returnedDead, revived, withTransfer } from '../backlog/message-metadata.ts'
+import {
+  isSuspect,
+  type MessageMetadata,
+  NO_HOPS,
+  resetForMove,
+  returnedDead,
+  withTransfer,
+} from '../backlog/message-metadata.ts'
 import { byOrder, isBefore, type MessageRun } from '../backlog/order-key.ts'
 import { REDRIVES_MAX } from '../base/constants.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
-import type { Step } from '../state/apply-context.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Redrive, State } from '../state/state.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
-import { joinQueue } from './enqueue.ts'
+import { enqueue } from './enqueue.ts'
 import { capacityOf } from './overflow.ts'
 
 /** A redrive with a limit moves messages this often in a second, or less often if its limit is lower. */
 const MOVES_PER_SECOND = 10
 
 /** Moves the next messages. Returns how many steps it took. */
-export function continueRedrive(step: Step, redrive: Redrive, most: number): number {
-  const { state } = step
+export function continueRedrive(context: ApplyContext, redrive: Redrive, most: number): number {
+  const { state } = context
   const { timers, timeMs } = state
   const { isMove, max, perSecond, queue } = redrive
   // Expired messages are removed first. Their timer is due, too.
   if (isMove && queue.backlog.expiresMs <= timeMs) return 1
-  const pace = perSecond === 0 ? most : Math.min(most, Math.max(1, Math.floor(perSecond / MOVES_PER_SECOND)))
-  const share = Math.min(pace, max - redrive.moved)
+  const batchMax = perSecond === 0 ? most : Math.min(most, Math.max(1, Math.floor(perSecond / MOVES_PER_SECOND)))
+  const limit = Math.min(batchMax, max - redrive.moved)
   let moved = 0
   let steps = 0
   let isDone = false
   let mustWait = false
-  while (moved < share && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
+  while (moved < limit && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
     const target = redrive.to ?? state.queues.get(redrive.at)
     const first = target === undefined || target === queue ? undefined : firstOf(state, redrive)
-    const count = first === undefined ? 0 : moveNext(step, redrive, target!, first, share - moved)
+    const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, limit - moved)
     moved += count
     steps += Math.max(1, count)
     if (count > 0) continue
     // A full target dispatches at the end of this entry, which may free capacity.
     mustWait = first !== undefined && moved > 0
     if (first !== undefined && !mustWait) redrive.stoppedAt ||= target!.name
-    isDone = !mustWait && ((first !== undefined && redrive.to !== undefined) || !goOn(redrive))
+    isDone = !mustWait && ((first !== undefined && redrive.to !== undefined) || !nextOrigin(redrive))
   }
   redrive.moved += moved
   if (moved > 0) watchRemoval(state, queue)
@@ -73,7 +80,7 @@ export function endRedrivesOf(state: State, queue: Queue): void {
 }
 
 /** Frees a slot for a redrive, if necessary, by dropping the oldest finished one. Returns false if all are running. */
-export function hasRoomForRedrive({ redrives }: State): boolean {
+export function freeRedriveSlot({ redrives }: State): boolean {
   if (redrives.size < REDRIVES_MAX) return true
   for (const { id, isDone } of redrives.values()) {
     if (!isDone) continue
@@ -91,7 +98,7 @@ function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
     ? older(redrive.mayStop ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
     : backlog.deadLetters?.firstOf(at, reason)
   if (first === undefined || !isBefore(first, redrive)) return undefined
-  return user === '' || mayHaveDeadLettersOf(state, user, at, first.history?.deaths[0]?.owner) ? first : undefined
+  return user === '' || mayHaveDeadLettersOf(state, user, at, first.metadata?.deaths[0]?.owner) ? first : undefined
 }
 
 function older(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {
@@ -99,45 +106,45 @@ function older(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun
 }
 
 /** Moves the message `first`, and those that follow it directly. Returns their number: 0 if the target is full. */
-function moveNext(step: Step, redrive: Redrive, target: Queue, first: MessageRun, most: number): number {
-  const { state } = step
+function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first: MessageRun, most: number): number {
+  const { state } = context
   const { isMove, queue, at, reason } = redrive
   const fitting = redrive.mayStop
-    ? Math.min(most, capacityOf(state, target, withEstimatedSize(queue, first.history)?.bytes ?? 0))
+    ? Math.min(most, capacityOf(state, target, withEstimatedSize(queue, first.metadata)?.bytes ?? 0))
     : most
   if (fitting <= 0) return 0
   const run = isMove ? takeWaiting(state, redrive, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
   const { index, position, count } = run
   state.totals[isMove ? 'moved' : 'redriven'] += count
   state.totals.joined += count
-  const moved = movedHistory(state, redrive, target, withEstimatedSize(queue, run.history))
-  const history = moved && reordered(state, queue, target, moved)
-  joinQueue(step, target, { index, position, count, attempts: 0, ...step.join(count), history })
+  const moved = movedMetadata(state, redrive, target, withEstimatedSize(queue, run.metadata))
+  const metadata = moved && reordered(state, queue, target, moved)
+  enqueue(context, target, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
   return count
 }
 
-function movedHistory(
+function movedMetadata(
   { rules }: State,
   { isMove, at }: Redrive,
   target: Queue,
-  history: History | undefined,
-): History | undefined {
-  if (!rules.tracksTransfers) return revived(history)
+  metadata: MessageMetadata | undefined,
+): MessageMetadata | undefined {
+  if (!rules.tracksTransfers) return resetForMove(metadata)
   const isBack = !isMove && target.name === at
-  return withTransfer((isBack ? returnedDead(history!) : undefined) ?? revived(history), NO_HOPS)
+  return withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
 }
 
 function takeWaiting(state: State, { queue, mayStop }: Redrive, first: MessageRun, most: number): MessageRun {
   const { backlog } = queue
-  if (!isSuspect(first.history)) return mayStop ? backlog.takeMovable(most) : backlog.takeOldest(most)
+  if (!isSuspect(first.metadata)) return mayStop ? backlog.takeMovable(most) : backlog.takeOldest(most)
   const suspect = backlog.takeSuspect()
-  backlog.release(suspect.history, suspect.count)
+  backlog.release(suspect.metadata, suspect.count)
   if (backlog.suspects === 0) endReservation(state, queue)
   return suspect
 }
 
 /** Goes on to the next origin. Returns false if there is none. */
-function goOn(redrive: Redrive): boolean {
+function nextOrigin(redrive: Redrive): boolean {
   const { queue, origin, at, isMove } = redrive
   if (isMove) return false
   const next = origin === '' ? queue.backlog.deadLetters?.originAfter(at) : at === origin ? undefined : origin

@@ -5,18 +5,18 @@
  * This applies only to consumers with `reportsStarts`, since other clients never resume one.
  */
 
-import type { Step } from '../state/apply-context.ts'
-import { leaveTurns } from '../state/consumer-ring.ts'
-import { type Consumer, inForce, type State } from '../state/state.ts'
-import { grantCredit, stepDown } from './dispatch.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { leaveRing } from '../state/consumer-ring.ts'
+import { type Consumer, currentAttachment, type State } from '../state/state.ts'
+import { grantCredit, releaseRole } from './dispatch.ts'
 
-export function suspend(step: Step, consumer: Consumer): void {
-  const to = inForce(consumer.session)
+export function suspend(context: ApplyContext, consumer: Consumer): void {
+  const to = currentAttachment(consumer.session)
   if (to === undefined || !consumer.reportsStarts || consumer.isSuspended) return
   consumer.isSuspended = true
-  leaveTurns(consumer)
-  stepDown(step.state, consumer)
-  step.effects.push({ type: 'suspended', to, consumer: consumer.id })
+  leaveRing(consumer)
+  releaseRole(context.state, consumer)
+  context.effects.push({ type: 'suspended', to, consumer: consumer.id })
 }
 
 export function unsuspend(state: State, consumer: Consumer): void {

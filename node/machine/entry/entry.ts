@@ -137,7 +137,7 @@ export function entryWallMs(view: DataView): number {
  * The id of an object created by frame `frame` of the entry at `index`. Ids are unique, increase with the log, and are
  * exact below index 2^41.
  */
-export function mintId(index: number, frame: number): number {
+export function generateId(index: number, frame: number): number {
   return index * limits.entryFramesMax + frame
 }
 

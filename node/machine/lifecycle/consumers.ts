@@ -5,12 +5,12 @@
 import { UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
 import { holdsRun, intersectRuns, type Runs } from '../base/ranges.ts'
 import { Timer } from '../base/timers.ts'
-import { grantCredit, mark, shareRoom, stepDown } from '../delivery/dispatch.ts'
-import { comeBack } from '../delivery/end-delivery.ts'
+import { grantCredit, markDirty, releaseRole, updateChannelRings } from '../delivery/dispatch.ts'
+import { requeueDelivered } from '../delivery/end-delivery.ts'
 import { suspend } from '../delivery/suspension.ts'
-import type { Step } from '../state/apply-context.ts'
-import { leaveTurns } from '../state/consumer-ring.ts'
-import { type Channel, Consumer, inForce, type Queue, type Session, type State } from '../state/state.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { leaveRing } from '../state/consumer-ring.ts'
+import { type Channel, Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
 import { deleteQueue } from './queues.ts'
 
@@ -19,9 +19,9 @@ const NOTHING: Runs = []
 /** The circumstances in which a consumer loses its deliveries. */
 export interface Loss {
   /** The deliveries that may have been handed to a handler. Undefined: any of them. */
-  readonly touched?: Runs | undefined
+  readonly handedOver?: Runs | undefined
   /** The client has presumably crashed. */
-  readonly isDeath?: boolean
+  readonly isCrash?: boolean
   /** The queue stays, even if it is not durable and this was its last consumer. */
   readonly keepsQueue?: boolean
 }
@@ -30,13 +30,13 @@ export interface Loss {
  * Call it after deliveries of the channel have ended, or its limit has changed. Deletes the channel if it is unused.
  */
 export function useChannel(state: State, channel: Channel): void {
-  shareRoom(state, channel)
+  updateChannelRings(state, channel)
   const { session, number, limit, open, consumers } = channel
   if (open === 0 && consumers.size === 0 && limit === Number.POSITIVE_INFINITY) session.channels?.delete(number)
 }
 
 /** The options of a consumer. */
-export interface Claim {
+export interface ConsumerOptions {
   readonly channel?: Channel | undefined
   readonly isExclusive?: boolean
   readonly priority?: number
@@ -44,16 +44,23 @@ export interface Claim {
 
 /** With `waitMs` it is a receive. */
 export function startConsumer(
-  step: Step,
+  context: ApplyContext,
   session: Session,
   queue: Queue,
   prefetch: number,
   visibilityTimeoutMs: number,
   waitMs?: number,
-  { channel, isExclusive = false, priority = 0 }: Claim = {},
+  { channel, isExclusive = false, priority = 0 }: ConsumerOptions = {},
 ): Consumer {
-  const { state } = step
-  const consumer = new Consumer(step.mint(), session, queue, prefetch, visibilityTimeoutMs, waitMs !== undefined)
+  const { state } = context
+  const consumer = new Consumer(
+    context.generateId(),
+    session,
+    queue,
+    prefetch,
+    visibilityTimeoutMs,
+    waitMs !== undefined,
+  )
   consumer.isExclusive = isExclusive
   consumer.priority = priority
   consumer.channel = channel
@@ -77,8 +84,8 @@ export function startConsumer(
 export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): void {
   const { session, queue, channel } = consumer
   consumer.ended = true
-  leaveTurns(consumer)
-  stepDown(state, consumer)
+  leaveRing(consumer)
+  releaseRole(state, consumer)
   state.consumers.delete(consumer.id)
   session.consumers.delete(consumer.id)
   queue.consumers.delete(consumer.id)
@@ -110,8 +117,8 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
 export function retireConsumer(state: State, consumer: Consumer): void {
   const { queue } = consumer
   if (consumer.open.size === 0) return endConsumer(state, consumer)
-  leaveTurns(consumer)
-  stepDown(state, consumer)
+  leaveRing(consumer)
+  releaseRole(state, consumer)
   if (consumer.wait === undefined) {
     consumer.wait = new Timer(consumer, 0, consumer.id)
     queue.receives++
@@ -121,7 +128,7 @@ export function retireConsumer(state: State, consumer: Consumer): void {
 }
 
 /** Call it after deliveries have ended. Grants credit again, or ends a served receive that has no deliveries left. */
-export function lighten(state: State, consumer: Consumer): void {
+export function updateCredit(state: State, consumer: Consumer): void {
   if (consumer.channel !== undefined) useChannel(state, consumer.channel)
   if (!consumer.served) grantCredit(state, consumer)
   else if (consumer.open.size === 0 && !consumer.ended) endConsumer(state, consumer)
@@ -136,43 +143,43 @@ export function startReturn(state: State, consumer: Consumer, held: Runs, loss: 
   }
   consumer.held = held
   if (state.rules.countsFailures) {
-    consumer.touched = loss.touched
-    consumer.isDead = loss.isDeath === true
+    consumer.handedOver = loss.handedOver
+    consumer.hasCrashed = loss.isCrash === true
   }
   consumer.queue.returning++
   state.work.push({ type: 'return', about: consumer })
 }
 
 /** The cost of scanning the consumer's unacked deliveries. It must be the same on a replica that was restored. */
-function walkWork({ rules }: State, { open }: Consumer): number {
+function scanWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow
 }
 
 /** Completes the requeue that `startReturn` began. Returns the work done. */
-export function finishReturn(step: Step, consumer: Consumer): number {
-  const { state } = step
+export function finishReturn(context: ApplyContext, consumer: Consumer): number {
+  const { state } = context
   const { open, queue } = consumer
   const held = consumer.held ?? NOTHING
   const end = open.endRow
-  const work = walkWork(state, consumer)
-  const how = { why: 'returned', dueMs: 0, fault: consumer.isDead ? 'death' : 'none', isByRule: false } as const
+  const work = scanWork(state, consumer)
+  const how = { why: 'returned', dueMs: 0, fault: consumer.hasCrashed ? 'crash' : 'none', isByRule: false } as const
   for (let row = open.startRow; row < end; row++) {
     const first = row
     while (row < end && open.isOpen(row) && !holdsRun(held, open.deliveryAt(row))) row++
-    if (row > first) comeBack(step, consumer, first, row, how)
+    if (row > first) requeueDelivered(context, consumer, first, row, how)
   }
   consumer.held = undefined
-  consumer.touched = undefined
-  consumer.isDead = false
+  consumer.handedOver = undefined
+  consumer.hasCrashed = false
   queue.returning--
-  lighten(state, consumer)
-  mark(state, queue)
+  updateCredit(state, consumer)
+  markDirty(state, queue)
   return work
 }
 
 /** Requeues the deliveries whose deadline has passed, and sets the timer for the next one. Returns the work done. */
-export function expireDeliveries(step: Step, consumer: Consumer): number {
-  const { state } = step
+export function expireDeliveries(context: ApplyContext, consumer: Consumer): number {
+  const { state } = context
   const { open, queue } = consumer
   if (queue.deleted) {
     // An earlier timer has deleted the queue, and deferred work is about to cancel the consumer.
@@ -180,7 +187,7 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
     return 0
   }
   const end = open.endRow
-  const work = walkWork(state, consumer)
+  const work = scanWork(state, consumer)
   // Since version 4, deliveries that are about to return for another reason cannot expire as well.
   const held = state.rules.countsFailures ? consumer.held : undefined
   const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
@@ -189,18 +196,24 @@ export function expireDeliveries(step: Step, consumer: Consumer): number {
   for (let row = open.startRow; row < end; row++) {
     const first = row
     while (row < end && isOpen(row) && open.deadlineAt(row) <= state.timeMs) row++
-    if (row > first) expireRows(step, consumer, first, row, forcedFailureRow)
+    if (row > first) expireRows(context, consumer, first, row, forcedFailureRow)
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
   else state.timers.set(consumer.visibility, nextMs)
-  lighten(state, consumer)
-  mark(state, queue)
+  updateCredit(state, consumer)
+  markDirty(state, queue)
   return work
 }
 
 /** Requeues timed-out deliveries. A timeout is a failure, unless the delivery only waited in the client's buffer. */
-function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: number, forcedFailureRow: number): void {
+function expireRows(
+  context: ApplyContext,
+  consumer: Consumer,
+  firstRow: number,
+  endRow: number,
+  forcedFailureRow: number,
+): void {
   const { reportsStarts, started, kept, open } = consumer
   const isFailure = (row: number) =>
     !reportsStarts || row === forcedFailureRow || started.has(open.deliveryAt(row)) || kept.has(open.deliveryAt(row))
@@ -208,14 +221,14 @@ function expireRows(step: Step, consumer: Consumer, firstRow: number, endRow: nu
     const first = row
     const hasFailed = isFailure(first)
     while (row < endRow && isFailure(row) === hasFailed) row++
-    comeBack(step, consumer, first, row, {
+    requeueDelivered(context, consumer, first, row, {
       why: 'expired',
       dueMs: 0,
       fault: hasFailed ? 'failure' : 'none',
       isByRule: true,
     })
   }
-  suspend(step, consumer)
+  suspend(context, consumer)
 }
 
 /** The row whose timeout is a failure even without a report, or -1. Later deliveries may only have waited behind it. */
@@ -225,13 +238,13 @@ function forcedFailureRowOf({ open, isSuspended }: Consumer): number {
 
 /** Ends one consumer of a deleted queue and notifies its session. */
 export function cancelConsumer(
-  step: Step,
+  context: ApplyContext,
   consumer: Consumer,
   reason = `the queue '${consumer.queue.name}' was deleted`,
 ): void {
-  const to = inForce(consumer.session)
+  const to = currentAttachment(consumer.session)
   if (to !== undefined) {
-    step.effects.push({ type: 'cancelled', to, consumer: consumer.id, reason })
+    context.effects.push({ type: 'cancelled', to, consumer: consumer.id, reason })
   }
-  endConsumer(step.state, consumer)
+  endConsumer(context.state, consumer)
 }

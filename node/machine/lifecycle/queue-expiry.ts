@@ -9,6 +9,6 @@ import { type Queue, type State, settingOf } from '../state/state.ts'
 export function countUse(state: State, queue: Queue): void {
   const expiresMs = state.overrides.size === 0 ? queue.settings.expiresMs : settingOf(state, queue, 'expiresMs')
   const mayStay = expiresMs === undefined || queue.name === DEAD_LETTERS
-  if (mayStay || queue.consumers.size > 0 || queue.deleted) state.timers.stop(queue.disuse)
-  else state.timers.set(queue.disuse, state.timeMs + expiresMs)
+  if (mayStay || queue.consumers.size > 0 || queue.deleted) state.timers.stop(queue.idleExpiry)
+  else state.timers.set(queue.idleExpiry, state.timeMs + expiresMs)
 }

@@ -7,25 +7,25 @@ import type { KeptSettings } from '../../../wire/model/queue-settings.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { endReservation } from '../delivery/dispatch.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
-import type { Step } from '../state/apply-context.ts'
-import { applyShares } from '../state/dispatch-policy.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Binding } from '../state/exchanges.ts'
 import { Queue, type Session, type State } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
 
 export function createQueue(
-  step: Step,
+  context: ApplyContext,
   name: string,
   durable: boolean,
   owner: Session | undefined,
   user: string,
 ): Queue {
-  const queue = new Queue(step.mint(), name, durable, owner)
-  step.state.queues.set(name, queue)
+  const queue = new Queue(context.generateId(), name, durable, owner)
+  context.state.queues.set(name, queue)
   owner?.exclusiveQueues.add(queue)
-  if (step.state.rules.hasQuotas) queue.creator = user
-  step.state.users.queues.add(queue.creator, 1)
-  applyShares(step.state, queue)
+  if (context.state.rules.hasQuotas) queue.creator = user
+  context.state.users.queues.add(queue.creator, 1)
+  applyPolicy(context.state, queue)
   return queue
 }
 
@@ -36,7 +36,10 @@ export function changeSettings(state: State, queue: Queue, settings: KeptSetting
   countSettings(state, queue, 1)
 }
 
-/** Counts the settings that concern other queues: the queue that `deadLetter` names cannot be deleted, and `maxBytes` needs sizes. */
+/**
+ * Counts the settings that concern other queues: the queue that `deadLetter` names cannot be deleted, and `maxBytes`
+ * needs sizes.
+ */
 export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
   const { deadLetter, maxBytes } = queue.settings
   if (maxBytes !== undefined) state.byteLimits += change
@@ -56,7 +59,7 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): b
 export function releaseDeadLetterQueue(state: State, settings: KeptSettings | undefined): void {
   const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined
   const queue = typeof name === 'string' ? state.queues.get(name) : undefined
-  if (queue !== undefined && queue.disuse.slot < 0 && !isWanted(state, queue)) countUse(state, queue)
+  if (queue !== undefined && queue.idleExpiry.slot < 0 && !isWanted(state, queue)) countUse(state, queue)
 }
 
 /**
@@ -84,8 +87,8 @@ export function deleteQueue(state: State, queue: Queue): void {
   state.timers.stop(queue.expiry)
   state.timers.stop(queue.overflow)
   state.timers.stop(queue.resumption)
-  state.timers.stop(queue.rest)
-  state.timers.stop(queue.disuse)
+  state.timers.stop(queue.throttle)
+  state.timers.stop(queue.idleExpiry)
   state.clockTimers.stop(queue.schedule)
   if (queue.consumers.size > 0) state.work.push({ type: 'cancelConsumers', about: queue })
 }

@@ -7,7 +7,7 @@ import type { Death } from '../backlog/message-metadata.ts'
 import { holdsRun } from '../base/ranges.ts'
 import { fenceOf } from '../delivery/dispatch.ts'
 import type { Effect } from '../state/effect.ts'
-import { type Consumer, inForce, type Session, type State } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
 
 /** Most rows of one deliver effect. */
 const ROWS_MAX = 1024
@@ -20,7 +20,7 @@ export function* resumeEffects(state: State, node: string, bootId: number): Iter
   const boot = state.boots.get(node)
   if (boot === undefined || boot.bootId !== bootId) return
   for (const session of boot.sessions) {
-    if (inForce(session) === undefined) continue
+    if (currentAttachment(session) === undefined) continue
     yield resumed(session)
     yield* owedEffects(session)
   }
@@ -28,20 +28,20 @@ export function* resumeEffects(state: State, node: string, bootId: number): Iter
 
 /** The deliveries that the session has got and not settled. There are none if the session is not attached. */
 export function* owedEffects(session: Session): IterableIterator<Effect> {
-  if (inForce(session) === undefined) return
+  if (currentAttachment(session) === undefined) return
   for (const consumer of consumersOf(session)) {
     yield* openDeliveries(session, consumer)
     if (consumer.served) yield received(session, consumer)
-    if (consumer.isSuspended) yield { type: 'suspended', to: inForce(session)!, consumer: consumer.id }
+    if (consumer.isSuspended) yield { type: 'suspended', to: currentAttachment(session)!, consumer: consumer.id }
   }
 }
 
 function resumed(session: Session): Effect {
-  return { type: 'resumed', to: inForce(session)!, ...standingOf(session) }
+  return { type: 'resumed', to: currentAttachment(session)!, ...resumeStateOf(session) }
 }
 
 /** What a client needs in order to resume its session: the last applied sequence, the outcomes, and the consumers. */
-export function standingOf(session: Session) {
+export function resumeStateOf(session: Session) {
   return {
     lastSequence: session.lastSequence,
     outcomes: [...session.outcomes.values()],
@@ -55,7 +55,7 @@ function consumersOf(session: Session): Consumer[] {
 
 /** Some of these deliveries may be settled already. The client was notified of that, or no longer holds them either. */
 function received(session: Session, { id, nextDelivery }: Consumer): Effect {
-  return { type: 'received', to: inForce(session)!, consumer: id, count: nextDelivery - 1 }
+  return { type: 'received', to: currentAttachment(session)!, consumer: id, count: nextDelivery - 1 }
 }
 
 /**
@@ -86,7 +86,7 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
     attempts = []
     deaths = []
     transferred = []
-    return { type: 'deliver', to: inForce(session)!, consumer: id, ...rows }
+    return { type: 'deliver', to: currentAttachment(session)!, consumer: id, ...rows }
   }
   for (let row = open.startRow; row < open.endRow; row++) {
     const delivery = open.deliveryAt(row)
@@ -94,10 +94,10 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
     if (indexes.length > 0 && (delivery !== first + indexes.length || indexes.length === ROWS_MAX)) yield batch()
     if (indexes.length === 0) first = delivery
     const message = open.runAt(row, row + 1)
-    if (message.history !== undefined && message.history.deaths.length > 0) {
-      deaths[indexes.length] = message.history.deaths
+    if (message.metadata !== undefined && message.metadata.deaths.length > 0) {
+      deaths[indexes.length] = message.metadata.deaths
     }
-    if (message.history?.transfer !== undefined) transferred[indexes.length] = true
+    if (message.metadata?.transfer !== undefined) transferred[indexes.length] = true
     indexes.push(message.index)
     positions.push(message.position)
     attempts.push(message.attempts)

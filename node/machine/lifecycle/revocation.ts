@@ -1,8 +1,8 @@
 /** Revokes what sessions are no longer permitted to have, after the rights of their user have changed. */
 
 import { lack, lackOfQueue, lackOfSource } from '../routing/authorize.ts'
-import { forgetHeard } from '../routing/responders.ts'
-import type { Step } from '../state/apply-context.ts'
+import { clearListenerCache } from '../routing/responders.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { cancelConsumer } from './consumers.ts'
@@ -12,23 +12,23 @@ import { unbind, unbindExchange } from './queues.ts'
  * Cancels the consumers of the user's sessions, and removes the bindings of their exclusive queues, that the rights no
  * longer allow. Bindings of shared queues belong to no user, so they stay.
  */
-export function endForbidden(step: Step, user: string): void {
-  const { state } = step
+export function endForbidden(context: ApplyContext, user: string): void {
+  const { state } = context
   state.walked += state.sessions.size + state.consumers.size
-  forgetHeard(state)
+  clearListenerCache(state)
   const cut = new Map<Queue, Rejection>()
   for (const session of state.sessions.values()) {
     if (session.user !== user) continue
     for (const queue of session.exclusiveQueues) {
-      const refusal = dropForbiddenBindings(state, session, queue)
-      if (refusal !== undefined) cut.set(queue, refusal)
+      const rejection = dropForbiddenBindings(state, session, queue)
+      if (rejection !== undefined) cut.set(queue, rejection)
     }
   }
   for (const consumer of [...state.consumers.values()]) {
     const { session, queue } = consumer
     if (session.user !== user || consumer.ended) continue
-    const refusal = lackOfQueue(state, session, queue.name) ?? cut.get(queue)
-    if (refusal !== undefined) cancelConsumer(step, consumer, refusal.message)
+    const rejection = lackOfQueue(state, session, queue.name) ?? cut.get(queue)
+    if (rejection !== undefined) cancelConsumer(context, consumer, rejection.message)
   }
 }
 
@@ -36,11 +36,11 @@ export function endForbidden(step: Step, user: string): void {
 function dropForbiddenBindings(state: State, session: Session, queue: Queue): Rejection | undefined {
   const forbidden = [...queue.bindings].filter((bound) => lack(state, session, 'subscribe', bound) !== undefined)
   for (const pattern of forbidden) unbind(state, queue, pattern)
-  let refusal = forbidden[0] === undefined ? undefined : lack(state, session, 'subscribe', forbidden[0])
+  let rejection = forbidden[0] === undefined ? undefined : lack(state, session, 'subscribe', forbidden[0])
   for (const binding of state.exchanges.leadingTo(queue)) {
     const lacking = lackOfSource(state, session, binding.from.name, binding.key)
     if (lacking !== undefined) unbindExchange(state, binding)
-    refusal ??= lacking
+    rejection ??= lacking
   }
-  return refusal
+  return rejection
 }

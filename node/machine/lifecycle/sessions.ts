@@ -10,29 +10,29 @@ import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { NODES_MAX, OPENINGS_REMEMBERED_MAX } from '../base/constants.ts'
 import { normalizeRuns, type Run } from '../base/ranges.ts'
-import { stepDown } from '../delivery/dispatch.ts'
+import { releaseRole } from '../delivery/dispatch.ts'
 import { unsuspend } from '../delivery/suspension.ts'
-import { forgetHeard, stopListening } from '../routing/responders.ts'
-import type { Step } from '../state/apply-context.ts'
-import { leaveTurns } from '../state/consumer-ring.ts'
+import { clearListenerCache, stopListening } from '../routing/responders.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { leaveRing } from '../state/consumer-ring.ts'
 import type { Effect } from '../state/effect.ts'
 import { quotaRejection } from '../state/quotas.ts'
-import { BootState, inForce, Session, type State } from '../state/state.ts'
+import { BootState, currentAttachment, Session, type State } from '../state/state.ts'
 import { endConsumer, type Loss, startReturn } from './consumers.ts'
 import { deleteQueue } from './queues.ts'
-import { standingOf } from './resume.ts'
+import { resumeStateOf } from './resume.ts'
 
 export type DetachReason = Extract<Effect, { type: 'detached' }>['reason']
 /** Why a session was not attached. */
-export interface Refusal {
+export interface AttachRejection {
   readonly code: Extract<Effect, { type: 'attachRefused' }>['code']
   readonly message: string
 }
 
-const lost: Refusal = { code: 'SessionLost', message: 'the session expired or never existed' }
+const lost: AttachRejection = { code: 'SessionLost', message: 'the session expired or never existed' }
 
 /** The node, boot and connection that request an attachment. */
-interface Asker {
+interface Requester {
   readonly node: string
   readonly bootId: number
   readonly nonce: number
@@ -43,39 +43,41 @@ interface Asker {
 
 /** Creates and attaches a session. A repeated nonce gets the same session, while that connection is still attached. */
 export function openSession(
-  step: Step,
-  asker: Asker,
+  context: ApplyContext,
+  requester: Requester,
   options: Pick<Session, 'name' | 'leaseMs' | 'detachGraceMs' | 'isLocal'>,
-): Refusal | undefined {
-  const { state } = step
-  const boot = bootFor(step, asker.node, asker.bootId)
+): AttachRejection | undefined {
+  const { state } = context
+  const boot = bootFor(context, requester.node, requester.bootId)
   if (!(boot instanceof BootState)) return boot
-  const opened = boot.openings.get(asker.nonce)
-  if (opened !== undefined) return repeatOpening(step, opened, asker)
+  const opened = boot.openings.get(requester.nonce)
+  if (opened !== undefined) return repeatOpening(context, opened, requester)
   if (state.sessions.size >= limits.sessionsMax) {
     return { code: 'LimitExceeded', message: `there are ${limits.sessionsMax} sessions already` }
   }
-  const excess = quotaRejection(state, asker.user, 'connections')
+  const excess = quotaRejection(state, requester.user, 'connections')
   if (excess !== undefined) return excess
   const { name, leaseMs, detachGraceMs } = options
-  const session = new Session(step.mint(), name, leaseMs, detachGraceMs, asker.connection, asker.user)
+  const session = new Session(context.generateId(), name, leaseMs, detachGraceMs, requester.connection, requester.user)
   session.isLocal = options.isLocal
   state.sessions.set(session.id, session)
-  rememberOpening(boot, asker.nonce, session.id)
-  attachTo(step, session, boot)
-  tellAttached(step, session, asker)
+  rememberOpening(boot, requester.nonce, session.id)
+  attachTo(context, session, boot)
+  notifyAttached(context, session, requester)
   return undefined
 }
 
 /** Handles a duplicate of a command that took effect. The requester was answered then, so a rejection is harmless. */
-function repeatOpening(step: Step, opened: number, asker: Asker): Refusal | undefined {
-  const session = step.state.sessions.get(opened)
+function repeatOpening(context: ApplyContext, opened: number, requester: Requester): AttachRejection | undefined {
+  const session = context.state.sessions.get(opened)
   if (session === undefined) return lost
-  const current = inForce(session)
+  const current = currentAttachment(session)
   const isSame =
-    asker.connection === session.connection && current?.node === asker.node && current.bootId === asker.bootId
+    requester.connection === session.connection &&
+    current?.node === requester.node &&
+    current.bootId === requester.bootId
   if (!isSame) return supersededBy(session)
-  tellAttached(step, session, asker)
+  notifyAttached(context, session, requester)
   return undefined
 }
 
@@ -93,31 +95,31 @@ function rememberOpening(boot: BootState, nonce: number, session: number): void 
  * a number whose attachment has ended, since only a duplicate of its command can still arrive.
  */
 export function attachSession(
-  step: Step,
-  asker: Asker,
+  context: ApplyContext,
+  requester: Requester,
   sessionId: number,
   held: readonly HeldDeliveries[],
-): Refusal | undefined {
-  const { state } = step
+): AttachRejection | undefined {
+  const { state } = context
   const session = state.sessions.get(sessionId)
   // The reply does not reveal whether another user has a session with this id.
-  if (session === undefined || session.user !== asker.user) return lost
-  const current = inForce(session)
-  if (current !== undefined && asker.connection === session.connection) {
-    if (current.node !== asker.node || current.bootId !== asker.bootId) return supersededBy(session)
-    tellAttached(step, session, asker)
+  if (session === undefined || session.user !== requester.user) return lost
+  const current = currentAttachment(session)
+  if (current !== undefined && requester.connection === session.connection) {
+    if (current.node !== requester.node || current.bootId !== requester.bootId) return supersededBy(session)
+    notifyAttached(context, session, requester)
     return undefined
   }
-  if (asker.connection <= session.connection) return supersededBy(session)
+  if (requester.connection <= session.connection) return supersededBy(session)
   // A session that moves to another node stays one connection.
-  const excess = session.attached === undefined ? quotaRejection(state, asker.user, 'connections') : undefined
+  const excess = session.attached === undefined ? quotaRejection(state, requester.user, 'connections') : undefined
   if (excess !== undefined) return excess
-  const boot = bootFor(step, asker.node, asker.bootId)
+  const boot = bootFor(context, requester.node, requester.bootId)
   if (!(boot instanceof BootState)) return boot
   // A new boot of the session's node may just have invalidated the attachment. The reason is then 'nodeLost'.
-  if (session.attached !== undefined) detachSession(step, session, 'moved')
-  session.connection = asker.connection
-  attachTo(step, session, boot)
+  if (session.attached !== undefined) detachSession(context, session, 'moved')
+  session.connection = requester.connection
+  attachTo(context, session, boot)
   returnAllBut(state, session, held, {})
   for (const consumer of session.consumers.values()) {
     // None of the receive's messages reached the client, which starts a new receive.
@@ -125,11 +127,11 @@ export function attachSession(
     // The notice of a suspension may have been lost with the former connection.
     else unsuspend(state, consumer)
   }
-  tellAttached(step, session, asker)
+  notifyAttached(context, session, requester)
   return undefined
 }
 
-function supersededBy(session: Session): Refusal {
+function supersededBy(session: Session): AttachRejection {
   return { code: 'Precondition', message: `connection ${session.connection} of the session is the latest` }
 }
 
@@ -137,23 +139,23 @@ function supersededBy(session: Session): Refusal {
  * Starts the session's lease and grace period. If its boot has ended, they count from then, and the reason is
  * 'nodeLost'.
  */
-export function detachSession(step: Step, session: Session, reason: DetachReason): void {
-  const { state } = step
+export function detachSession(context: ApplyContext, session: Session, reason: DetachReason): void {
+  const { state } = context
   const { attached } = session
   if (attached === undefined) return
-  const isVoid = inForce(session) === undefined
+  const isVoid = currentAttachment(session) === undefined
   const sinceMs = isVoid ? attached.boot.voidAtMs : state.timeMs
   attached.boot.sessions.delete(session)
   session.attached = undefined
   state.users.connections.add(session.user, -1)
   for (const consumer of session.consumers.values()) {
-    leaveTurns(consumer)
-    stepDown(state, consumer)
+    leaveRing(consumer)
+    releaseRole(state, consumer)
   }
-  if (session.listeners.size > 0) forgetHeard(state)
+  if (session.listeners.size > 0) clearListenerCache(state)
   state.timers.set(session.lease, sinceMs + session.leaseMs)
   state.timers.set(session.grace, sinceMs + session.detachGraceMs)
-  step.effects.push({ type: 'detached', to: attached.to, reason: isVoid ? 'nodeLost' : reason })
+  context.effects.push({ type: 'detached', to: attached.to, reason: isVoid ? 'nodeLost' : reason })
 }
 
 /**
@@ -162,7 +164,7 @@ export function detachSession(step: Step, session: Session, reason: DetachReason
  */
 export function endGrace(state: State, session: Session): void {
   state.timers.stop(session.grace)
-  returnAllBut(state, session, keptDeliveries(state, session), { isDeath: true })
+  returnAllBut(state, session, keptDeliveries(state, session), { isCrash: true })
 }
 
 /** The deliveries that the client has asked to keep in any case, as long as their time is not over. */
@@ -188,21 +190,21 @@ export function keptUntilMs({ timeMs }: State, session: Session): number {
 /**
  * Ends the session with its consumers and listeners. Deferred work deletes its exclusive queues. Returns the work done.
  */
-export function closeSession(step: Step, session: Session, reason: DetachReason): number {
-  const { state } = step
-  const touched = 1 + session.consumers.size + session.listeners.size
-  state.walked += touched
-  detachSession(step, session, reason)
+export function closeSession(context: ApplyContext, session: Session, reason: DetachReason): number {
+  const { state } = context
+  const work = 1 + session.consumers.size + session.listeners.size
+  state.walked += work
+  detachSession(context, session, reason)
   state.timers.stop(session.lease)
   state.timers.stop(session.grace)
   state.sessions.delete(session.id)
   state.outcomes -= session.outcomes.size
   session.outcomes.clear()
-  const isDeath = reason === 'expired'
-  for (const consumer of session.consumers.values()) endConsumer(state, consumer, { isDeath })
+  const isCrash = reason === 'expired'
+  for (const consumer of session.consumers.values()) endConsumer(state, consumer, { isCrash })
   for (const listening of session.listeners.values()) stopListening(state, listening)
   if (session.exclusiveQueues.size > 0) state.work.push({ type: 'deleteExclusive', about: session })
-  return touched
+  return work
 }
 
 /** Deletes one exclusive queue of an ended session. False when there is none left. */
@@ -218,39 +220,39 @@ export function deleteNextExclusive(state: State, session: Session): boolean {
  * Starts a new boot of the node, which ends the previous one. False if a later one is known, or there are too many
  * nodes.
  */
-export function startBoot(step: Step, node: string, bootId: number): boolean {
-  return bootFor(step, node, bootId) instanceof BootState
+export function startBoot(context: ApplyContext, node: string, bootId: number): boolean {
+  return bootFor(context, node, bootId) instanceof BootState
 }
 
 /** The leader has lost contact with this boot. Later attachments to it are valid, since they prove that it is alive. */
-export function loseBoot(step: Step, node: string, bootId: number): void {
-  const boot = step.state.boots.get(node)
+export function loseBoot(context: ApplyContext, node: string, bootId: number): void {
+  const boot = context.state.boots.get(node)
   if (boot === undefined || boot.bootId !== bootId || boot.lost) return
   boot.lost = true
-  voidAttachments(step, boot, step.mint())
+  voidAttachments(context, boot, context.generateId())
 }
 
 /** Detaches the next session of a boot whose attachments are void. False when there is none left. */
-export function detachNext(step: Step, boot: BootState): boolean {
+export function detachNext(context: ApplyContext, boot: BootState): boolean {
   for (const session of boot.sessions) {
-    if (inForce(session) !== undefined) return false
-    detachSession(step, session, 'nodeLost')
+    if (currentAttachment(session) !== undefined) return false
+    detachSession(context, session, 'nodeLost')
     return boot.sessions.size > 0
   }
   return false
 }
 
-function voidAttachments(step: Step, boot: BootState, below: number): void {
+function voidAttachments(context: ApplyContext, boot: BootState, below: number): void {
   boot.voidBelow = below
-  boot.voidAtMs = step.state.timeMs
+  boot.voidAtMs = context.state.timeMs
   if (boot.sessions.size === 0) return
-  forgetHeard(step.state)
-  step.state.work.push({ type: 'detachBoot', about: boot })
+  clearListenerCache(context.state)
+  context.state.work.push({ type: 'detachBoot', about: boot })
 }
 
 /** Returns the node's latest boot. A higher boot id creates a new one. */
-function bootFor(step: Step, node: string, bootId: number): BootState | Refusal {
-  const { boots } = step.state
+function bootFor(context: ApplyContext, node: string, bootId: number): BootState | AttachRejection {
+  const { boots } = context.state
   const latest = boots.get(node)
   if (latest?.bootId === bootId) return latest
   if (latest !== undefined && bootId < latest.bootId) {
@@ -259,22 +261,22 @@ function bootFor(step: Step, node: string, bootId: number): BootState | Refusal 
   if (latest === undefined && boots.size >= NODES_MAX) {
     return { code: 'LimitExceeded', message: `${NODES_MAX} nodes are known already` }
   }
-  if (latest !== undefined) voidAttachments(step, latest, Number.POSITIVE_INFINITY)
+  if (latest !== undefined) voidAttachments(context, latest, Number.POSITIVE_INFINITY)
   const boot = new BootState(node, bootId)
   boots.set(node, boot)
   return boot
 }
 
-function attachTo(step: Step, session: Session, boot: BootState): void {
-  const { state } = step
-  const to = { session: session.id, node: boot.node, bootId: boot.bootId, epoch: step.mint() }
+function attachTo(context: ApplyContext, session: Session, boot: BootState): void {
+  const { state } = context
+  const to = { session: session.id, node: boot.node, bootId: boot.bootId, epoch: context.generateId() }
   session.attached = { to, boot }
   state.users.connections.add(session.user, 1)
   boot.lost = false
   boot.sessions.add(session)
   state.timers.stop(session.lease)
   state.timers.stop(session.grace)
-  if (session.listeners.size > 0) forgetHeard(state)
+  if (session.listeners.size > 0) clearListenerCache(state)
 }
 
 function returnAllBut(state: State, session: Session, held: readonly HeldDeliveries[], loss: Loss): void {
@@ -291,7 +293,13 @@ function returnAllBut(state: State, session: Session, held: readonly HeldDeliver
   }
 }
 
-function tellAttached(step: Step, session: Session, asker: Asker): void {
-  const { nonce, connection } = asker
-  step.effects.push({ type: 'attached', to: inForce(session)!, nonce, connection, ...standingOf(session) })
+function notifyAttached(context: ApplyContext, session: Session, requester: Requester): void {
+  const { nonce, connection } = requester
+  context.effects.push({
+    type: 'attached',
+    to: currentAttachment(session)!,
+    nonce,
+    connection,
+    ...resumeStateOf(session),
+  })
 }

@@ -1,6 +1,6 @@
 /** Lists the consumers of a queue. */
 import type { QueueConsumer } from '../../../wire/frames/session.ts'
-import { type Consumer, inForce, type Queue } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Queue } from '../state/state.ts'
 
 /** Returns the oldest consumers, at most `most`. */
 export function consumersOf({ consumers }: Queue, most: number): QueueConsumer[] {
@@ -13,7 +13,7 @@ export function consumersOf({ consumers }: Queue, most: number): QueueConsumer[]
 }
 
 function rowOf({ id, session, prefetch, open, wait }: Consumer): QueueConsumer {
-  const node = inForce(session)?.node
+  const node = currentAttachment(session)?.node
   return {
     consumer: id,
     client: session.name,

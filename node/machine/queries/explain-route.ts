@@ -9,7 +9,7 @@ import { mayRespond } from '../routing/authorize.ts'
 import { spread } from '../routing/exchanges.ts'
 import type { Binding } from '../state/exchanges.ts'
 import { Headers } from '../state/header-matcher.ts'
-import { inForce, type Queue, type State } from '../state/state.ts'
+import { currentAttachment, type Queue, type State } from '../state/state.ts'
 import { sourceOf } from './exchanges.ts'
 
 /** A queue that gets a copy of each message on the topic. */
@@ -73,7 +73,7 @@ function respondersOf(state: State, topic: string): RoutedResponder[] {
   const responders: RoutedResponder[] = []
   for (const [id, patterns] of [...patternsOf].sort(([a], [b]) => a - b)) {
     const session = state.sessions.get(id)!
-    const node = inForce(session)?.node
+    const node = currentAttachment(session)?.node
     responders.push({ client: session.name, ...(node !== undefined && { node }), patterns: patterns.sort() })
   }
   return responders

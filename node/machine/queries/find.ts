@@ -6,9 +6,9 @@ import type { FoundCopy } from '../../../wire/frames/session.ts'
 import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { Death } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
-import type { OpenDeliveries } from '../backlog/unacked.ts'
+import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { holdsRun, type Runs } from '../base/ranges.ts'
-import { type Consumer, inForce, type Queue, type State } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { wallOf } from './stats.ts'
 
 /** Rows that are scanned in one time slice: one or two milliseconds. */
@@ -22,7 +22,7 @@ export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
 /** A run of messages of one queue. `describe` returns their state if the message is among them. */
 interface Row {
   readonly run: MessageRun
-  readonly tell: () => Pick<MessageCopy, 'state'> & Partial<MessageCopy>
+  readonly describe: () => Pick<MessageCopy, 'state'> & Partial<MessageCopy>
 }
 
 const waiting = () => ({ state: 'waiting' }) as const
@@ -38,15 +38,15 @@ export function* findCopies(state: State, index: number, position: number): Gene
     if (!queue.deleted) sources.push({ queue, rows: heldRows(state, consumer, open.capture()!, held) })
   }
   const copies: MessageCopy[] = []
-  let looked = 0
+  let scanned = 0
   for (const { queue, rows } of sources) {
-    for (const { run, tell } of rows) {
+    for (const { run, describe } of rows) {
       if (run.index === index && run.position <= position && position < run.position + run.count) {
-        const { attempts, history } = run
-        const about = { isDead: history?.isDead ?? false, deaths: history?.deaths ?? [] }
-        copies.push({ queue: queue.name, attempt: attempts + 1, ...about, ...tell() })
+        const { attempts, metadata } = run
+        const about = { isDead: metadata?.isDead ?? false, deaths: metadata?.deaths ?? [] }
+        copies.push({ queue: queue.name, attempt: attempts + 1, ...about, ...describe() })
       }
-      if (++looked % ROWS_PER_SLICE === 0) yield
+      if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
   return copies
@@ -60,31 +60,31 @@ function holders({ consumers, work }: State): Consumer[] {
 }
 
 function* waitingRows(state: State, backlog: CapturedBacklog): Generator<Row> {
-  const { lines, suspects, keyed, delayed, coming, scheduled } = backlog
-  for (const list of [...lines.map(({ ready }) => ready), keyed]) {
-    while (list !== undefined && list.left > 0) yield { run: list.next(), tell: waiting }
+  const { lists, suspects, keyed, delayed, pending, scheduled } = backlog
+  for (const list of [...lists.map(({ ready }) => ready), keyed]) {
+    while (list !== undefined && list.left > 0) yield { run: list.next(), describe: waiting }
   }
-  for (const heap of [...lines.map(({ returned }) => returned), ...suspects]) {
-    for (const { run } of heap?.rows() ?? []) yield { run, tell: waiting }
+  for (const heap of [...lists.map(({ returned }) => returned), ...suspects]) {
+    for (const { run } of heap?.rows() ?? []) yield { run, describe: waiting }
   }
   const until = (untilMs: number) => () => ({ state: 'delayed', untilMs }) as const
-  for (const heap of [delayed, coming]) {
-    for (const { run, dueMs } of heap?.rows() ?? []) yield { run, tell: until(wallOf(state, dueMs)) }
+  for (const heap of [delayed, pending]) {
+    for (const { run, dueMs } of heap?.rows() ?? []) yield { run, describe: until(wallOf(state, dueMs)) }
   }
-  for (const { run, dueMs } of scheduled?.rows() ?? []) yield { run, tell: until(dueMs) }
+  for (const { run, dueMs } of scheduled?.rows() ?? []) yield { run, describe: until(dueMs) }
 }
 
-function* heldRows(state: State, consumer: Consumer, open: OpenDeliveries, held: Runs | undefined): Generator<Row> {
+function* heldRows(state: State, consumer: Consumer, open: UnackedDeliveries, held: Runs | undefined): Generator<Row> {
   for (let row = open.startRow; row < open.endRow; row++) {
     if (!open.isOpen(row)) continue
     const run = open.runAt(row, row + 1)
     const isHeld = held === undefined || holdsRun(held, open.deliveryAt(row))
-    yield { run, tell: isHeld ? () => holdingAt(state, consumer, open, row) : waiting }
+    yield { run, describe: isHeld ? () => holdingAt(state, consumer, open, row) : waiting }
   }
 }
 
-function holdingAt(state: State, { id, session }: Consumer, open: OpenDeliveries, row: number) {
-  const node = inForce(session)?.node
+function holdingAt(state: State, { id, session }: Consumer, open: UnackedDeliveries, row: number) {
+  const node = currentAttachment(session)?.node
   const startMs = open.startAt(row)
   return {
     state: 'held',

@@ -1,7 +1,7 @@
 /** Lists the in-flight messages of a queue, with their consumers, delivery times and deadlines. */
-import type { OpenDeliveries } from '../backlog/unacked.ts'
+import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { holdsRun } from '../base/ranges.ts'
-import { type Consumer, inForce, type Queue, type State } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { wallOf } from './stats.ts'
 
 /** A message that a consumer holds. */
@@ -51,14 +51,14 @@ function startOf({ consumer, row }: Row): number {
 }
 
 /** Whether the delivery is unacked and not being requeued. */
-function isHeld({ held }: Consumer, open: OpenDeliveries, row: number): boolean {
+function isHeld({ held }: Consumer, open: UnackedDeliveries, row: number): boolean {
   return open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
 }
 
 function holdingOf(state: State, { consumer, row }: Row): Holding {
   const { id, open, session } = consumer
   const { index, position, attempts } = open.runAt(row, row + 1)
-  const node = inForce(session)?.node
+  const node = currentAttachment(session)?.node
   const startMs = open.startAt(row)
   return {
     index,

@@ -19,14 +19,14 @@ export interface DeadLetterFilter {
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
   /** Selects dead letters by their latest record. */
-  readonly isVisible?: ((death: Death) => boolean) | undefined
+  readonly isVisible?: ((record: Death) => boolean) | undefined
 }
 
 /** Messages whose delay is not over are left out. */
 export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): PeekedMessages {
-  const { lines, suspects } = backlog.capture()
+  const { lists, suspects } = backlog.capture()
   const runs: MessageRun[] = []
-  const heaps = [...lines.map(({ returned }) => returned), ...suspects]
+  const heaps = [...lists.map(({ returned }) => returned), ...suspects]
   for (const heap of heaps) {
     for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {
       const run = heap.take()
@@ -35,7 +35,7 @@ export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter 
       left--
     }
   }
-  for (const { ready } of lines) {
+  for (const { ready } of lists) {
     for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
       const run = ready.next()
       // Within one list, the filter gives the same result for all messages that were never delivered.
@@ -48,21 +48,21 @@ export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter 
   return rowsOf(runs.sort(byOrder), most)
 }
 
-function fits({ history }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
-  const death = history?.isDead ? history.deaths[0] : undefined
-  if (isVisible !== undefined && (death === undefined || !isVisible(death))) return false
-  return (origin === undefined || death?.queue === origin) && (reason === undefined || death?.reason === reason)
+function fits({ metadata }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
+  const record = metadata?.isDead ? metadata.deaths[0] : undefined
+  if (isVisible !== undefined && (record === undefined || !isVisible(record))) return false
+  return (origin === undefined || record?.queue === origin) && (reason === undefined || record?.reason === reason)
 }
 
 function rowsOf(runs: readonly MessageRun[], most: number): PeekedMessages {
   const rows = { indexes: [] as number[], positions: [] as number[], attempts: [] as number[] }
   const deaths: (readonly Death[] | undefined)[] = []
-  for (const { index, position, count, attempts, history } of runs) {
+  for (const { index, position, count, attempts, metadata } of runs) {
     for (let i = 0; i < count && deaths.length < most; i++) {
       rows.indexes.push(index)
       rows.positions.push(position + i)
       rows.attempts.push(attempts)
-      deaths.push(history?.deaths)
+      deaths.push(metadata?.deaths)
     }
   }
   return { ...rows, deaths }

@@ -88,7 +88,7 @@ export interface OldestMessage {
 }
 
 /** A dead letter's age counts from its dead-lettering, and that of any other message from its publish. */
-function beginningOf({ index, orderIndex, history }: MessageRun): OldestMessage {
-  const death = history?.isDead ? history.deaths[0] : undefined
-  return death === undefined ? { index } : { index: orderIndex === 0 ? index : orderIndex, wallMs: death.wallMs }
+function beginningOf({ index, orderIndex, metadata }: MessageRun): OldestMessage {
+  const record = metadata?.isDead ? metadata.deaths[0] : undefined
+  return record === undefined ? { index } : { index: orderIndex === 0 ? index : orderIndex, wallMs: record.wallMs }
 }

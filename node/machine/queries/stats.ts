@@ -3,7 +3,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { ExchangeSource } from '../../../wire/model/exchange.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import type { Attachment } from '../state/effect.ts'
-import { type Consumer, inForce, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
 
 /** Includes the effective settings, whether declared or overridden. */
@@ -171,7 +171,7 @@ export function summaryOf(session: Session): SessionSummary {
     session: session.id,
     name: session.name,
     user: session.user,
-    attachment: inForce(session),
+    attachment: currentAttachment(session),
     connection: session.connection,
     lastSequence: session.lastSequence,
     consumers: session.consumers.size,

@@ -64,7 +64,7 @@ export function lackOfSource(state: State, session: Session, exchange: string, k
 }
 
 /** Returns the function that authorizes the session's publish destinations. Undefined: it may publish everywhere. */
-export function publishJudge(
+export function publishAuthorizer(
   state: State,
   session: Session,
 ): ((destination: string) => RoutingRejection | undefined) | undefined {
@@ -80,20 +80,20 @@ export function publishJudge(
     if (!state.rules.checksArrivalTopics) return undefined
     const found = route(state, destination)
     if ('code' in found || !found.reachesTopics) return undefined
-    const refusal = keys.map(lackOf).find((each) => each !== undefined)
-    return refusal && { ...refusal, cost: found.cost }
+    const rejection = keys.map(lackOf).find((each) => each !== undefined)
+    return rejection && { ...rejection, cost: found.cost }
   }
   return (destination) => {
     const queue = destinedQueue(destination)
     if (queue !== undefined) return lackOfQueue(state, session, queue)
-    const way = destinedExchange(destination)
-    if (way === undefined) return lackOf(destination)
-    const { exchange, keys } = way
+    const target = destinedExchange(destination)
+    if (target === undefined) return lackOf(destination)
+    const { exchange, keys } = target
     if (exchange !== TOPICS_EXCHANGE && exchange !== DEFAULT_EXCHANGE)
       return lackOf(exchange) ?? lackOnArrival(destination, keys)
     const judged = keys.filter((key) => key.length <= limits.nameBytesMax)
     const lackOfKey = exchange === TOPICS_EXCHANGE ? lackOf : (name: string) => lackOfQueue(state, session, name)
-    return judged.map(lackOfKey).find((refusal) => refusal !== undefined)
+    return judged.map(lackOfKey).find((rejection) => rejection !== undefined)
   }
 }
 

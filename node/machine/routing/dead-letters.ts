@@ -17,8 +17,8 @@ import {
 } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
-import { type Death, destinationOf, type History, NO_HOPS, type Transfer } from '../backlog/message-metadata.ts'
-import { DEAD_LETTER_COPIES_MAX, DEATHS_KEPT_MAX } from '../base/constants.ts'
+import { type Death, destinationOf, type MessageMetadata, NO_HOPS, type Transfer } from '../backlog/message-metadata.ts'
+import { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import { type Queue, type QueueExchange, type State, settingOf } from '../state/state.ts'
 import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
 
@@ -26,13 +26,13 @@ import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
 const SENT_CHARS_MAX = 8192
 
 /** The part of their destination that the messages of a queue must store, to be republished as dead letters. */
-export type Memory = 'nothing' | 'keys' | 'headers'
+export type StoredDestination = 'nothing' | 'keys' | 'headers'
 
 /**
  * `headers` includes the keys. If any headers exchange exists, every republished dead letter may reach it, perhaps by
  * way of other queues. Runs for each publish.
  */
-export function memoryOf(state: State, queue: Queue): Memory {
+export function storedDestinationOf(state: State, queue: Queue): StoredDestination {
   const route = state.overrides.size === 0 ? queue.settings.deadLetter : settingOf(state, queue, 'deadLetter')
   if (typeof route !== 'object' || 'drop' in route) return 'nothing'
   if (state.exchanges.useHeaders) return 'headers'
@@ -40,28 +40,28 @@ export function memoryOf(state: State, queue: Queue): Memory {
 }
 
 /** The part of its destination that message `i` of the frame stores. */
-export function rememberedOf(published: PublishFrame, i: number, memory: Memory): string | undefined {
-  if (memory === 'nothing') return undefined
+export function rememberedOf(published: PublishFrame, i: number, stored: StoredDestination): string | undefined {
+  if (stored === 'nothing') return undefined
   const destination = published.topic(published.topicNumber(i))
-  if (memory === 'keys') return remembered(destination)
-  const { headers = headersTextIn(published.message(i)), ...way } = wayOf(destination)
-  const whole = exchangeDestination({ ...way, headers })
+  if (stored === 'keys') return remembered(destination)
+  const { headers = headersTextIn(published.message(i)), ...target } = asExchangeDestination(destination)
+  const whole = exchangeDestination({ ...target, headers })
   return whole.length <= SENT_CHARS_MAX ? whole : remembered(destination)
 }
 
 /** Returns the destination without its headers, shortened to SENT_CHARS_MAX. */
 function remembered(destination: string): string {
-  const way = destinedExchange(destination)
-  if (way === undefined) return destination
-  const { exchange, keys } = way
-  const place = exchangeDestination({ exchange, keys })
-  if (place.length <= SENT_CHARS_MAX) return place
-  const fitting = Math.floor(SENT_CHARS_MAX / (place.length / keys.length))
+  const target = destinedExchange(destination)
+  if (target === undefined) return destination
+  const { exchange, keys } = target
+  const shortened = exchangeDestination({ exchange, keys })
+  if (shortened.length <= SENT_CHARS_MAX) return shortened
+  const fitting = Math.floor(SENT_CHARS_MAX / (shortened.length / keys.length))
   return exchangeDestination({ exchange, keys: keys.slice(0, Math.max(1, fitting)) })
 }
 
 /** Returns the exchange and routing keys that are equivalent to this destination. */
-function wayOf(destination: string): ExchangeDestination {
+function asExchangeDestination(destination: string): ExchangeDestination {
   const queue = destinedQueue(destination)
   if (queue !== undefined) return { exchange: DEFAULT_EXCHANGE, keys: [queue] }
   return destinedExchange(destination) ?? { exchange: TOPICS_EXCHANGE, keys: [destination] }
@@ -70,19 +70,19 @@ function wayOf(destination: string): ExchangeDestination {
 /** Returns the destination to which a dead letter is published. Undefined: its key is not known. */
 export function deadLetterDestination(
   route: Exclude<DeadLetterRoute, { readonly drop: true }>,
-  history: History | undefined,
+  metadata: MessageMetadata | undefined,
 ): string | undefined {
   if ('topic' in route) return route.topic
   const { exchange, key } = route
   if (key !== undefined) return exchangeDestination({ exchange, keys: [key] })
-  const sent = destinationOf(history)
+  const sent = destinationOf(metadata)
   if (sent === undefined) return undefined
-  return exchangeDestination({ exchange, keys: wayOf(sent).keys })
+  return exchangeDestination({ exchange, keys: asExchangeDestination(sent).keys })
 }
 
 /** Counts a dead-letter hop. A rejection comes from a consumer, so it resets the count. */
-export function nextHop(history: History | undefined, reason: DeathReason): Transfer {
-  const { hops, copies } = history?.transfer ?? NO_HOPS
+export function nextHop(metadata: MessageMetadata | undefined, reason: DeathReason): Transfer {
+  const { hops, copies } = metadata?.transfer ?? NO_HOPS
   return reason === 'rejected' ? NO_HOPS : { hops: hops + 1, copies }
 }
 
@@ -90,13 +90,13 @@ export function nextHop(history: History | undefined, reason: DeathReason): Tran
  * The queues that have dead-lettered the message since it was last published, rejected or moved. Undefined before
  * machine version 5.
  */
-export function queuesPassed({ deaths, transfer }: History): ReadonlySet<string> | undefined {
+export function queuesPassed({ deaths, transfer }: MessageMetadata): ReadonlySet<string> | undefined {
   return transfer && new Set(deaths.slice(0, transfer.hops).map(({ queue }) => queue))
 }
 
 /** Whether the next hop would drop the record of one of these queues. A cycle could then go undetected. */
-export function hasTooManyHops({ transfer }: History): boolean {
-  return transfer !== undefined && transfer.hops >= DEATHS_KEPT_MAX - 1
+export function hasTooManyHops({ transfer }: MessageMetadata): boolean {
+  return transfer !== undefined && transfer.hops >= DEAD_LETTER_RECORDS_MAX - 1
 }
 
 /**
@@ -106,31 +106,34 @@ export function hasTooManyHops({ transfer }: History): boolean {
  */
 export function deadLetterRoute(
   state: State,
-  history: History,
+  metadata: MessageMetadata,
 ): { readonly queues: readonly Queue[] | undefined; readonly cost: number } {
-  const { deaths, sent, transfer } = history
-  const { exchange, keys } = wayOf(deaths[0]!.to!)
+  const { deaths, sent, transfer } = metadata
+  const { exchange, keys } = asExchangeDestination(deaths[0]!.to!)
   const headers = sent && destinedExchange(sent)?.headers
   const reached = new Set<QueueExchange>()
   const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS, reached)
   const cost = 1 + (route.cost ?? 0)
   if ('code' in route) return { queues: [], cost }
-  const way = { exchange, keys, headers }
-  if (route.reachesTopics && (arrivesWithoutRight(state, way, reached) || exceedsCreator(state, deaths[0]!.queue, way)))
+  const target = { exchange, keys, headers }
+  if (
+    route.reachesTopics &&
+    (arrivesWithoutRight(state, target, reached) || exceedsCreator(state, deaths[0]!.queue, target))
+  )
     return { queues: undefined, cost }
   if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
-  const passed = queuesPassed(history) ?? queuesSinceRejection(deaths)
+  const passed = queuesPassed(metadata) ?? queuesSinceRejection(deaths)
   const queues = route.queues.filter(({ name }) => !passed.has(name))
   const leadsBack = queues.length < route.queues.length
   const isTooMany =
     transfer !== undefined &&
     (multipliesTooOften(transfer, queues.length) || (leadsBack && feedEachOther(state, queues)))
-  return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(history)) ? undefined : queues, cost }
+  return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(metadata)) ? undefined : queues, cost }
 }
 
 /**
- * Whether an exchange passes a dead letter on to topics on which the user who made its queue may not publish. A route that
- * an operator has set, and one that names the topic, were checked when they were set.
+ * Whether an exchange passes a dead letter on to topics on which the user who made its queue may not publish. A route
+ * that an operator has set, and one that names the topic, were checked when they were set.
  */
 function exceedsCreator(state: State, name: string, { exchange, keys }: ExchangeDestination): boolean {
   if (exchange === TOPICS_EXCHANGE || state.users.size === 0 || !state.rules.checksArrivalTopics) return false

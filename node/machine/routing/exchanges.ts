@@ -24,9 +24,9 @@ const headersNeeded: Rejection = {
 }
 
 /**
- * Returns the queues that get a message with these routing keys from the exchange, each once, in the order of their ids.
- * `headers` is a string from `headersText`. Without it, a message that reaches a headers exchange is rejected.
- * The exchanges that the message reaches are added to `reached`, which must be empty.
+ * Returns the queues that get a message with these routing keys from the exchange, each once, in the order of their
+ * ids. `headers` is a string from `headersText`. Without it, a message that reaches a headers exchange is rejected. The
+ * exchanges that the message reaches are added to `reached`, which must be empty.
  */
 export function routeExchange(
   state: State,
@@ -135,7 +135,7 @@ function keysProblem(keys: readonly string[]): string | undefined {
 }
 
 /** Whether messages on topics go through `amq.topic`, since it has bindings of its own. */
-export function hasWaysBeside({ exchanges }: State): boolean {
+export function hasTopicExchangeBindings({ exchanges }: State): boolean {
   return exchanges.bindings > 0 && exchanges.get(TOPICS_EXCHANGE)!.bindings.size > 0
 }
 

@@ -3,53 +3,53 @@
  * looks the listeners up in its own replica.
  */
 import { limits } from '../../../wire/limits.ts'
-import type { Step } from '../state/apply-context.ts'
-import { inForce, type Listener, type Listening, type Session, type State } from '../state/state.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { currentAttachment, type Listener, type Listening, type Session, type State } from '../state/state.ts'
 import { mayRespond } from './authorize.ts'
 
 /** Returns the new listener, or the message about the limit that is reached. */
-export function startListening(step: Step, session: Session, pattern: string): Listening | string {
+export function startListening(context: ApplyContext, session: Session, pattern: string): Listening | string {
   if (session.listeners.size >= limits.listenersPerSessionMax) {
     return `the session has ${limits.listenersPerSessionMax} listeners already`
   }
-  if (step.state.listening.size >= limits.listenersMax) return `there are ${limits.listenersMax} listeners already`
-  const listening: Listening = { id: step.mint(), session, pattern }
+  if (context.state.listening.size >= limits.listenersMax) return `there are ${limits.listenersMax} listeners already`
+  const listening: Listening = { id: context.generateId(), session, pattern }
   session.listeners.set(listening.id, listening)
-  step.state.listening.add(pattern, listening)
-  forgetHeard(step.state)
+  context.state.listening.add(pattern, listening)
+  clearListenerCache(context.state)
   return listening
 }
 
 export function stopListening(state: State, listening: Listening): void {
   listening.session.listeners.delete(listening.id)
   state.listening.remove(listening.pattern, listening)
-  forgetHeard(state)
+  clearListenerCache(state)
 }
 
 /** Called when the listeners of any topic have changed. */
-export function forgetHeard(state: State): void {
-  state.heard.clear()
+export function clearListenerCache(state: State): void {
+  state.listenerCache.clear()
 }
 
 /** Returns the sessions that listen to the topic but are not attached. Their clients may reconnect. */
 export function detachedListenersOf(state: State, topic: string): number[] {
   const away: number[] = []
   for (const { session } of state.listening.match(topic)) {
-    if (inForce(session) === undefined && mayRespond(state, session, topic)) away.push(session.id)
+    if (currentAttachment(session) === undefined && mayRespond(state, session, topic)) away.push(session.id)
   }
   return away
 }
 
 /** Returns the listeners in the order of their ids. The array stays the same until any listener changes. */
 export function listenersOf(state: State, topic: string): readonly Listener[] {
-  const known = state.heard.get(topic)
+  const known = state.listenerCache.get(topic)
   if (known !== undefined) return known
   const listeners: Listener[] = []
   for (const { id, session } of state.listening.match(topic)) {
-    const to = inForce(session)
+    const to = currentAttachment(session)
     if (to !== undefined && mayRespond(state, session, topic)) listeners.push({ session: session.id, listener: id, to })
   }
   listeners.sort((a, b) => a.listener - b.listener)
-  state.heard.set(topic, listeners, listeners.length)
+  state.listenerCache.set(topic, listeners, listeners.length)
   return listeners
 }

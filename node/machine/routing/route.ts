@@ -1,15 +1,15 @@
 /**
- * Where a message goes: from its destination to queues. A destination is a topic, one queue, or an exchange with a routing
- * key (wire/model/destination.ts).
+ * Where a message goes: from its destination to queues. A destination is a topic, one queue, or an exchange with a
+ * routing key (wire/model/destination.ts).
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { queueNameProblem, topicProblem } from '../../../wire/model/names.ts'
-import { PLACE_CHARS_CACHED_MAX } from '../base/constants.ts'
+import { DESTINATION_CHARS_CACHED_MAX } from '../base/constants.ts'
 import type { Route, State } from '../state/state.ts'
-import { hasWaysBeside, type RoutingRejection, routeExchange, routePublished } from './exchanges.ts'
+import { hasTopicExchangeBindings, type RoutingRejection, routeExchange, routePublished } from './exchanges.ts'
 
 /** Returns the route of the destination, or why its messages are rejected. Most routes are cached. */
 export function route(state: State, destination: string): Route | RoutingRejection {
@@ -23,12 +23,13 @@ export function route(state: State, destination: string): Route | RoutingRejecti
   // Not cached: this route changes whenever a queue is created or deleted, and is cheap to find.
   if (exchange?.exchange === DEFAULT_EXCHANGE) return routePublished(state, exchange)
   // Headers differ from message to message, so routes through exchanges are cached without them.
-  const place = exchange?.headers === undefined ? destination : exchangeDestination({ ...exchange, headers: undefined })
-  const remembered = place === destination ? undefined : state.routes.get(place)
-  if (remembered !== undefined) return remembered
+  const cacheKey =
+    exchange?.headers === undefined ? destination : exchangeDestination({ ...exchange, headers: undefined })
+  const cached = cacheKey === destination ? undefined : state.routes.get(cacheKey)
+  if (cached !== undefined) return cached
   const found = findRoute(state, destination)
-  if ('code' in found || found.usesHeaders || place.length > PLACE_CHARS_CACHED_MAX) return found
-  state.routes.set(place, found, found.queues.length)
+  if ('code' in found || found.usesHeaders || cacheKey.length > DESTINATION_CHARS_CACHED_MAX) return found
+  state.routes.set(cacheKey, found, found.queues.length)
   return found
 }
 
@@ -38,7 +39,7 @@ export function findRoute(state: State, destination: string): Route | RoutingRej
   if (exchange !== undefined) return routePublished(state, exchange)
   const problem = topicProblem(destination)
   if (problem !== undefined) return { code: 'Validation', message: problem }
-  if (!hasWaysBeside(state)) return match(state, destination)
+  if (!hasTopicExchangeBindings(state)) return match(state, destination)
   const found = routeExchange(state, TOPICS_EXCHANGE, [destination], NO_HEADERS)
   // A message on a topic has no headers that exchanges could compare, so its route does not depend on them.
   return { ...found, usesHeaders: false }

@@ -4,7 +4,7 @@
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { Death } from '../backlog/message-metadata.ts'
-import { joinedNumber, type MessageRun } from '../backlog/order-key.ts'
+import { enqueuedNumber, type MessageRun } from '../backlog/order-key.ts'
 import {
   ASSIGNMENTS_PER_ENTRY_MAX,
   COMMAND_WORK_PER_ENTRY_MAX,
@@ -13,7 +13,7 @@ import {
   WORK_PER_ENTRY_MAX,
 } from '../base/constants.ts'
 import { InvariantError } from '../base/invariant-error.ts'
-import { mintId } from '../entry/entry.ts'
+import { generateId } from '../entry/entry.ts'
 import type { Effect } from './effect.ts'
 import type { Queue, State } from './state.ts'
 
@@ -22,15 +22,15 @@ export type EntryWork = Readonly<
   Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments', number>
 >
 
-export class Step {
+export class ApplyContext {
   readonly state: State
   readonly index: number
   /** The number of the frame in the entry. -1 during the deferred work and timers before the first frame. */
   frame = -1
   /** Number of messages that were enqueued other than by a publish. */
-  #joined = 0
+  #enqueued = 0
   /** The last dead-letter record of this entry. Messages that are dead-lettered together share it. */
-  lastDeath: Death | undefined
+  lastRecord: Death | undefined
   readonly effects: Effect[] = []
   /** How many messages became dead letters. Undefined while there is none, as in most entries. */
   deaths: Map<DeathReason, number> | undefined
@@ -46,9 +46,9 @@ export class Step {
   /** Number of deliveries that this entry may still dispatch. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
   /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
-  readonly crowded = new Set<Queue>()
+  readonly overLimit = new Set<Queue>()
   /** Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Mostly undefined. */
-  passed: Set<Queue> | undefined
+  zeroTtlQueues: Set<Queue> | undefined
 
   constructor(state: State, index: number) {
     this.state = state
@@ -74,18 +74,18 @@ export class Step {
   }
 
   /** Returns the id for an object that the current frame creates. A frame can create one object of each kind. */
-  mint(): number {
+  generateId(): number {
     if (this.frame < 0) throw new InvariantError('an id is generated outside of a frame')
-    return mintId(this.index, this.frame)
+    return generateId(this.index, this.frame)
   }
 
   /**
    * Reserves order keys for `count` messages that are enqueued other than by a publish, and returns the first. They
    * sort after all messages enqueued so far. With a count of 0 it returns the key that the next such message gets.
    */
-  join(count: number): Pick<MessageRun, 'orderIndex' | 'orderNumber'> {
-    const orderNumber = joinedNumber(this.frame, this.#joined)
-    this.#joined += count
+  nextOrderKey(count: number): Pick<MessageRun, 'orderIndex' | 'orderNumber'> {
+    const orderNumber = enqueuedNumber(this.frame, this.#enqueued)
+    this.#enqueued += count
     return { orderIndex: this.index, orderNumber }
   }
 }

@@ -6,33 +6,33 @@
 import type { Consumer, Queue } from './state.ts'
 
 /** Returns the consumer that is served next, from the ring with the highest priority. */
-export function nextInTurn({ turn, otherTurns }: Queue): Consumer | undefined {
-  const other = otherTurns?.[0]
-  return other !== undefined && (turn === undefined || other.priority > 0) ? other : turn
+export function nextInRing({ ring, otherRings }: Queue): Consumer | undefined {
+  const other = otherRings?.[0]
+  return other !== undefined && (ring === undefined || other.priority > 0) ? other : ring
 }
 
 /** Returns the first consumer of each ring, highest priority first. */
-export function turnsOf({ turn, otherTurns = [] }: Queue): readonly Consumer[] {
-  if (turn === undefined) return otherTurns
-  return otherTurns.length === 0 ? [turn] : [...otherTurns, turn].sort((a, b) => b.priority - a.priority)
+export function ringsOf({ ring, otherRings = [] }: Queue): readonly Consumer[] {
+  if (ring === undefined) return otherRings
+  return otherRings.length === 0 ? [ring] : [...otherRings, ring].sort((a, b) => b.priority - a.priority)
 }
 
 /** Iterates over the consumers of all rings, in order. The rings must not change meanwhile. */
-export function* takersOf(queue: Queue): IterableIterator<Consumer> {
-  for (const first of turnsOf(queue)) {
+export function* ringMembers(queue: Queue): IterableIterator<Consumer> {
+  for (const first of ringsOf(queue)) {
     yield first
     for (let next = first.next!; next !== first; next = next.next!) yield next
   }
 }
 
 /** Appends a consumer, which must not be in a ring, to the ring of its priority. */
-export function joinTurns(consumer: Consumer): void {
+export function joinRing(consumer: Consumer): void {
   const { queue, priority } = consumer
-  const first = turnOf(queue, priority)
+  const first = ringOf(queue, priority)
   if (first === undefined) {
     consumer.next = consumer
     consumer.previous = consumer
-    setTurn(queue, priority, consumer)
+    setRing(queue, priority, consumer)
   } else {
     const last = first.previous!
     consumer.next = first
@@ -43,48 +43,48 @@ export function joinTurns(consumer: Consumer): void {
 }
 
 /** Removes the consumer from its ring, if it is in one. */
-export function leaveTurns(consumer: Consumer): void {
+export function leaveRing(consumer: Consumer): void {
   const { queue, priority, next, previous } = consumer
   if (next === undefined || previous === undefined) return
   next.previous = previous
   previous.next = next
-  if (turnOf(queue, priority) === consumer) setTurn(queue, priority, next === consumer ? undefined : next)
+  if (ringOf(queue, priority) === consumer) setRing(queue, priority, next === consumer ? undefined : next)
   consumer.next = undefined
   consumer.previous = undefined
 }
 
 /** Advances the consumer's ring to the next consumer. Has no effect if the consumer has left the ring. */
-export function passTurn({ queue, priority, next }: Consumer): void {
-  if (next !== undefined) setTurn(queue, priority, next)
+export function advanceRing({ queue, priority, next }: Consumer): void {
+  if (next !== undefined) setRing(queue, priority, next)
 }
 
-function turnOf({ turn, otherTurns }: Queue, priority: number): Consumer | undefined {
-  if (priority === 0) return turn
-  const other = otherTurns?.[placeOf(otherTurns, priority)]
+function ringOf({ ring, otherRings }: Queue, priority: number): Consumer | undefined {
+  if (priority === 0) return ring
+  const other = otherRings?.[indexOf(otherRings, priority)]
   return other?.priority === priority ? other : undefined
 }
 
 /** Returns the index after all rings with a higher priority. Each consumer may have a different priority. */
-function placeOf(turns: readonly Consumer[], priority: number): number {
+function indexOf(rings: readonly Consumer[], priority: number): number {
   let low = 0
-  let high = turns.length
+  let high = rings.length
   while (low < high) {
     const middle = (low + high) >> 1
-    if (turns[middle]!.priority > priority) low = middle + 1
+    if (rings[middle]!.priority > priority) low = middle + 1
     else high = middle
   }
   return low
 }
 
 /** Sets the first consumer of the ring with this priority. Undefined: the ring is empty. */
-function setTurn(queue: Queue, priority: number, consumer: Consumer | undefined): void {
+function setRing(queue: Queue, priority: number, consumer: Consumer | undefined): void {
   if (priority === 0) {
-    queue.turn = consumer
+    queue.ring = consumer
     return
   }
-  queue.otherTurns ??= []
-  const turns = queue.otherTurns
-  const place = placeOf(turns, priority)
-  const isKnown = turns[place]?.priority === priority
-  turns.splice(place, Number(isKnown), ...(consumer === undefined ? [] : [consumer]))
+  queue.otherRings ??= []
+  const rings = queue.otherRings
+  const index = indexOf(rings, priority)
+  const isKnown = rings[index]?.priority === priority
+  rings.splice(index, Number(isKnown), ...(consumer === undefined ? [] : [consumer]))
 }

@@ -14,7 +14,7 @@
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
-import { type DedupName, nameText } from './dedup-key.ts'
+import { type DedupKey, nameText } from './dedup-key.ts'
 
 /** The first message with an id. */
 export interface FirstMessage {
@@ -39,7 +39,7 @@ export interface Sweep {
 }
 
 /** The fields of a key that a row stores. */
-type RowName = Pick<DedupName, 'bytes' | 'length' | 'characters' | 'hash'>
+type RowName = Pick<DedupKey, 'bytes' | 'length' | 'characters' | 'hash'>
 
 /** An id that is remembered. */
 export interface DedupEntry extends FirstMessage, DedupOwner {
@@ -63,11 +63,11 @@ const PAGE_ROWS = 2 ** PAGE_BITS
 const AT_MASK = PAGE_ROWS - 1
 const BUCKETS_MIN = 256
 /**
- * The numbers of a bucket: its first row, or 0, and one bit for the hash of each of its rows. Most new ids find their bit
- * unset. Then no row has to be read, which saves cache misses.
+ * The numbers of a bucket: its first row, or 0, and one bit for the hash of each of its rows. Most new ids find their
+ * bit unset. Then no row has to be read, which saves cache misses.
  */
 const BUCKET_NUMBERS = 2
-const MARKS = 1
+const FILTER = 1
 /**
  * Protects against hash flooding: a publisher can choose ids that all fall into one bucket. When a bucket has this many
  * rows, further ids whose bit is set go to a Map, whose hash function is not predictable.
@@ -79,8 +79,8 @@ const ROW_NUMBERS = 3
 const SEQUENCE = 1
 const UNTIL_MS = 2
 /**
- * The other numbers of a row: its hash, the next row of its bucket, the next one of its group, the end of its name, and the
- * length of this name as a string.
+ * The other numbers of a row: its hash, the next row of its bucket, the next one of its group, the end of its name, and
+ * the length of this name as a string.
  */
 const ROW_LINKS = 5
 const NEXT = 1
@@ -113,7 +113,7 @@ class Page {
     return this.links[ROW_LINKS * at + NAME_END]!
   }
 
-  hasName(at: number, { bytes, length }: DedupName): boolean {
+  hasName(at: number, { bytes, length }: DedupKey): boolean {
     const start = this.nameStart(at)
     if (this.nameEnd(at) - start !== length) return false
     const { names } = this
@@ -154,7 +154,7 @@ export class DedupIds {
    */
   readonly #open: Page[] = []
   /** Rows by their names, for ids whose bucket was full. */
-  readonly #crowded = new Map<string, number>()
+  readonly #overflow = new Map<string, number>()
   readonly #groups = new Map<number, Group>()
   /** The expiry times of the groups, ascending. */
   readonly #times: number[] = []
@@ -183,7 +183,7 @@ export class DedupIds {
   }
 
   /** Returns the first message with this name, unless its time is over. */
-  find(name: DedupName, nowMs: number): FirstMessage | undefined {
+  find(name: DedupKey, nowMs: number): FirstMessage | undefined {
     const { hash } = name
     for (let row = this.#rowsToSearch(hash); row !== 0; ) {
       const page = this.#pages[row >>> PAGE_BITS]!
@@ -193,7 +193,7 @@ export class DedupIds {
       }
       row = page.links[ROW_LINKS * at + NEXT]!
     }
-    const row = this.#crowded.size === 0 ? undefined : this.#crowded.get(nameText(name.bytes, name.length))
+    const row = this.#overflow.size === 0 ? undefined : this.#overflow.get(nameText(name.bytes, name.length))
     if (row === undefined) return undefined
     const page = this.#pages[row >>> PAGE_BITS]!
     return isValid(page, row & AT_MASK, nowMs) ? firstMessage(page, row & AT_MASK) : undefined
@@ -205,7 +205,9 @@ export class DedupIds {
     this.#considerSweep()
   }
 
-  /** The time of an earlier message with the same name must be over. `account` is from `accounts.open`, or `RELEASED`. */
+  /**
+   * The time of an earlier message with the same name must be over. `account` is from `accounts.open`, or `RELEASED`.
+   */
   add(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account?: DedupAccount): void {
     const page = this.#openPage(untilMs - nowMs)
     const row = page.number * PAGE_ROWS + page.add(name, first, untilMs)
@@ -222,18 +224,18 @@ export class DedupIds {
 
   /** Removes expired ids, then continues a sweep. Returns the number of rows visited, at most `most`. */
   forget(nowMs: number, most: number): number {
-    let forgotten = 0
-    while (forgotten < most && this.#times.length > 0 && this.#times[0]! <= nowMs) {
+    let removed = 0
+    while (removed < most && this.#times.length > 0 && this.#times[0]! <= nowMs) {
       const timeMs = this.#times[0]!
       const group = this.#groups.get(timeMs)!
-      for (; group.size > 0 && forgotten < most; forgotten++) this.#forgetFirst(group)
+      for (; group.size > 0 && removed < most; removed++) this.#removeFirst(group)
       if (group.size > 0) break
       this.#dropGroup(timeMs)
       this.#times.shift()
     }
-    if (this.sweep !== undefined) forgotten += this.#continueSweep(this.sweep, nowMs, most - forgotten)
+    if (this.sweep !== undefined) removed += this.#continueSweep(this.sweep, nowMs, most - removed)
     this.#considerSweep()
-    return forgotten
+    return removed
   }
 
   #dropGroup(timeMs: number): void {
@@ -270,7 +272,7 @@ export class DedupIds {
     const page = this.#pages[group.first >>> PAGE_BITS]!
     const at = group.first & AT_MASK
     const account = page.accounts[at]
-    this.#forgetFirst(group)
+    this.#removeFirst(group)
     if (account !== undefined && isReleased(account)) return
     const bytes = page.names.subarray(page.nameStart(at), page.nameEnd(at))
     const [hash, characters] = [page.links[ROW_LINKS * at]!, page.links[ROW_LINKS * at + CHARACTERS]!]
@@ -312,29 +314,29 @@ export class DedupIds {
     if (known !== undefined) return known
     const group = { first: 0, last: 0, size: 0 }
     this.#groups.set(timeMs, group)
-    let place = this.#times.length
-    while (place > 0 && this.#times[place - 1]! > timeMs) place--
-    this.#times.splice(place, 0, timeMs)
+    let index = this.#times.length
+    while (index > 0 && this.#times[index - 1]! > timeMs) index--
+    this.#times.splice(index, 0, timeMs)
     return group
   }
 
   /** Returns the first row of the hash's bucket, or 0 if no row there can have this hash. */
   #rowsToSearch(hash: number): number {
     const bucket = bucketOf(this.#buckets, hash)
-    return (this.#buckets[bucket + MARKS]! & markOf(hash)) === 0 ? 0 : this.#buckets[bucket]!
+    return (this.#buckets[bucket + FILTER]! & filterBitOf(hash)) === 0 ? 0 : this.#buckets[bucket]!
   }
 
   #link(row: number, page: Page, { hash, bytes, length }: RowName): void {
     let rows = 0
     for (let next = this.#rowsToSearch(hash); next !== 0 && rows < BUCKET_ROWS_MAX; next = this.#nextOf(next)) rows++
-    if (rows === BUCKET_ROWS_MAX) this.#crowd(nameText(bytes, length), row)
+    if (rows === BUCKET_ROWS_MAX) this.#addOverflow(nameText(bytes, length), row)
     else putFirst(this.#buckets, row, page)
   }
 
   /** A sweep may copy an expired id. That copy must not hide a newer row with the same id. */
-  #crowd(name: string, row: number): void {
-    const former = this.#crowded.get(name)
-    if (former === undefined || this.#untilMsOf(former) <= this.#untilMsOf(row)) this.#crowded.set(name, row)
+  #addOverflow(name: string, row: number): void {
+    const former = this.#overflow.get(name)
+    if (former === undefined || this.#untilMsOf(former) <= this.#untilMsOf(row)) this.#overflow.set(name, row)
   }
 
   #untilMsOf(row: number): number {
@@ -358,7 +360,7 @@ export class DedupIds {
       if (next === 0) {
         const name = nameText(page.names.subarray(page.nameStart(at), page.nameEnd(at)))
         // The same id may have been added again after it expired.
-        if (this.#crowded.get(name) === row) this.#crowded.delete(name)
+        if (this.#overflow.get(name) === row) this.#overflow.delete(name)
         return
       }
       before = next
@@ -366,9 +368,10 @@ export class DedupIds {
     const after = page.links[ROW_LINKS * at + NEXT]!
     if (before === 0) this.#buckets[bucket] = after
     else this.#pages[before >>> PAGE_BITS]!.links[ROW_LINKS * (before & AT_MASK) + NEXT] = after
-    let marks = 0
-    for (let next = this.#buckets[bucket]!; next !== 0; next = this.#nextOf(next)) marks |= markOf(this.#hashOf(next))
-    this.#buckets[bucket + MARKS] = marks
+    let filterBits = 0
+    for (let next = this.#buckets[bucket]!; next !== 0; next = this.#nextOf(next))
+      filterBits |= filterBitOf(this.#hashOf(next))
+    this.#buckets[bucket + FILTER] = filterBits
   }
 
   /** Doubles the number of buckets. */
@@ -385,7 +388,7 @@ export class DedupIds {
     this.#buckets = buckets
   }
 
-  #forgetFirst(group: Group): void {
+  #removeFirst(group: Group): void {
     const row = group.first
     const page = this.#pages[row >>> PAGE_BITS]!
     const at = ROW_LINKS * (row & AT_MASK)
@@ -443,7 +446,7 @@ function bucketOf(buckets: Int32Array, hash: number): number {
 }
 
 /** The five highest bits of the hash choose one of 32 bits. */
-function markOf(hash: number): number {
+function filterBitOf(hash: number): number {
   return 1 << (hash >>> 27)
 }
 
@@ -453,7 +456,7 @@ function putFirst(buckets: Int32Array, row: number, { links }: Page): void {
   const bucket = bucketOf(buckets, links[at]!)
   links[at + NEXT] = buckets[bucket]!
   buckets[bucket] = row
-  buckets[bucket + MARKS]! |= markOf(links[at]!)
+  buckets[bucket + FILTER]! |= filterBitOf(links[at]!)
 }
 
 function isValid({ numbers }: Page, at: number, nowMs: number): boolean {

@@ -10,7 +10,7 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const HASH_START = 0x811c9dc5 | 0
 
-export class DedupName {
+export class DedupKey {
   readonly bytes: Uint8Array
   /** Number of bytes that the name has now. */
   length: number

@@ -1,7 +1,7 @@
 /**
- * Compares the arguments of a binding with the headers of a message, both in the text that wire/message/header-text.ts defines.
- * The argument `x-match` says how many must be equal: `all` (the default) or `any`. Those whose names begin with `x-` do
- * not count, unless `x-match` is `all-with-x` or `any-with-x`.
+ * Compares the arguments of a binding with the headers of a message, both in the text that wire/message/header-text.ts
+ * defines. The argument `x-match` says how many must be equal: `all` (the default) or `any`. Those whose names begin
+ * with `x-` do not count, unless `x-match` is `all-with-x` or `any-with-x`.
  */
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 
@@ -23,7 +23,7 @@ export class Headers {
   }
 }
 
-const ways = ['all', 'any', 'all-with-x', 'any-with-x']
+const modes = ['all', 'any', 'all-with-x', 'any-with-x']
 
 /** Says why a binding cannot have these arguments. Undefined if it can. */
 export function argumentsProblem(text: string): string | undefined {
@@ -37,9 +37,9 @@ export function argumentsProblem(text: string): string | undefined {
 
 /** Says why a headers exchange cannot compare these arguments. Undefined if it can. */
 export function matchProblem(text: string): string | undefined {
-  const way = readValues(text)?.get('x-match')
-  if (way === undefined || ways.includes(way as string)) return undefined
-  return `the argument x-match is none of ${ways.join(', ')}`
+  const mode = readValues(text)?.get('x-match')
+  if (mode === undefined || modes.includes(mode as string)) return undefined
+  return `the argument x-match is none of ${modes.join(', ')}`
 }
 
 type Wanted = readonly [name: string, value: HeaderValue]
@@ -50,9 +50,9 @@ export class HeaderMatcher {
 
   constructor(text: string) {
     const values = readValues(text) ?? new Map<string, HeaderValue>()
-    const way = String(values.get('x-match') ?? 'all')
-    const hasX = way.endsWith('-with-x')
-    this.#isAny = way.startsWith('any')
+    const mode = String(values.get('x-match') ?? 'all')
+    const hasX = mode.endsWith('-with-x')
+    this.#isAny = mode.startsWith('any')
     this.#wanted = [...values].filter(([name]) => name !== 'x-match' && (hasX || !name.startsWith('x-')))
   }
 

@@ -11,7 +11,7 @@ import type { ErrorCode } from '../../../wire/errors.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { OUTCOMES_RESERVED } from '../base/constants.ts'
-import type { Step } from './apply-context.ts'
+import type { ApplyContext } from './apply-context.ts'
 import type { Attachment } from './effect.ts'
 import type { Session, State } from './state.ts'
 
@@ -40,27 +40,27 @@ export function forgetSeen(state: State, session: Session, seen: number): void {
  * Whether the session may retain `count` more outcomes. A few are always allowed, whatever other sessions retain, so
  * that no client can block another. A session that retains none may add any number at once.
  */
-export function hasRoom(state: State, session: Session, count = 1): boolean {
+export function canRetainOutcome(state: State, session: Session, count = 1): boolean {
   const isFull = state.outcomes >= limits.outcomesMax
   const { size } = session.outcomes
   return size === 0 || size + count <= (isFull ? OUTCOMES_RESERVED : limits.outcomesPerSessionMax)
 }
 
 /** Retains the outcome of the sequence that was just applied, and sends it to the client. */
-export function keep(step: Step, session: Session, to: Attachment, outcome: OutcomeNotice): void {
+export function retainOutcome(context: ApplyContext, session: Session, to: Attachment, outcome: OutcomeNotice): void {
   session.outcomes.set(outcome.sequence, outcome)
-  step.state.outcomes++
-  tell(step, to, outcome)
+  context.state.outcomes++
+  sendOutcome(context, to, outcome)
 }
 
-export function tell(step: Step, to: Attachment, outcome: OutcomeNotice): void {
-  step.effects.push({ type: 'outcome', to, outcome })
+export function sendOutcome(context: ApplyContext, to: Attachment, outcome: OutcomeNotice): void {
+  context.effects.push({ type: 'outcome', to, outcome })
 }
 
 /**
  * Rejects a frame that cannot be read. The frame has no effect, so its sequence is still free. The client gets sequence
  * 0 if the frame has no valid one.
  */
-export function refuseFrame(step: Step, to: Attachment, sequence: number, message: string): void {
-  tell(step, to, { sequence: isSequence(sequence) ? sequence : 0, code: 'Protocol', message })
+export function rejectFrame(context: ApplyContext, to: Attachment, sequence: number, message: string): void {
+  sendOutcome(context, to, { sequence: isSequence(sequence) ? sequence : 0, code: 'Protocol', message })
 }

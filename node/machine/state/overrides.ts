@@ -97,8 +97,10 @@ export class Overrides {
     if (known !== undefined) return known
     const age = (each: Override) => this.#numbers.get(each)!
     // A later one replaces the settings of those before.
-    const ranked = [...this.#trie.match(queue.name)].sort((a, b) => difference(rankOf(a), rankOf(b)) || age(a) - age(b))
-    const found: ChangeableSettings = Object.assign({}, ...ranked.map((each) => settingsFor(queue, each)))
+    const sorted = [...this.#trie.match(queue.name)].sort(
+      (a, b) => difference(specificityOf(a), specificityOf(b)) || age(a) - age(b),
+    )
+    const found: ChangeableSettings = Object.assign({}, ...sorted.map((each) => settingsFor(queue, each)))
     this.#found.set(queue, found)
     return found
   }
@@ -115,7 +117,7 @@ function difference(a: number, b: number): number {
   return a === b ? 0 : a - b
 }
 
-function rankOf({ pattern }: Override): number {
+function specificityOf({ pattern }: Override): number {
   const words = pattern.split('.')
   const fixed = words.filter((word) => word !== '*' && word !== '#').length
   return fixed === words.length ? Number.POSITIVE_INFINITY : fixed

@@ -4,11 +4,11 @@
  * the default, which queues store most compactly, and higher priorities count up from it.
  */
 import { defaults, limits } from '../../../wire/limits.ts'
-import { type History, ordered } from '../backlog/message-metadata.ts'
+import { type MessageMetadata, ordered } from '../backlog/message-metadata.ts'
 import type { Queue, State } from './state.ts'
 
 /** The highest priority level that a message can have. */
-export const PRIORITY_PLACE_MAX = defaults.priority + limits.priorityMax
+export const PRIORITY_LEVEL_MAX = defaults.priority + limits.priorityMax
 
 /** The metadata of a message that is published into a queue with this `maxPriority`. */
 export function orderedIn(
@@ -16,28 +16,32 @@ export function orderedIn(
   maxPriority: number | undefined,
   key: string | undefined,
   priority: number | undefined,
-): History | undefined {
+): MessageMetadata | undefined {
   if (priority === undefined) return ordered(key)
-  return ordered(key, placeIn(maxPriority, priority), hiddenIn(state, maxPriority, priority))
+  return ordered(key, levelIn(maxPriority, priority), unimpliedPriority(state, maxPriority, priority))
 }
 
 /** The metadata of a message that goes from one queue to another. */
-export function reordered(state: State, from: Queue, to: Queue, history: History): History {
+export function reordered(state: State, from: Queue, to: Queue, metadata: MessageMetadata): MessageMetadata {
   const [before, after] = [from.settings.maxPriority, to.settings.maxPriority]
-  if (before === undefined && after === undefined) return history
-  const { priority: place, given } = history
-  const told = place === defaults.priority ? undefined : before === undefined ? place : place - defaults.priority
-  const priority = given ?? told
-  return { ...history, priority: placeIn(after, priority), given: hiddenIn(state, after, priority) }
+  if (before === undefined && after === undefined) return metadata
+  const { priority: level, given } = metadata
+  const implied = level === defaults.priority ? undefined : before === undefined ? level : level - defaults.priority
+  const priority = given ?? implied
+  return { ...metadata, priority: levelIn(after, priority), given: unimpliedPriority(state, after, priority) }
 }
 
-function placeIn(maxPriority: number | undefined, priority: number | undefined): number {
+function levelIn(maxPriority: number | undefined, priority: number | undefined): number {
   if (maxPriority === undefined) return priority ?? defaults.priority
   return defaults.priority + Math.min(priority ?? 0, maxPriority)
 }
 
 /** Returns the priority if the level does not imply it: it is above `maxPriority`, or maps to the default level. */
-function hiddenIn(state: State, maxPriority: number | undefined, priority: number | undefined): number | undefined {
+function unimpliedPriority(
+  state: State,
+  maxPriority: number | undefined,
+  priority: number | undefined,
+): number | undefined {
   if (priority === undefined || (maxPriority !== undefined && priority > maxPriority)) return priority
-  return placeIn(maxPriority, priority) === defaults.priority && state.rules.keepsPriorities ? priority : undefined
+  return levelIn(maxPriority, priority) === defaults.priority && state.rules.keepsPriorities ? priority : undefined
 }

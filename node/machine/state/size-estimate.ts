@@ -4,7 +4,7 @@
  * the average.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { type History, roundedSize, withSize } from '../backlog/message-metadata.ts'
+import { type MessageMetadata, roundedSize, withSize } from '../backlog/message-metadata.ts'
 import type { Queue, State } from './state.ts'
 
 /** Adds messages that were stored without their sizes to the sums. The sums of a queue that was empty are reset. */
@@ -27,8 +27,8 @@ export function countSizes(
 /** The metadata of a message that leaves the queue for another one. */
 export function withEstimatedSize(
   { unsizedBytes, unsizedCount }: Queue,
-  history: History | undefined,
-): History | undefined {
-  if (unsizedCount === 0 || (history !== undefined && history.bytes > 0)) return history
-  return withSize(history, roundedSize(unsizedBytes / unsizedCount))
+  metadata: MessageMetadata | undefined,
+): MessageMetadata | undefined {
+  if (unsizedCount === 0 || (metadata !== undefined && metadata.bytes > 0)) return metadata
+  return withSize(metadata, roundedSize(unsizedBytes / unsizedCount))
 }

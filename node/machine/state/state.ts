@@ -15,7 +15,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { ChangeableSettings, KeptSettings } from '../../../wire/model/queue-settings.ts'
 import { Backlog } from '../backlog/backlog.ts'
-import { OpenDeliveries } from '../backlog/unacked.ts'
+import { UnackedDeliveries } from '../backlog/unacked.ts'
 import type { Runs } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
@@ -38,10 +38,10 @@ export type Due =
   | { readonly type: 'redrive'; readonly redrive: Redrive }
   | { readonly type: 'overflow'; readonly queue: Queue }
   | { readonly type: 'resumption'; readonly queue: Queue }
-  | { readonly type: 'rest'; readonly queue: Queue }
+  | { readonly type: 'throttle'; readonly queue: Queue }
   | { readonly type: 'dedup' }
   | { readonly type: 'schedule'; readonly queue: Queue }
-  | { readonly type: 'disuse'; readonly queue: Queue }
+  | { readonly type: 'idleExpiry'; readonly queue: Queue }
 
 /** Timers of the same time run in this order. New ones go to the end. */
 const TIMER_ORDER: readonly Due['type'][] = [
@@ -53,10 +53,10 @@ const TIMER_ORDER: readonly Due['type'][] = [
   'redrive',
   'overflow',
   'resumption',
-  'rest',
+  'throttle',
   'dedup',
   'schedule',
-  'disuse',
+  'idleExpiry',
 ]
 
 function timerFor(due: Due, id: number): Timer<Due> {
@@ -116,7 +116,10 @@ export class BootState {
 export class Session {
   readonly id: number
   readonly name: string
-  /** The name of the user that it belongs to. Empty: its client logged in with a token of the configuration, or without one. */
+  /**
+   * The name of the user that it belongs to. Empty: its client logged in with a token of the configuration, or without
+   * one.
+   */
   readonly user: string
   readonly leaseMs: number
   readonly detachGraceMs: number
@@ -177,7 +180,7 @@ export class Channel {
   }
 
   /** How many more deliveries may be open. Below 0 if the limit was lowered. */
-  get room(): number {
+  get capacity(): number {
     return this.limit - this.open
   }
 }
@@ -194,7 +197,7 @@ export class Consumer {
   readonly visibilityTimeoutMs: number
   /** Invariant: above every delivery number ever used. */
   nextDelivery = 1
-  readonly open = new OpenDeliveries()
+  readonly open = new UnackedDeliveries()
   /**
    * Set while a requeue is pending: only these deliveries are still in flight, whatever `open` contains. The queue
    * dispatches nothing until the requeue is done.
@@ -203,9 +206,9 @@ export class Consumer {
   /** Cancelled, or its session or queue is gone. */
   ended = false
   /** During a requeue, the deliveries that may have been handed to a handler. Undefined: any of them. */
-  touched: Runs | undefined
+  handedOver: Runs | undefined
   /** During a requeue: the client has presumably crashed. */
-  isDead = false
+  hasCrashed = false
   /** Unacked deliveries that stay open while the session is detached, until their deadlines. */
   readonly kept = new Set<number>()
   /** Its client reports which deliveries a handler has started, and resumes it after a suspension. */
@@ -252,7 +255,7 @@ export class Consumer {
 }
 
 /** The settings that control how messages are dispatched. */
-export type Shares = Pick<ChangeableSettings, 'perKey' | 'rate' | 'singleActive'>
+export type DispatchPolicy = Pick<ChangeableSettings, 'perKey' | 'rate' | 'singleActive'>
 
 export class Queue {
   readonly id: number
@@ -276,9 +279,9 @@ export class Queue {
   /** Its messages that are not in flight. */
   readonly backlog = new Backlog()
   /** The next consumer in the ring of priority 0. Only consumer-ring.ts writes it. */
-  turn: Consumer | undefined
+  ring: Consumer | undefined
   /** The same for each other priority, the highest first. Undefined for most queues. */
-  otherTurns: Consumer[] | undefined
+  otherRings: Consumer[] | undefined
   /**
    * A consumer that is reserved for a suspect, and gets nothing until it has settled its deliveries. It is in no ring.
    */
@@ -286,20 +289,22 @@ export class Queue {
   /** With `singleActive`, the only one to get messages. It may have ended: then the next one follows. */
   active: Consumer | undefined
   /** Derived from the settings. Undefined for most queues. Only `applyPolicy` writes it. */
-  shares: Shares | undefined
+  policy: DispatchPolicy | undefined
   /** Enforces the queue's `rate`. Undefined if it has none, or was not used for long enough. */
-  pace: RateLimiter | undefined
+  limiter: RateLimiter | undefined
   unsettled = 0
   /** Number of consumers with a pending requeue. */
   returning = 0
   deleted = false
   /** Whether the queue is in `State.dirtyQueues`. */
-  marked = false
+  isDirty = false
   /** Runs when the first delayed message is due. */
   readonly release: Timer<Due>
   /** Runs when messages expire, or before. */
   readonly expiry: Timer<Due>
-  /** The machine time since which it has had a TTL without a break. Infinity: it has none. Only `applyTtl` writes it. */
+  /**
+   * The machine time since which it has had a TTL without a break. Infinity: it has none. Only `applyTtl` writes it.
+   */
   ttlSinceMs = Number.POSITIVE_INFINITY
   /** Runs while the queue exceeds its length limits, and drops the oldest messages. */
   readonly overflow: Timer<Due>
@@ -308,11 +313,11 @@ export class Queue {
   /** Runs when the pause ends by itself. */
   readonly resumption: Timer<Due>
   /** Runs when a rate limiter of the queue or of one of its keys must be checked. */
-  readonly rest: Timer<Due>
+  readonly throttle: Timer<Due>
   /** Runs when the wall clock shows the time of the first scheduled message. */
   readonly schedule: Timer<Due>
   /** Runs when the queue has been unused for its `expiresMs`. */
-  readonly disuse: Timer<Due>
+  readonly idleExpiry: Timer<Due>
   published = 0
   delivered = 0
   settled = 0
@@ -337,9 +342,9 @@ export class Queue {
     this.expiry = timerFor({ type: 'expiry', queue: this }, id)
     this.overflow = timerFor({ type: 'overflow', queue: this }, id)
     this.resumption = timerFor({ type: 'resumption', queue: this }, id)
-    this.rest = timerFor({ type: 'rest', queue: this }, id)
+    this.throttle = timerFor({ type: 'throttle', queue: this }, id)
     this.schedule = timerFor({ type: 'schedule', queue: this }, id)
-    this.disuse = timerFor({ type: 'disuse', queue: this }, id)
+    this.idleExpiry = timerFor({ type: 'idleExpiry', queue: this }, id)
   }
 }
 
@@ -501,7 +506,7 @@ export class State {
   readonly waits = new Timers<Consumer>()
   readonly work = new Deque<Work>()
   /** Queues that may have both a message and a consumer with credit. */
-  readonly unassigned = new Deque<Queue>()
+  readonly dirtyQueues = new Deque<Queue>()
   readonly totals: Totals = {
     published: 0,
     routedCopies: 0,
@@ -529,7 +534,7 @@ export class State {
   readonly users = new Users()
   readonly dedup = new DedupIds()
   /** Runs when dedup ids can be removed. */
-  readonly forgetting = timerFor({ type: 'dedup' }, 0)
+  readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)
   /** Outcomes that all sessions keep. */
   outcomes = 0
   /** Number of queues for which an application has declared `maxBytes`. */
@@ -542,7 +547,7 @@ export class State {
   /** Cache: topic → queues. Cleared when a binding changes. */
   readonly routes = new TopicCache<Route>()
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
-  readonly heard = new TopicCache<readonly Listener[]>()
+  readonly listenerCache = new TopicCache<readonly Listener[]>()
 
   /** A membership entry raises it. */
   get machineVersion(): number {
@@ -556,12 +561,14 @@ export class State {
 }
 
 /** The attachment that effects for the session go to; undefined while it is detached or its boot is over. */
-export function inForce(session: Session): Attachment | undefined {
+export function currentAttachment(session: Session): Attachment | undefined {
   const attached = session.attached
   return attached !== undefined && attached.to.epoch >= attached.boot.voidBelow ? attached.to : undefined
 }
 
-/** Copies in queues: ready, delayed, or delivered and not settled. Follows from the totals, so it costs nothing to keep. */
+/**
+ * Copies in queues: ready, delayed, or delivered and not settled. Follows from the totals, so it costs nothing to keep.
+ */
 export function queuedCopies({ totals }: State): number {
   const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped } = totals
   return routedCopies + joined - acked - rejected - died - redriven - moved - dropped

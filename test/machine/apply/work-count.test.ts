@@ -1,12 +1,15 @@
 /**
- * The machine's count of its work leaves nothing out. V8 counts the blocks of code that run while an entry is applied, which
- * does not depend on the speed of the computer.
+ * The machine's count of its work leaves nothing out. V8 counts the blocks of code that run while an entry is applied,
+ * which does not depend on the speed of the computer.
  */
 import { Session } from 'node:inspector/promises'
 import { expect, it, onTestFinished } from 'vitest'
 
 const SIZE = 1000
-/** Blocks for an entry that does nothing special, and for each unit of counted work. A loop over `SIZE` things exceeds the first. */
+/**
+ * Blocks for an entry that does nothing special, and for each unit of counted work. A loop over `SIZE` things exceeds
+ * the first.
+ */
 const BLOCKS_PER_ENTRY = 1500
 const BLOCKS_PER_UNIT = 1000
 

@@ -232,7 +232,7 @@ describe('the bytes of a checkpoint', () => {
 
 describe('the references of a checkpoint', () => {
   it('are the entries of all messages and errors that are left', () => {
-    const look = (machine: Machine, model: Model) => {
+    const check = (machine: Machine, model: Model) => {
       const needed = model.messages.flatMap(({ index, deaths }) => [index, ...deaths.map(({ error }) => error?.index)])
       const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
       const captured = machine.checkpoint()
@@ -241,7 +241,7 @@ describe('the references of a checkpoint', () => {
       expectEqual(captured.references().size, expected.length)
     }
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
-      applyToBoth(log, look, upgrades)
+      applyToBoth(log, check, upgrades)
     })
     fc.assert(property, { numRuns: runs(60) })
   })

@@ -204,7 +204,8 @@ describe('a checkpoint that is not what was written', () => {
   it('is rejected when it holds other messages than its totals account for', () => {
     const out = new ChunkWriter()
     out.begin(Section.machine)
-    // The versions, the group, three clocks, the index, and the totals, of which the second is what was put into queues.
+    // The versions, the group, three clocks, the index, and the totals, of which the second is what was put into
+    // queues.
     const counted = [1, 1, ...new Array<number>(totals - 2).fill(0)]
     for (const number of [CHECKPOINT_VERSION, MACHINE_VERSION, 0, 0, 0, 0, 9, ...counted]) out.number(number)
     out.end(1)

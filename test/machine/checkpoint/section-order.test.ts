@@ -4,7 +4,9 @@ import { mayFollow, Section } from '../../../node/machine/checkpoint/format.ts'
 import { bytesOf, hexOf, restoredFrom } from '../support/checkpoints.ts'
 import { World } from '../support/world.ts'
 
-/** The checkpoint of `expiringQueueAndExchanges` as release 0.2.0 writes it: `disuse` comes before the exchanges. */
+/**
+ * The checkpoint of `expiringQueueAndExchanges` as release 0.2.0 writes it: `idleExpiry` comes before the exchanges.
+ */
 const writtenByRelease =
   'CfHI3gAAAAABAQAAAAIEAPLoA/boa+XPiwH26Gvlz4sBBQEBAAAAAAAAAAAAAAAAAAAAAAIBAAAAAm4xAQEAAAADAQAAAAAB8gAQBAEAAAABY/IA' +
   'EAHyYOry6AMEAAH9/QUBAAAAAPIAEPIAEAgCAAAAE21lc2htcS5kZWFkLWxldHRlcnMUeyJ0dGxNcyI6MTIwOTYwMDAwMH0BAQAA/QAAAAAA/f0A' +
@@ -53,8 +55,8 @@ describe('the reader', () => {
       sections.slice(i + 1).flatMap(([earlier, before]) => (mayFollow(section, before) ? [[earlier, name]] : [])),
     )
     expect(late).toEqual([
-      ['disuse', 'exchanges'],
-      ['disuse', 'exchangeBindings'],
+      ['idleExpiry', 'exchanges'],
+      ['idleExpiry', 'exchangeBindings'],
     ])
   })
 })

@@ -36,13 +36,13 @@ describe('the hash of the state', () => {
   })
 
   it('does not change when the machine is queried', () => {
-    const ask = ({ world }: Scene) => {
+    const query = ({ world }: Scene) => {
       world.machine.listeners('a')
       world.machine.queueStats('q')
       world.machine.nextTimerMs()
       world.machine.stateHash()
     }
-    expect(hashAfter(ask)).toBe(hashAfter())
+    expect(hashAfter(query)).toBe(hashAfter())
   })
 
   it('distinguishes states that differ in one detail', () => {

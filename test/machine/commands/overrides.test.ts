@@ -69,15 +69,15 @@ it('A checkpoint keeps the settings of operators and their order', () => {
 
 it('Bad settings of operators are rejected, and so are settings for too many patterns', () => {
   const { world, client, set } = operated()
-  const refusal = (command: object) => {
+  const rejection = (command: object) => {
     const [outcome] = client.control({ type: 'overrideSettings', queues: 'a', ...command } as never)
     return (outcome as { outcome: { message?: string } }).outcome.message
   }
-  expect(refusal({ settings: { durable: false } })).toBe('durable cannot change, so only a program can set it')
-  expect(refusal({ settings: { colour: 1 } })).toBe('a queue has no such setting')
-  expect(refusal({ settings: { visibilityTimeoutMs: 0 } })).toMatch(/^visibilityTimeoutMs must be a whole number/)
-  expect(refusal({ settings: 5 })).toBe('the settings are not a map')
-  expect(refusal({ queues: 'a..b', settings: {} })).toContain('forbidden word')
+  expect(rejection({ settings: { durable: false } })).toBe('durable cannot change, so only a program can set it')
+  expect(rejection({ settings: { colour: 1 } })).toBe('a queue has no such setting')
+  expect(rejection({ settings: { visibilityTimeoutMs: 0 } })).toMatch(/^visibilityTimeoutMs must be a whole number/)
+  expect(rejection({ settings: 5 })).toBe('the settings are not a map')
+  expect(rejection({ queues: 'a..b', settings: {} })).toContain('forbidden word')
   expect(world.machine.overrides()).toEqual([])
   for (let i = 0; i < limits.overridesMax; i++) set(`q${i}`, 5)
   expect([set('one.more', 5), set('q7', 6), set('q7', null), set('one.more', 5)]).toEqual([

@@ -1,7 +1,7 @@
 /** The table of dedup ids, compared with a plain Map. */
 import { expect, it } from 'vitest'
 import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup-ids.ts'
-import { DedupName, nameText } from '../../../node/machine/state/dedup-key.ts'
+import { DedupKey, nameText } from '../../../node/machine/state/dedup-key.ts'
 import { fc, runs } from '../../support/property.ts'
 
 interface Known {
@@ -11,7 +11,7 @@ interface Known {
 
 /** The names of 40 ids whose rows have the same bucket, as long as there are few buckets, and one of two bits in it. */
 const alike: string[] = []
-for (let i = 0; alike.length < 40; i++) if ((new DedupName(`t ${i}`).hash & 0xf00000ff) === 0) alike.push(`t ${i}`)
+for (let i = 0; alike.length < 40; i++) if ((new DedupKey(`t ${i}`).hash & 0xf00000ff) === 0) alike.push(`t ${i}`)
 
 const name = fc.oneof(
   fc.constantFrom(...alike),
@@ -44,10 +44,10 @@ it('Ids are found until they expire, and removed in the following second', () =>
         const former = known.get(text)
         const expected =
           former !== undefined && former.untilMs > nowMs ? { session: 7, sequence: former.sequence } : undefined
-        expect(ids.find(new DedupName(text), nowMs)).toEqual(expected)
+        expect(ids.find(new DedupKey(text), nowMs)).toEqual(expected)
         if (expected !== undefined) continue
         const untilMs = nowMs + forMs
-        ids.add(new DedupName(text), { session: 7, sequence: ++sequence }, untilMs, nowMs)
+        ids.add(new DedupKey(text), { session: 7, sequence: ++sequence }, untilMs, nowMs)
         known.set(text, { sequence, untilMs })
         kept.push([text, Math.ceil(untilMs / 1000)])
       }

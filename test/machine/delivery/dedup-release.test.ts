@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { RELEASED } from '../../../node/machine/state/dedup-accounts.ts'
 import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup-ids.ts'
-import { DedupName, nameText } from '../../../node/machine/state/dedup-key.ts'
+import { DedupKey, nameText } from '../../../node/machine/state/dedup-key.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { fc, runs } from '../../support/property.ts'
@@ -22,7 +22,7 @@ function rowsOf(captured: CapturedIds) {
 function restored(ids: DedupIds, nowMs: number): DedupIds {
   const twin = new DedupIds()
   for (const { name, untilMs, user, isReleased, ...first } of rowsOf(ids.capture())) {
-    const key = new DedupName(name)
+    const key = new DedupKey(name)
     twin.add(key, first, untilMs, nowMs, isReleased ? RELEASED : twin.accounts.open(user, key.queue))
   }
   twin.sweep = ids.sweep
@@ -59,7 +59,7 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
         known.push(row)
         for (const each of [ids, twin])
           each.add(
-            new DedupName(row.name),
+            new DedupKey(row.name),
             { session: 7, sequence },
             row.untilMs,
             nowMs,
@@ -80,7 +80,7 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
       expect(rowsOf(twin.capture())).toEqual(rows)
       if (ids.sweep !== undefined) sweeps++
       const valid = known.filter(({ untilMs }) => untilMs > nowMs)
-      expect(valid.map(({ name }) => ids.find(new DedupName(name), nowMs)?.sequence)).toEqual(
+      expect(valid.map(({ name }) => ids.find(new DedupKey(name), nowMs)?.sequence)).toEqual(
         valid.map((row) => row.sequence),
       )
       expect(ids.accounts.idsByUser.of('ann')).toBe(rows.filter(({ user }) => user === 'ann').length)
@@ -97,7 +97,7 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
 it('A sweep leaves an id whose time is over to the end of its second, as without a sweep', () => {
   const ids = new DedupIds()
   for (const queue of [1, 2]) {
-    ids.add(new DedupName(`#${queue} id`), { session: 7, sequence: queue }, 10, 0, ids.accounts.open('ann', queue))
+    ids.add(new DedupKey(`#${queue} id`), { session: 7, sequence: queue }, 10, 0, ids.accounts.open('ann', queue))
   }
   ids.release(1)
   ids.forget(500, 100)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { CheckpointReader } from '../../../node/machine/index.ts'
-import { DedupName } from '../../../node/machine/state/dedup-key.ts'
+import { DedupKey } from '../../../node/machine/state/dedup-key.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attributedFrame, newestWorld, publishAttributed } from '../support/attributed.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
@@ -119,7 +119,7 @@ it('New ids are rejected while the table is full, and the known ones stay', () =
   const restored = reader.finish()
   const state = restored.take()
   // One long key fills the table, in place of a hundred thousand.
-  const name = new DedupName(' '.repeat(limits.dedupCharactersMax - 'a x'.length - 'a y'.length))
+  const name = new DedupKey(' '.repeat(limits.dedupCharactersMax - 'a x'.length - 'a y'.length))
   state.dedup.add(name, { session: 1, sequence: 1 }, world.timeMs + WINDOW_MS, world.timeMs)
   world.machine.restore({ ...restored, group: 0, take: () => state } as typeof restored)
   expect(codeOf(publishAttributed(world, client, ['a', once('y')]))).toBe('none')

@@ -28,7 +28,7 @@ function attemptsOf(effects: Parameters<typeof deliveriesOf>[0]): number[] {
 }
 
 /** Lets time pass until something is delivered. Returns how long that took, and what it was. */
-function pauseOf(world: World) {
+function nextDeliveryOf(world: World) {
   const sinceMs = world.timeMs
   for (;;) {
     const effects = world.advance(world.machine.nextTimerMs()! - world.timeMs)
@@ -56,7 +56,7 @@ describe('A message that its handler', () => {
     const { world, client, dead } = withJobs({ maxAttempts: 2 })
     const consumer = take(client)
     expect(deliveriesOf(client.settle(consumer, 1, 1, 'released', 70))).toEqual([])
-    const { ms, effects } = pauseOf(world)
+    const { ms, effects } = nextDeliveryOf(world)
     expect([ms, attemptsOf(effects)]).toEqual([70, [2]])
     client.settle(consumer, 2, 1, 'released', 70)
     expect(dead()).toEqual([{ queue: 'jobs', reason: 'failed', messages: 1 }])
@@ -66,7 +66,7 @@ describe('A message that its handler', () => {
     const { world, client } = withJobs()
     const consumer = take(client)
     client.settle(consumer, 1, 1, 'failed', 70)
-    const { ms, effects } = pauseOf(world)
+    const { ms, effects } = nextDeliveryOf(world)
     expect([ms, attemptsOf(effects)]).toEqual([70, [2]])
   })
 
@@ -75,7 +75,7 @@ describe('A message that its handler', () => {
     const consumer = take(client)
     for (const [i, longest] of [100, 300, 900, 1500, 1500].entries()) {
       client.settle(consumer, i + 1, 1, 'failed', 7)
-      const { ms, effects } = pauseOf(world)
+      const { ms, effects } = nextDeliveryOf(world)
       expect(ms).toBeGreaterThanOrEqual(longest / 2)
       expect(ms).toBeLessThanOrEqual(longest)
       expect(attemptsOf(effects)).toEqual([i + 2])
@@ -87,7 +87,7 @@ describe('A message that its handler', () => {
     const consumer = take(client)
     for (const [i, longest] of [1000, 2000].entries()) {
       client.settle(consumer, i + 1, 1, 'failed', 7)
-      const { ms } = pauseOf(world)
+      const { ms } = nextDeliveryOf(world)
       expect(ms).toBeGreaterThanOrEqual(longest / 2)
       expect(ms).toBeLessThanOrEqual(longest)
     }
@@ -98,7 +98,7 @@ describe('A message that its handler', () => {
     const consumer = take(client, 50)
     client.settle(consumer, 1, 50, 'failed')
     expect(stats()).toMatchObject({ delayed: 50 })
-    const first = messagesOf(pauseOf(world).effects)
+    const first = messagesOf(nextDeliveryOf(world).effects)
     expect(first.length).toBeLessThan(25)
     world.advance(1000)
     expect(stats()).toMatchObject({ delayed: 0, unsettled: 50 })
@@ -109,7 +109,7 @@ describe('A message that its handler', () => {
     const consumer = take(client)
     for (const attempt of [2, 3, 4]) {
       client.settle(consumer, attempt - 1, 1, 'postponed', 70)
-      const { ms, effects } = pauseOf(world)
+      const { ms, effects } = nextDeliveryOf(world)
       expect([ms, attemptsOf(effects)]).toEqual([70, [attempt]])
     }
     expect(stats()).toMatchObject({ unsettled: 1, deadLettered: 0 })
@@ -129,7 +129,7 @@ describe('A message that its handler', () => {
     const { world, client, dead } = withJobs({ maxAttempts: 2, retry: { initialMs: 100 } })
     const consumer = take(client, 1, 500)
     expect(deliveriesOf(world.advance(500))).toEqual([])
-    const { ms, effects } = pauseOf(world)
+    const { ms, effects } = nextDeliveryOf(world)
     expect(ms).toBeGreaterThanOrEqual(50)
     expect(ms).toBeLessThanOrEqual(100)
     expect(deliveriesOf(effects)).toMatchObject([{ consumer, attempts: [2] }])
@@ -297,7 +297,7 @@ describe('A message whose consumer crashes', () => {
     loseWorker(world)
     expect(stats()).toMatchObject({ delayed: 1 })
     client.consume('jobs')
-    const { ms, effects } = pauseOf(world)
+    const { ms, effects } = nextDeliveryOf(world)
     expect(ms).toBeLessThanOrEqual(1000)
     expect(attemptsOf(effects)).toEqual([4])
   })

@@ -5,10 +5,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { publishedNumber } from '../../../node/machine/backlog/order-key.ts'
-import { mark } from '../../../node/machine/delivery/dispatch.ts'
+import { markDirty } from '../../../node/machine/delivery/dispatch.ts'
 import { messagePosition } from '../../../node/machine/entry/entry.ts'
 import { CheckpointReader, type Effect, Machine, type RestoredState } from '../../../node/machine/index.ts'
-import { Step } from '../../../node/machine/state/apply-context.ts'
+import { ApplyContext } from '../../../node/machine/state/apply-context.ts'
 import { Queue, State } from '../../../node/machine/state/state.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -18,14 +18,14 @@ import { type Client, deliveriesOf, World } from '../support/world.ts'
 
 /** Moves up to `count` messages to the end of another queue, as a timer of the next entry would. */
 function move(state: State, from: string, to: string, count: number): void {
-  const step = new Step(state, state.appliedIndex + 1)
+  const step = new ApplyContext(state, state.appliedIndex + 1)
   const [source, target] = [state.queues.get(from)!, state.queues.get(to)!]
   for (let left = count; left > 0 && source.backlog.ready > 0; ) {
     const run = source.backlog.take(left, 0)
-    target.backlog.append({ ...run, ...step.join(run.count) })
+    target.backlog.append({ ...run, ...step.nextOrderKey(run.count) })
     left -= run.count
   }
-  mark(state, target)
+  markDirty(state, target)
 }
 
 /** Replaces the machine's state by one that the test can reach. */
@@ -34,7 +34,9 @@ function adopt(machine: Machine, state: State): State {
   return state
 }
 
-/** A world whose messages can be moved. Its twin does the same, and is restored from a checkpoint when the test says so. */
+/**
+ * A world whose messages can be moved. Its twin does the same, and is restored from a checkpoint when the test says so.
+ */
 class MovingWorld extends World {
   readonly #state = adopt(this.machine, new State())
   readonly #twin = new Machine()
@@ -164,19 +166,20 @@ it('a checkpoint of machine version 3, which has no order keys, throws instead o
     position: 0,
     count: 1,
     attempts: 0,
-    ...new Step(state, 2).join(1),
-    history: undefined,
+    ...new ApplyContext(state, 2).nextOrderKey(1),
+    metadata: undefined,
   })
   state.queues.set('q', queue)
   expect(() => bytesOf(machine.checkpoint())).toThrow('an order key')
 })
 
 it('order numbers of an entry increase as its messages are enqueued, by a publish or otherwise', () => {
-  const step = new Step(new State(), 7)
-  const numbers = [step.join(3).orderNumber + 2]
+  const step = new ApplyContext(new State(), 7)
+  const numbers = [step.nextOrderKey(3).orderNumber + 2]
   for (step.frame = 0; step.frame < 4096; step.frame += 455) {
     for (const i of [0, limits.frameMessagesMax - 1]) numbers.push(publishedNumber(messagePosition(step.frame, i)))
-    for (const count of [1, limits.queuedMessagesMax / 10]) numbers.push(step.join(count).orderNumber + count - 1)
+    for (const count of [1, limits.queuedMessagesMax / 10])
+      numbers.push(step.nextOrderKey(count).orderNumber + count - 1)
   }
   expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b))
   expect(numbers.every(Number.isSafeInteger)).toBe(true)

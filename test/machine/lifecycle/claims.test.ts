@@ -9,8 +9,8 @@ function scene() {
   world.raise(MACHINE_VERSION)
   const client = world.open()
   client.queue('q', 'x')
-  const consume = (claim: object, prefetch = 1) =>
-    client.control({ type: 'consume', queue: 'q', prefetch, visibilityTimeoutMs: 30_000, ...claim })
+  const consume = (options: object, prefetch = 1) =>
+    client.control({ type: 'consume', queue: 'q', prefetch, visibilityTimeoutMs: 30_000, ...options })
   return { world, client, consume }
 }
 
@@ -36,7 +36,7 @@ describe('A consumer with a priority', () => {
   it('gets messages before others as long as it takes them', () => {
     const { client, consume } = scene()
     const [low, first, second] = [{}, { priority: 5 }, { priority: 5 }].map(
-      (claim) => resultOf(consume(claim)).consumer,
+      (options) => resultOf(consume(options)).consumer,
     )
     const takers = () => deliveriesOf(client.publish('x')).map(({ consumer }) => consumer)
     expect([takers(), takers(), takers()].flat()).toEqual([first, second, low])

@@ -318,19 +318,19 @@ describe('an exclusive queue whose owner was killed', () => {
     owner.consume('q', 2)
     owner.publish('x', 'x', 'x')
     owner.detach()
-    const heir = world.open()
-    const declare = () => codeOf(heir.control({ type: 'declareQueue', queue: 'q', exclusive: true }))
-    return { world, owner, heir, declare }
+    const successor = world.open()
+    const declare = () => codeOf(successor.control({ type: 'declareQueue', queue: 'q', exclusive: true }))
+    return { world, owner, successor, declare }
   }
 
   it('goes to the next client of the same name as soon as the grace period is over, with messages and bindings', () => {
-    const { world, owner, heir, declare } = killed()
+    const { world, owner, successor, declare } = killed()
     expect(declare()).toBe('Precondition')
     world.advance(1_000)
     expect(world.machine.queueStats('q')).toMatchObject({ consumers: 0 })
     expect(declare()).toBe('ok')
-    expect(messagesOf(heir.consume('q').effects)).toHaveLength(3)
-    expect(deliveriesOf(heir.publish('x'))).toHaveLength(1)
+    expect(messagesOf(successor.consume('q').effects)).toHaveLength(3)
+    expect(deliveriesOf(successor.publish('x'))).toHaveLength(1)
     // The former owner reconnects after all: its consumer has ended, and the queue is not deleted with its session.
     expect(owner.attach()).toMatchObject([{ type: 'attached', consumers: [] }])
     owner.control({ type: 'closeSession' })
@@ -342,12 +342,12 @@ describe('an exclusive queue whose owner was killed', () => {
     const old = killed(FIRST_MACHINE_VERSION)
     old.world.advance(1_000)
     expect(old.declare()).toBe('Precondition')
-    const { world, heir } = killed()
+    const { world, successor } = killed()
     world.advance(1_000)
     const settings = { exclusive: true, durable: false }
-    expect(codeOf(heir.control({ type: 'declareQueue', queue: 'q', ...settings }))).toBe('Precondition')
-    expect(codeOf(heir.control({ type: 'declareQueue', queue: 'q' }))).toBe('Precondition')
-    expect(codeOf(heir.control({ type: 'deleteQueue', queue: 'q' }))).toBe('Precondition')
+    expect(codeOf(successor.control({ type: 'declareQueue', queue: 'q', ...settings }))).toBe('Precondition')
+    expect(codeOf(successor.control({ type: 'declareQueue', queue: 'q' }))).toBe('Precondition')
+    expect(codeOf(successor.control({ type: 'deleteQueue', queue: 'q' }))).toBe('Precondition')
   })
 })
 

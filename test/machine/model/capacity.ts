@@ -25,7 +25,7 @@ export function overflowOf(model: ModelState, queue: ModelQueue): Overflow | und
   return isLimited ? 'reject' : undefined
 }
 
-export function refuses(overflow: Overflow | undefined): boolean {
+export function rejects(overflow: Overflow | undefined): boolean {
   return overflow === 'reject' || overflow === 'reject-dead-letter'
 }
 
@@ -33,7 +33,7 @@ export function refuses(overflow: Overflow | undefined): boolean {
  * Whether the queue rejects another message of this size. `ahead`: the sizes of messages that are enqueued before it.
  */
 export function isFull(model: ModelState, queue: ModelQueue, bytes: number, ahead: readonly number[] = []): boolean {
-  if (!refuses(overflowOf(model, queue))) return false
+  if (!rejects(overflowOf(model, queue))) return false
   const sizes = [...countedIn(model, queue).map((each) => each.bytes), ...ahead.map(roundedBytes)]
   const { maxLength, maxBytes } = limitsOf(model, queue)
   return sizes.length >= maxLength || sumOf(sizes) + roundedBytes(bytes) > maxBytes

@@ -1,8 +1,9 @@
 /** The commands of clients in the reference model. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import { isExchangeCommand, judgeExchange } from './exchanges.ts'
+import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import {
+  type CommandResult,
   configure,
   declare,
   deleteIfLeft,
@@ -13,7 +14,6 @@ import {
   override,
   purge,
   use,
-  type Verdict,
 } from './queues.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
@@ -40,10 +40,14 @@ const sinceVersion4: readonly ControlCommand['type'][] = [
 ]
 
 /** Undefined is plain success. */
-export function judge(model: ModelState, session: ModelSession, command: ControlCommand): Verdict | undefined {
+export function applyCommand(
+  model: ModelState,
+  session: ModelSession,
+  command: ControlCommand,
+): CommandResult | undefined {
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
-  if (isExchangeCommand(command)) return judgeExchange(model, session, command)
+  if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
   switch (command.type) {
     case 'declareQueue':
       return declare(model, session, command.queue, command)
@@ -58,8 +62,8 @@ export function judge(model: ModelState, session: ModelSession, command: Control
     case 'listen': {
       const problem = patternProblem(command.pattern)
       if (problem !== undefined) return invalid(problem)
-      model.listeners.push({ id: model.minted(), session, pattern: command.pattern })
-      return { result: { listener: model.minted() } }
+      model.listeners.push({ id: model.generatedId(), session, pattern: command.pattern })
+      return { result: { listener: model.generatedId() } }
     }
     case 'unlisten': {
       const at = model.listeners.findIndex((each) => each.id === command.listener && each.session === session)
@@ -82,16 +86,16 @@ export function judge(model: ModelState, session: ModelSession, command: Control
       if (problem !== undefined) return invalid(problem)
       if (queue === undefined) return { code: 'NotFound', message: `there is no queue '${command.queue}'` }
       if (queue.owner !== undefined && queue.owner !== session) return foreign(queue.name)
-      return judgeOnQueue(model, session, queue, command)
+      return applyOnQueue(model, session, queue, command)
     }
   }
 }
 
-function invalid(message: string): Verdict {
+function invalid(message: string): CommandResult {
   return { code: 'Validation', message }
 }
 
-function cancel(model: ModelState, session: ModelSession, command: CommandOf<'cancel'>): Verdict | undefined {
+function cancel(model: ModelState, session: ModelSession, command: CommandOf<'cancel'>): CommandResult | undefined {
   const consumer = model.consumers.find((each) => each.id === command.consumer && each.session === session)
   if (consumer === undefined) return { code: 'NotFound', message: 'the session has no such consumer' }
   const { keeps, touched } = command
@@ -102,18 +106,18 @@ function cancel(model: ModelState, session: ModelSession, command: CommandOf<'ca
     return undefined
   }
   endConsumer(model, consumer, (delivery) => {
-    const isTouched = touched?.some(([first, count]) => delivery >= first && delivery < first + count) ?? true
-    return isTouched ? 'returned' : 'untouched'
+    const isHandedOver = touched?.some(([first, count]) => delivery >= first && delivery < first + count) ?? true
+    return isHandedOver ? 'returned' : 'unhandled'
   })
   return undefined
 }
 
-function judgeOnQueue(
+function applyOnQueue(
   model: ModelState,
   session: ModelSession,
   queue: ModelQueue,
   command: Exclude<Extract<ControlCommand, { queue: string }>, CommandOf<'declareQueue' | 'configureQueue'>>,
-): Verdict | undefined {
+): CommandResult | undefined {
   switch (command.type) {
     case 'bind': {
       const problem = patternProblem(command.pattern)
@@ -167,11 +171,11 @@ function consume(
   session: ModelSession,
   queue: ModelQueue,
   command: CommandOf<'consume' | 'receive'>,
-): Verdict {
+): CommandResult {
   const mayDiffer = model.machineVersion >= 4 && command.isDefaultTimeout === true
   const ofQueue = mayDiffer ? model.settingOf(queue, 'visibilityTimeoutMs') : undefined
   const visibilityTimeoutMs = ofQueue ?? command.visibilityTimeoutMs
-  const id = model.minted()
+  const id = model.generatedId()
   const prefetch = command.type === 'consume' ? command.prefetch : command.max
   const waitUntilMs = command.type === 'consume' ? undefined : model.timeMs + command.waitMs
   const hasOptions = command.type === 'consume' && model.machineVersion >= 4
@@ -187,7 +191,7 @@ function consume(
     isSuspended: false,
     served: false,
     lastDelivery: 0,
-    makesRoom: false,
+    isReserved: false,
   })
   const result = ofQueue === undefined ? { consumer: id } : { consumer: id, visibilityTimeoutMs }
   return { result: reportsStarts ? { ...result, reportsStarts: 1 } : result }
@@ -198,7 +202,7 @@ function redrive(
   session: ModelSession,
   queue: ModelQueue,
   command: CommandOf<'redrive' | 'move'>,
-): Verdict {
+): CommandResult {
   const { to: name, perSecond } = command
   const isMove = command.type === 'move'
   const { origin, reason } = isMove ? {} : command
@@ -221,6 +225,13 @@ function redrive(
   const user = isMove || mayRedriveAll(model, session, command) ? undefined : session.user
   const mayStop = model.machineVersion >= 5 && command.mayStop === true
   const choice = { queue, user, isMove, mayStop, max, to, origin, reason, perSecond, letters }
-  model.redrives.push({ id: model.minted(), ...choice, reached: '', moved: 0, nextMs: model.timeMs, isDone: false })
-  return { result: { redrive: model.minted() } }
+  model.redrives.push({
+    id: model.generatedId(),
+    ...choice,
+    reached: '',
+    moved: 0,
+    nextMs: model.timeMs,
+    isDone: false,
+  })
+  return { result: { redrive: model.generatedId() } }
 }

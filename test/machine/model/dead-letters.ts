@@ -2,7 +2,7 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
-import { needsHeaders, queuesReached, reachesTopics, smugglesKey } from './exchanges.ts'
+import { carriesUnauthorizedKey, needsHeaders, queuesReached, reachesTopics } from './exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { has } from './rights.ts'
 import {
@@ -17,7 +17,7 @@ import {
 type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent' | 'trail'>
 
 /** Where a dead letter goes. `to`: the destination to which it was republished. */
-export interface Grave {
+export interface DeadLetterTarget {
   readonly queues: readonly ModelQueue[]
   readonly to?: string | undefined
 }
@@ -35,7 +35,7 @@ export function rememberedBy(
 ): string | undefined {
   if (typeof route !== 'object' || 'drop' in route) return undefined
   const isDeclared = model.exchanges.some(({ name, kind }) => kind === 'headers' && !name.startsWith('amq.'))
-  const isBound = model.ways.some(({ from }) =>
+  const isBound = model.bindings.some(({ from }) =>
     model.exchanges.some((each) => each.name === from && each.kind === 'headers'),
   )
   if (!isDeclared && !isBound) return 'exchange' in route && route.key === undefined ? destination : undefined
@@ -50,7 +50,7 @@ export function canGetDeadLetters({ durable, owner }: ModelQueue): boolean {
   return durable && owner === undefined
 }
 
-export function graveOf(model: ModelState, message: Dying, reason: DeathReason): Grave {
+export function deadLetterTargetOf(model: ModelState, message: Dying, reason: DeathReason): DeadLetterTarget {
   const { queue } = message
   const keepers = model.queues.filter(canGetDeadLetters)
   const common = keepers.filter(({ name }) => name === DEAD_LETTERS)
@@ -81,7 +81,7 @@ function published(
   reason: DeathReason,
   route: Exclude<DeadLetterRoute, { readonly drop: true }>,
   common: readonly ModelQueue[],
-): Grave {
+): DeadLetterTarget {
   const { queue, deaths, sent } = message
   const last = deaths.find(({ to }) => to !== undefined)?.to ?? sent
   const lastKeys = last && (destinedExchange(last)?.keys ?? [destinedQueue(last) ?? last])
@@ -93,7 +93,8 @@ function published(
   const reached = queuesReached(model, { exchange, keys, headers })
   const isUnknown = headers === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
   const isGuarded = model.machineVersion >= 5 && model.users.length > 0
-  if (isUnknown || (isGuarded && smugglesKey(model, { exchange, keys, headers }))) return { queues: common, to }
+  if (isUnknown || (isGuarded && carriesUnauthorizedKey(model, { exchange, keys, headers })))
+    return { queues: common, to }
   const isDeclared = model.settingOf(queue, 'deadLetter') === queue.settings.deadLetter
   const isPassedOn = exchange !== 'amq.topic' && exchange !== '' && reachesTopics(model, { exchange, keys, headers })
   const mayPublish = keys.every((key) => has(model, { user: queue.creator ?? '' }, 'publish', key))
@@ -109,11 +110,11 @@ function published(
     { queue: queue.name, reason },
     ...deaths.filter((each) => each.queue !== queue.name || each.reason !== reason),
   ]
-  const isCircle = ({ name }: ModelQueue) => {
+  const isCycle = ({ name }: ModelQueue) => {
     const round = path.slice(0, path.findIndex((each) => each.queue === name) + 1)
     return reason !== 'rejected' && round.length > 0 && round.every((each) => each.reason !== 'rejected')
   }
-  return { queues: reached.filter((each) => !isCircle(each)), to }
+  return { queues: reached.filter((each) => !isCycle(each)), to }
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */

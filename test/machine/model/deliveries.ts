@@ -22,28 +22,28 @@ interface Taker {
 export function acceptDeliveries(model: ModelState, deliveries: readonly Deliver[]): string[] {
   const problems: string[] = []
   let known = 0
-  const rooms = new Map(model.consumers.map((each) => [each, roomAfter(model, each, deliveries)]))
+  const capacities = new Map(model.consumers.map((each) => [each, capacityAfter(model, each, deliveries)]))
   for (const queue of model.queues) {
     const ofQueue = deliveries.filter((each) =>
       model.consumers.some((c) => c.id === each.consumer && c.queue === queue),
     )
     known += ofQueue.length
-    const isFull = (consumer: ModelConsumer) => rooms.get(consumer)! <= 0
+    const isFull = (consumer: ModelConsumer) => capacities.get(consumer)! <= 0
     problems.push(...acceptOfQueue(model, queue, ofQueue, isFull).map((problem) => `${queue.name}: ${problem}`))
   }
   for (const each of model.consumers) {
-    if (rooms.get(each)! < 0 && countOf(deliveries, each) > 0) problems.push('a channel has too many')
+    if (capacities.get(each)! < 0 && countOf(deliveries, each) > 0) problems.push('a channel has too many')
   }
   if (known !== deliveries.length) problems.push('deliveries for consumers that are not')
   return problems
 }
 
 /** The remaining capacity of the consumer's channel after these deliveries. */
-function roomAfter(model: ModelState, { session, channel }: ModelConsumer, deliveries: readonly Deliver[]): number {
+function capacityAfter(model: ModelState, { session, channel }: ModelConsumer, deliveries: readonly Deliver[]): number {
   const limit = channel === undefined ? undefined : session.channelLimits.get(channel)
   if (limit === undefined) return Number.POSITIVE_INFINITY
   const members = model.consumers.filter((each) => each.session === session && each.channel === channel)
-  return members.reduce((room, each) => room - model.openOf(each).length - countOf(deliveries, each), limit)
+  return members.reduce((capacity, each) => capacity - model.openOf(each).length - countOf(deliveries, each), limit)
 }
 
 function countOf(deliveries: readonly Deliver[], { id }: ModelConsumer): number {
@@ -97,15 +97,15 @@ function acceptOfQueue(
       )
     }
   }
-  const order = handOut(model, queue, got, problems)
+  const order = deliverInOrder(model, queue, got, problems)
   for (const taker of takers) {
     const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
     if (places.some((place, i) => place < (places[i - 1] ?? 0))) problems.push('a consumer gets messages out of order')
   }
   const able = takersOf(model, queue, deliveries, takers, problems)
   const hasOthers = nextOf(model, queue) !== undefined
-  judgeSuspects(ready, able, hasOthers, problems)
-  judgeFairness(ready, able, problems)
+  checkSuspects(ready, able, hasOthers, problems)
+  checkFairness(ready, able, problems)
   return problems
 }
 
@@ -140,7 +140,7 @@ function take(
       continue
     }
     if ((effect.transferred?.[i] ?? false) !== (message.trail !== undefined))
-      problems.push('a transfer is not told right')
+      problems.push('the transferred flag is wrong')
     const attempt = message.attempts + 1
     if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
     const deadlineMs = model.timeMs + consumer.visibilityTimeoutMs
@@ -179,7 +179,7 @@ export function followTies(
 }
 
 /** Delivers the messages in the order that keys and priorities demand, and returns this order. Suspects come first. */
-function handOut(
+function deliverInOrder(
   model: ModelState,
   queue: ModelQueue,
   got: ReadonlyMap<ModelMessage, OpenState>,
@@ -235,7 +235,7 @@ function takersOf(
  * A suspect is the only message of its consumer. While a suspect is ready, a consumer with credit may get nothing,
  * until it holds nothing and gets the suspect.
  */
-function judgeSuspects(
+function checkSuspects(
   ready: readonly ModelMessage[],
   takers: readonly Taker[],
   hasOthers: boolean,
@@ -245,7 +245,7 @@ function judgeSuspects(
   for (const { consumer, held, got } of takers) {
     const hasSuspect = got.some(isSuspect)
     if (hasSuspect && held + got.length > 1) problems.push('a suspect is not alone')
-    if (consumer.makesRoom && got.length > 0 && !hasSuspect && waiting > 0) {
+    if (consumer.isReserved && got.length > 0 && !hasSuspect && waiting > 0) {
       problems.push('a consumer got messages while a suspect waited for it')
     }
   }
@@ -254,7 +254,7 @@ function judgeSuspects(
   if (waiting > 0 && idle.some(({ held, got }) => held + got.length === 0)) {
     problems.push('a suspect waits although a consumer holds nothing')
   }
-  for (const taker of takers) taker.consumer.makesRoom = hasOthers && idle.includes(taker)
+  for (const taker of takers) taker.consumer.isReserved = hasOthers && idle.includes(taker)
 }
 
 /** Whether the consumer has unused credit. */
@@ -263,7 +263,7 @@ function isIdle({ credit, got }: Taker): boolean {
 }
 
 /** Consumers with a higher priority get messages first. Those of one priority get equal shares, within their credit. */
-function judgeFairness(ready: readonly ModelMessage[], takers: readonly Taker[], problems: string[]): void {
+function checkFairness(ready: readonly ModelMessage[], takers: readonly Taker[], problems: string[]): void {
   // A consumer that is reserved for a suspect gets less.
   const isCalm = !ready.some(isSuspect)
   for (const a of takers) {
@@ -277,11 +277,11 @@ function judgeFairness(ready: readonly ModelMessage[], takers: readonly Taker[],
 }
 
 function isDue({ state }: ModelMessage, nowMs: number): boolean {
-  return (state.is === 'delayed' || state.is === 'coming') && state.untilMs <= nowMs
+  return (state.is === 'delayed' || state.is === 'pending') && state.untilMs <= nowMs
 }
 
 /** The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. */
-export function judgeReceives(model: ModelState): Received[] {
+export function endReceives(model: ModelState): Received[] {
   const received: Received[] = []
   for (const consumer of model.consumers) {
     const { id, session, queue, lastDelivery, waitUntilMs, served } = consumer

@@ -5,15 +5,15 @@ import type { ExchangeDestination } from '../../../wire/model/destination.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import {
   ANY_TEXT,
+  type ModelBinding,
   type ModelExchange,
   type ModelQueue,
   type ModelSession,
   type ModelState,
-  type ModelWay,
   matches,
 } from './state.ts'
 
-type Verdict = Omit<OutcomeNotice, 'sequence'>
+type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type ExchangeCommand = Extract<ControlCommand, { readonly exchange: string }>
 
 const NO_VALUES = '{}'
@@ -27,29 +27,33 @@ function exchangeNamed(model: ModelState, name: string): ModelExchange | undefin
   return model.exchanges.find((each) => each.name === name)
 }
 
-function refused(code: NonNullable<Verdict['code']>): Verdict {
+function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
   return { code, message: ANY_TEXT }
 }
 
-export function judgeExchange(model: ModelState, session: ModelSession, command: ExchangeCommand): Verdict | undefined {
+export function applyExchangeCommand(
+  model: ModelState,
+  session: ModelSession,
+  command: ExchangeCommand,
+): CommandResult | undefined {
   const { exchange: name } = command
   const known = exchangeNamed(model, name)
   if (command.type === 'declareExchange') {
     const { type, exchange, ...settings } = command
     const wanted = { name, ...settings }
-    if (known !== undefined) return isSame(known, wanted) ? undefined : refused('Precondition')
-    if (name.startsWith('amq.')) return refused('Forbidden')
+    if (known !== undefined) return isSame(known, wanted) ? undefined : rejected('Precondition')
+    if (name.startsWith('amq.')) return rejected('Forbidden')
     model.exchanges.push(wanted)
     return undefined
   }
-  if (known === undefined) return refused('NotFound')
+  if (known === undefined) return rejected('NotFound')
   if (command.type === 'deleteExchange') {
-    if (name.startsWith('amq.')) return refused('Forbidden')
-    if (command.ifUnused && model.ways.some((way) => way.from === name)) return refused('Precondition')
+    if (name.startsWith('amq.')) return rejected('Forbidden')
+    if (command.ifUnused && model.bindings.some((way) => way.from === name)) return rejected('Precondition')
     deleteExchange(model, name)
     return undefined
   }
-  return judgeWay(model, session, command)
+  return applyBindingCommand(model, session, command)
 }
 
 function isSame(a: ModelExchange, b: ModelExchange): boolean {
@@ -57,7 +61,7 @@ function isSame(a: ModelExchange, b: ModelExchange): boolean {
   return fields.every((field) => ({ ...defaults, ...a })[field] === { ...defaults, ...b }[field])
 }
 
-function judgeWay(
+function applyBindingCommand(
   model: ModelState,
   session: ModelSession,
   {
@@ -70,57 +74,57 @@ function judgeWay(
   }: ExchangeBinding & {
     readonly type: 'bindExchange' | 'unbindExchange'
   },
-): Verdict | undefined {
+): CommandResult | undefined {
   const queue = name === undefined ? undefined : model.queueNamed(name)
   if (queue === undefined && (toExchange === undefined || exchangeNamed(model, toExchange) === undefined)) {
-    return refused(name !== undefined && queueNameProblem(name) ? 'Validation' : 'NotFound')
+    return rejected(name !== undefined && queueNameProblem(name) ? 'Validation' : 'NotFound')
   }
-  if (queue?.owner !== undefined && queue.owner !== session) return refused('Precondition')
+  if (queue?.owner !== undefined && queue.owner !== session) return rejected('Precondition')
   if (from === 'amq.topic' && queue !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
     if (type === 'bindExchange') queue.patterns.add(key)
     else queue.patterns.delete(key)
     return undefined
   }
   const way = { from, to: queue === undefined ? `*${toExchange}` : `#${name}`, key, values }
-  const isThere = (each: ModelWay) => {
+  const isThere = (each: ModelBinding) => {
     return each.from === from && each.to === way.to && each.key === key && each.values === values
   }
-  if (type === 'unbindExchange') removeWays(model, isThere)
-  else if (!model.ways.some(isThere)) model.ways.push(way)
+  if (type === 'unbindExchange') removeBindings(model, isThere)
+  else if (!model.bindings.some(isThere)) model.bindings.push(way)
   return undefined
 }
 
 /** Removes bindings. An auto-delete exchange is deleted with its last outgoing binding. */
-export function removeWays(model: ModelState, isGone: (way: ModelWay) => boolean): void {
-  const gone = model.ways.filter(isGone)
-  model.ways = model.ways.filter((way) => !isGone(way))
+export function removeBindings(model: ModelState, isGone: (way: ModelBinding) => boolean): void {
+  const gone = model.bindings.filter(isGone)
+  model.bindings = model.bindings.filter((way) => !isGone(way))
   for (const { from } of gone) {
-    const isLast = !model.ways.some((way) => way.from === from)
+    const isLast = !model.bindings.some((way) => way.from === from)
     if (isLast && exchangeNamed(model, from)?.autoDelete) deleteExchange(model, from)
   }
 }
 
 function deleteExchange(model: ModelState, name: string): void {
   model.exchanges = model.exchanges.filter((each) => each.name !== name)
-  removeWays(model, (way) => way.from === name || way.to === `*${name}`)
+  removeBindings(model, (way) => way.from === name || way.to === `*${name}`)
 }
 
 /** Why a publish to this exchange is rejected. */
-export function refusalOfExchange(
+export function rejectionOfExchange(
   model: ModelState,
   { exchange: name, keys, headers }: ExchangeDestination,
-): Verdict | undefined {
+): CommandResult | undefined {
   const exchange = exchangeNamed(model, name)
   if (name === '') return undefined
-  if (exchange === undefined) return refused('NotFound')
-  if (exchange.internal) return refused('Forbidden')
-  return headers === undefined && needsHeaders(model, name, keys) ? refused('HeadersNeeded') : undefined
+  if (exchange === undefined) return rejected('NotFound')
+  if (exchange.internal) return rejected('Forbidden')
+  return headers === undefined && needsHeaders(model, name, keys) ? rejected('HeadersNeeded') : undefined
 }
 
 /** Whether a message without headers comes to an exchange that compares them. */
 export function needsHeaders(model: ModelState, exchange: string, keys: readonly string[]): boolean {
   return exchangesReached(model, exchange, keys, NO_VALUES).some((name) => {
-    return exchangeNamed(model, name)!.kind === 'headers' && model.ways.some((way) => way.from === name)
+    return exchangeNamed(model, name)!.kind === 'headers' && model.bindings.some((way) => way.from === name)
   })
 }
 
@@ -131,10 +135,10 @@ export function queuesReached(
 ): ModelQueue[] {
   if (exchange === '') return model.queues.filter(({ name }) => keys.includes(name))
   const reached = exchangesReached(model, exchange, keys, headers)
-  const ways = reached.flatMap((name) => waysTaken(model, name, keys, headers))
+  const bindings = reached.flatMap((name) => matchingBindings(model, name, keys, headers))
   return model.queues.filter(({ name, patterns }) => {
     const hasTopic = keys.some((key) => [...patterns].some((pattern) => matchesKey(pattern, key)))
-    return ways.some(({ to }) => to === `#${name}`) || (reached.includes('amq.topic') && hasTopic)
+    return bindings.some(({ to }) => to === `#${name}`) || (reached.includes('amq.topic') && hasTopic)
   })
 }
 
@@ -144,11 +148,14 @@ export function reachesTopics(model: ModelState, { exchange, keys, headers }: Ex
 }
 
 /** Whether the message reaches `amq.topic` with a key that would not take the last step there by itself. */
-export function smugglesKey(model: ModelState, { exchange, keys, headers = NO_VALUES }: ExchangeDestination): boolean {
+export function carriesUnauthorizedKey(
+  model: ModelState,
+  { exchange, keys, headers = NO_VALUES }: ExchangeDestination,
+): boolean {
   const reached = exchangesReached(model, exchange, keys, headers)
   const passes = (key: string) =>
     reached.some((name) => {
-      const isBound = waysTaken(model, name, [key], headers).some(({ to }) => to === '*amq.topic')
+      const isBound = matchingBindings(model, name, [key], headers).some(({ to }) => to === '*amq.topic')
       return isBound || exchangeNamed(model, name)!.alternate === 'amq.topic'
     })
   return exchange !== 'amq.topic' && reached.includes('amq.topic') && !keys.every(passes)
@@ -157,18 +164,18 @@ export function smugglesKey(model: ModelState, { exchange, keys, headers = NO_VA
 function exchangesReached(model: ModelState, from: string, keys: readonly string[], headers: string): string[] {
   const reached = [from].filter((name) => exchangeNamed(model, name) !== undefined)
   for (let i = 0; i < reached.length; i++) {
-    const ways = waysTaken(model, reached[i]!, keys, headers)
+    const bindings = matchingBindings(model, reached[i]!, keys, headers)
     const { alternate } = exchangeNamed(model, reached[i]!)!
-    const next = ways.flatMap(({ to }) => (to.startsWith('*') ? [to.slice(1)] : []))
-    if (ways.length === 0 && alternate !== undefined && exchangeNamed(model, alternate)) next.push(alternate)
+    const next = bindings.flatMap(({ to }) => (to.startsWith('*') ? [to.slice(1)] : []))
+    if (bindings.length === 0 && alternate !== undefined && exchangeNamed(model, alternate)) next.push(alternate)
     for (const name of next) if (!reached.includes(name)) reached.push(name)
   }
   return reached
 }
 
-function waysTaken(model: ModelState, name: string, keys: readonly string[], headers: string): ModelWay[] {
+function matchingBindings(model: ModelState, name: string, keys: readonly string[], headers: string): ModelBinding[] {
   const { kind } = exchangeNamed(model, name)!
-  return model.ways.filter(({ from, key: bound, values }) => {
+  return model.bindings.filter(({ from, key: bound, values }) => {
     if (from !== name) return false
     if (kind === 'headers') return matchesHeaders(JSON.parse(values), JSON.parse(headers))
     return kind === 'fanout' || keys.some((key) => (kind === 'direct' ? key === bound : matchesKey(bound, key)))

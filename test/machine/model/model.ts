@@ -14,26 +14,26 @@ import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { attributesOf, errorsOf, messageOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
-import { isFull, overflowOf, refuses, roundedBytes } from './capacity.ts'
-import { judge } from './commands.ts'
+import { isFull, overflowOf, rejects, roundedBytes } from './capacity.ts'
+import { applyCommand } from './commands.ts'
 import { lastingPriority, rememberedBy } from './dead-letters.ts'
-import { acceptDeliveries, judgeReceives } from './deliveries.ts'
-import { queuesReached, refusalOfExchange } from './exchanges.ts'
+import { acceptDeliveries, endReceives } from './deliveries.ts'
+import { queuesReached, rejectionOfExchange } from './exchanges.ts'
 import { dropOldest, hasArrivals } from './limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
-import { create, deleteQueue, endConsumer, isTarget, use, type Verdict } from './queues.ts'
+import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf } from './quotas.ts'
-import { expiryOrder, nextRestEndMs } from './round-robin.ts'
+import { expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
-import { arrive, bury, continueRedrive, expire, join, joinLater, settle, timeOut } from './settlement.ts'
-import { ANY_TEXT, DEAD_LETTERS, type ErrorPlace, type ModelQueue, type ModelSession, ModelState } from './state.ts'
+import { arrive, continueRedrive, enqueueLater, expire, join, sendDeadLetter, settle, timeOut } from './settlement.ts'
+import { ANY_TEXT, DEAD_LETTERS, type ErrorLocation, type ModelQueue, type ModelSession, ModelState } from './state.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
 
 /** A timed event. Events with the same time happen in the order of `kind`, then of `id`. */
 interface Due {
   readonly atMs: number
-  readonly rank: number
+  readonly kind: number
   readonly id: number
   readonly order?: number
   readonly happen: () => void
@@ -42,7 +42,7 @@ interface Due {
 type PublishFrame = Extract<TestFrame, { kind: 'publish' | 'refused' }>
 type SettleFrame = Extract<TestFrame, { kind: 'settle' }>
 
-const NO_ROOM = 'the cluster has no room on its disks'
+const DISK_FULL = 'the cluster has no room on its disks'
 const YEAR_MS = 366 * 24 * 60 * 60 * 1000
 
 function bytesOf({ sizes }: PublishFrame, i: number): number {
@@ -50,7 +50,7 @@ function bytesOf({ sizes }: PublishFrame, i: number): number {
 }
 
 /** Whether the frame has something that only version 4 can read. */
-function hasNews(frame: TestFrame): boolean {
+function needsVersion4(frame: TestFrame): boolean {
   if (frame.kind === 'settle') return errorsOf(frame.items).length > 0
   if (frame.kind === 'publish' && frame.acks !== undefined) return true
   return frame.kind === 'publish' && frame.topics.some((_, i) => Object.keys(attributesOf(frame, i)).length > 0)
@@ -122,8 +122,8 @@ export class Model extends ModelState {
   }
 
   /** The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. */
-  judgeReceives(): Effect[] {
-    const received = judgeReceives(this)
+  endReceives(): Effect[] {
+    const received = endReceives(this)
     this.finish()
     return received
   }
@@ -155,7 +155,7 @@ export class Model extends ModelState {
     // A command comes after the effects of all that was published before.
     if (frame.kind === 'control' && hasArrivals(this)) return true
     if (frame.kind !== 'publish' || this.machineVersion < 4) return false
-    return frame.topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => refuses(overflowOf(this, queue)))
+    return frame.topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => rejects(overflowOf(this, queue)))
   }
 
   /** The next timed event. */
@@ -164,10 +164,10 @@ export class Model extends ModelState {
     for (const session of this.sessions) {
       const { id } = session
       if (session.to !== undefined) continue
-      all.push({ atMs: session.leaseEndMs, rank: 0, id, happen: () => endLease(this, session) })
+      all.push({ atMs: session.leaseEndMs, kind: 0, id, happen: () => endLease(this, session) })
       const graceEndMs = session.detachedAtMs + session.detachGraceMs
       // The session's deliveries are requeued after the timers of queues and redrives have run.
-      if (!session.graceOver) all.push({ atMs: graceEndMs, rank: 5.5, id, happen: () => endGrace(this, session) })
+      if (!session.graceOver) all.push({ atMs: graceEndMs, kind: 5.5, id, happen: () => endGrace(this, session) })
     }
     for (const message of this.messages) {
       const { state } = message
@@ -175,31 +175,31 @@ export class Model extends ModelState {
         const { consumer, deadlineMs } = state
         const { to, graceOver, detachedAtMs, detachGraceMs } = consumer.session
         // A grace that ends at the same time comes first.
-        const rank = to === undefined && !graceOver && detachedAtMs + detachGraceMs === deadlineMs ? 5.6 : 2
-        all.push({ atMs: deadlineMs, rank, id: consumer.id, happen: () => timeOut(this, consumer) })
+        const kind = to === undefined && !graceOver && detachedAtMs + detachGraceMs === deadlineMs ? 5.6 : 2
+        all.push({ atMs: deadlineMs, kind, id: consumer.id, happen: () => timeOut(this, consumer) })
       }
       const { id } = message.queue
       const release = () => {
         if (this.expiryOf(message) <= this.timeMs) expire(this, message)
         else message.state = { is: 'ready' }
       }
-      if (state.is === 'delayed') all.push({ atMs: state.untilMs, rank: 3, id, happen: release })
-      if (state.is === 'coming') {
-        all.push({ atMs: state.untilMs, rank: 3, id, happen: () => arrive(this, message, state.ttlMs) })
+      if (state.is === 'delayed') all.push({ atMs: state.untilMs, kind: 3, id, happen: release })
+      if (state.is === 'pending') {
+        all.push({ atMs: state.untilMs, kind: 3, id, happen: () => arrive(this, message, state.ttlMs) })
       } else if (state.is === 'ready') {
         // A TTL that was lowered may have ended long ago.
         const atMs = Math.max(this.expiryOf(message), message.queue.changedMs ?? 0)
         const order = 10_000 * (this.expiryOf(message) - atMs) + expiryOrder(this, message)
-        if (Number.isFinite(atMs)) all.push({ atMs, rank: 4, id, order, happen: () => expire(this, message) })
+        if (Number.isFinite(atMs)) all.push({ atMs, kind: 4, id, order, happen: () => expire(this, message) })
       }
     }
     for (const redrive of this.redrives) {
       const { id, nextMs, isDone } = redrive
-      if (!isDone) all.push({ atMs: nextMs, rank: 5, id, happen: () => continueRedrive(this, redrive) })
+      if (!isDone) all.push({ atMs: nextMs, kind: 5, id, happen: () => continueRedrive(this, redrive) })
     }
     for (const queue of this.queues) {
-      const restMs = nextRestEndMs(this, queue)
-      if (restMs !== undefined) all.push({ atMs: restMs, rank: 6, id: 0, happen: () => {} })
+      const throttleMs = nextThrottleEndMs(this, queue)
+      if (throttleMs !== undefined) all.push({ atMs: throttleMs, kind: 6, id: 0, happen: () => {} })
       const happen = () => {
         queue.pausedUntilMs = undefined
       }
@@ -207,17 +207,17 @@ export class Model extends ModelState {
       const expiresMs = queue.name === DEAD_LETTERS ? undefined : this.settingOf(queue, 'expiresMs')
       const isUsed = this.consumers.some((each) => each.queue === queue)
       if (expiresMs !== undefined && !isUsed && !queue.isSpared) {
-        all.push({ atMs: usedMs + expiresMs, rank: 7, id, happen: () => this.endDisuse(queue) })
+        all.push({ atMs: usedMs + expiresMs, kind: 7, id, happen: () => this.expireQueue(queue) })
       }
-      if (Number.isFinite(queue.pausedUntilMs)) all.push({ atMs: queue.pausedUntilMs!, rank: 6, id: 0, happen })
+      if (Number.isFinite(queue.pausedUntilMs)) all.push({ atMs: queue.pausedUntilMs!, kind: 6, id: 0, happen })
     }
     const [first] = all.sort(
-      (a, b) => a.atMs - b.atMs || a.rank - b.rank || a.id - b.id || (a.order ?? 0) - (b.order ?? 0),
+      (a, b) => a.atMs - b.atMs || a.kind - b.kind || a.id - b.id || (a.order ?? 0) - (b.order ?? 0),
     )
     return first?.atMs === Number.POSITIVE_INFINITY ? undefined : first
   }
 
-  private endDisuse(queue: ModelQueue): void {
+  private expireQueue(queue: ModelQueue): void {
     if (!isTarget(this, queue)) deleteQueue(this, queue)
     else if (this.machineVersion >= 5) queue.isSpared = true
     else use(this, queue)
@@ -245,7 +245,7 @@ export class Model extends ModelState {
       this.expected.push({ type: 'staleFrame', session: frame.session, epoch: frame.epoch })
       return
     }
-    if (this.machineVersion < 4 && hasNews(frame)) {
+    if (this.machineVersion < 4 && needsVersion4(frame)) {
       const sequence = frame.kind === 'settle' ? 0 : frame.sequence
       const outcome = { sequence, code: 'Protocol', message: `a ${frame.kind} frame that does not decode` } as const
       this.expected.push({ type: 'outcome', to, outcome })
@@ -282,7 +282,7 @@ export class Model extends ModelState {
         continue
       }
       session.lastSequence = sequence
-      if (kind === 'refused') this.keep(session, to, { sequence, code: 'DiskFull', message: NO_ROOM })
+      if (kind === 'refused') this.keep(session, to, { sequence, code: 'DiskFull', message: DISK_FULL })
       else this.publishOne(session, to, frame, i)
     }
     this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
@@ -294,11 +294,12 @@ export class Model extends ModelState {
     const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
     const bytes = bytesOf(frame, i)
     const { length } = messageOf(frame, i)
-    const refusal = this.refusalOf(session, topic, attributes, bytes)
+    const rejection = this.rejectionOf(session, topic, attributes, bytes)
     const former = this.formerOf(topic, attributes)
-    if (refusal !== undefined) {
-      this.keep(session, to, { sequence, ...refusal })
-      if (refusal.code === 'QueueFull') this.divide(topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
+    if (rejection !== undefined) {
+      this.keep(session, to, { sequence, ...rejection })
+      if (rejection.code === 'QueueFull')
+        this.enqueueWhereNotFull(topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
     } else if (former !== undefined) {
       this.keep(session, to, { sequence, result: { session: former.session, sequence: former.sequence } })
     } else {
@@ -315,9 +316,9 @@ export class Model extends ModelState {
 
   /** Applies a transaction atomically. A rejected one has one outcome, for its first message. */
   private transact(session: ModelSession, to: Attachment, frame: PublishFrame, acks: readonly DeliveryAck[]): void {
-    const refusal = this.refusalOfAcks(session, acks) ?? this.firstRefusal(session, frame)
-    if (refusal !== undefined) {
-      this.keep(session, to, { sequence: frame.sequence, ...refusal })
+    const rejection = this.rejectionOfAcks(session, acks) ?? this.firstRejection(session, frame)
+    if (rejection !== undefined) {
+      this.keep(session, to, { sequence: frame.sequence, ...rejection })
       return
     }
     for (const { consumer, delivery } of acks) {
@@ -329,7 +330,7 @@ export class Model extends ModelState {
     for (const i of frame.topics.keys()) this.publishOne(session, to, frame, i)
   }
 
-  private refusalOfAcks(session: ModelSession, acks: readonly DeliveryAck[]): Verdict | undefined {
+  private rejectionOfAcks(session: ModelSession, acks: readonly DeliveryAck[]): CommandResult | undefined {
     const names = acks.map(({ consumer, delivery }) => `${consumer} ${delivery}`)
     const open = this.openOfSession(session).map(({ state }) => `${state.consumer.id} ${state.delivery}`)
     // The first one that is wrong decides.
@@ -341,15 +342,15 @@ export class Model extends ModelState {
   }
 
   /** Validates each message as if those before it were stored. */
-  private firstRefusal(session: ModelSession, frame: PublishFrame): Verdict | undefined {
+  private firstRejection(session: ModelSession, frame: PublishFrame): CommandResult | undefined {
     const ahead = new Map<ModelQueue, number[]>()
     const ids = new Set<string>()
     for (const [i, topic] of frame.topics.entries()) {
       const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
       const id = this.nameOf(topic, `${attributes.dedupId}`)
       if (ids.has(id)) continue
-      const refusal = this.refusalOf(session, topic, attributes, bytesOf(frame, i), ahead)
-      if (refusal !== undefined) return { ...refusal, message: ANY_TEXT }
+      const rejection = this.rejectionOf(session, topic, attributes, bytesOf(frame, i), ahead)
+      if (rejection !== undefined) return { ...rejection, message: ANY_TEXT }
       if (this.formerOf(topic, attributes) !== undefined) continue
       if (attributes.dedupId && attributes.dedupMs && this.queuesOf(topic).length > 0) ids.add(id)
       for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic)) {
@@ -373,18 +374,18 @@ export class Model extends ModelState {
   }
 
   /** `ahead`: the sizes of messages that join queues before this one. */
-  private refusalOf(
+  private rejectionOf(
     session: ModelSession,
     topic: string,
     attributes: MessageAttributes,
     bytes: number,
     ahead?: ReadonlyMap<ModelQueue, readonly number[]>,
-  ): Verdict | undefined {
+  ): CommandResult | undefined {
     if (!mayPublish(this, session, topic)) return { code: 'Forbidden', message: ANY_TEXT }
     const queue = this.machineVersion >= 4 ? destinedQueue(topic) : undefined
     const exchange = this.machineVersion >= 4 ? destinedExchange(topic) : undefined
-    const refusal = exchange && refusalOfExchange(this, exchange)
-    if (refusal !== undefined) return refusal
+    const rejection = exchange && rejectionOfExchange(this, exchange)
+    if (rejection !== undefined) return rejection
     const problem = queue === undefined ? (exchange ?? topicProblem(topic)) : queueNameProblem(queue)
     if (typeof problem === 'string') return { code: 'Validation', message: problem }
     if (queue !== undefined && this.queueNamed(queue) === undefined) {
@@ -418,7 +419,13 @@ export class Model extends ModelState {
   }
 
   /** Handles a publish that some full queues reject. Behind an exchange, the other queues still get the message. */
-  private divide(topic: string, position: number, attributes: MessageAttributes, bytes: number, length: number): void {
+  private enqueueWhereNotFull(
+    topic: string,
+    position: number,
+    attributes: MessageAttributes,
+    bytes: number,
+    length: number,
+  ): void {
     if (this.machineVersion >= 5 && attributes.dedupId !== undefined) return
     const queues = this.queuesOf(topic)
     const full = queues.filter((queue) => isFull(this, queue, bytes))
@@ -429,7 +436,7 @@ export class Model extends ModelState {
     }
     for (const queue of isShared ? full : full.slice(0, 1)) {
       if (overflowOf(this, queue) !== 'reject-dead-letter') continue
-      bury(this, this.messageFor(queue, topic, position, attributes, bytes, true), 'length')
+      sendDeadLetter(this, this.messageFor(queue, topic, position, attributes, bytes, true), 'length')
     }
   }
 
@@ -451,8 +458,8 @@ export class Model extends ModelState {
       }
       if (!this.isLater(attributes)) join(this, message, queue, ttlMs)
       else if (delayMs === undefined) {
-        joinLater(this, message, queue, { is: 'scheduled', atMs: deliverAtMs, ttlMs })
-      } else joinLater(this, message, queue, { is: 'coming', untilMs: this.timeMs + delayMs, ttlMs })
+        enqueueLater(this, message, queue, { is: 'scheduled', atMs: deliverAtMs, ttlMs })
+      } else enqueueLater(this, message, queue, { is: 'pending', untilMs: this.timeMs + delayMs, ttlMs })
     }
   }
 
@@ -508,7 +515,7 @@ export class Model extends ModelState {
     this.expected.push({ type: 'settled', to, notice: { tag, stale } })
   }
 
-  private placeOfError({ error }: SettleItem, items: readonly SettleItem[]): ErrorPlace | undefined {
+  private placeOfError({ error }: SettleItem, items: readonly SettleItem[]): ErrorLocation | undefined {
     if (error === undefined) return undefined
     return { index: this.index, position: this.frame * 2 ** 20 + errorsOf(items).indexOf(error) + 1 }
   }
@@ -524,9 +531,9 @@ export class Model extends ModelState {
       return
     }
     session.lastSequence = sequence
-    const verdict = judge(this, session, command)
-    if (verdict === undefined) this.expected.push({ type: 'outcome', to, outcome: { sequence } })
-    else this.keep(session, to, { sequence, ...verdict })
+    const result = applyCommand(this, session, command)
+    if (result === undefined) this.expected.push({ type: 'outcome', to, outcome: { sequence } })
+    else this.keep(session, to, { sequence, ...result })
     if (command.type === 'closeSession') close(this, session, 'closed')
   }
 

@@ -10,13 +10,13 @@ import type {
   SettingChanges,
 } from '../../../wire/model/queue-settings.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
-import { removeWays } from './exchanges.ts'
+import { removeBindings } from './exchanges.ts'
 import { queueNameProblem } from './names.ts'
 import { excessOf } from './quotas.ts'
 import { has } from './rights.ts'
 import { forgetUnlimited } from './round-robin.ts'
 import { areSettings, FIXED_SETTINGS } from './settings.ts'
-import { comeBack, type Return } from './settlement.ts'
+import { type Return, requeue } from './settlement.ts'
 import {
   ANY_TEXT,
   DEAD_LETTERS,
@@ -28,9 +28,9 @@ import {
   matches,
 } from './state.ts'
 
-export type Verdict = Omit<OutcomeNotice, 'sequence'>
+export type CommandResult = Omit<OutcomeNotice, 'sequence'>
 
-export function foreign(name: string): Verdict {
+export function foreign(name: string): CommandResult {
   return { code: 'Precondition', message: `the queue '${name}' is exclusive to another session` }
 }
 
@@ -56,7 +56,7 @@ export function endConsumer(
   use(model, queue)
   // If the queue is deleted with its consumer, its messages are dropped, and not requeued or dead-lettered.
   if (consumer.waitUntilMs !== undefined || !deleteIfLeft(model, queue))
-    for (const message of open) comeBack(model, message, why(message.state.delivery))
+    for (const message of open) requeue(model, message, why(message.state.delivery))
 }
 
 /** Deletes a queue that is not durable and has no consumers but receives. */
@@ -85,7 +85,7 @@ export function deleteQueue(model: ModelState, queue: ModelQueue): void {
     if (to !== undefined) model.cancelled.push({ type: 'cancelled', to, consumer: consumer.id, reason })
   }
   model.consumers = model.consumers.filter((each) => each.queue !== queue)
-  removeWays(model, ({ to }) => to === `#${queue.name}`)
+  removeBindings(model, ({ to }) => to === `#${queue.name}`)
 }
 
 export function purge(model: ModelState, queue: ModelQueue): { ready: number; delayed: number } {
@@ -103,7 +103,7 @@ export function declare(
   session: ModelSession,
   name: string,
   { durable = true, exclusive = false }: QueueSettings,
-): Verdict | undefined {
+): CommandResult | undefined {
   const problem = queueNameProblem(name)
   if (problem !== undefined) return { code: 'Validation', message: problem }
   const owner = exclusive ? session : undefined
@@ -123,9 +123,9 @@ export function declare(
 }
 
 export function create(model: ModelState, name: string, durable = true, owner?: ModelSession, user = ''): ModelQueue {
-  const unused = { turns: new Map<string, number>(), lastTurn: 0, handedOut: [] }
+  const unused = { turns: new Map<string, number>(), lastTurn: 0, deliveryTimes: [] }
   const queue = {
-    id: model.minted(),
+    id: model.generatedId(),
     name,
     durable,
     owner,
@@ -148,7 +148,7 @@ export function configure(
   name: string,
   given: FixedSettings & SettingChanges,
   mustMatch = false,
-): Verdict | undefined {
+): CommandResult | undefined {
   const problem = queueNameProblem(name) ?? (areSettings(given, model.machineVersion) ? undefined : ANY_TEXT)
   if (problem !== undefined) return { code: 'Validation', message: problem }
   const { durable, exclusive, ...changes } = given
@@ -156,8 +156,8 @@ export function configure(
   const isKept = mustMatch && known !== undefined
   const settings = changed(isKept ? {} : known?.settings, changes)
   // A rejected command has no effect, so an exclusive queue changes its owner only after this check.
-  const refusal = refusalOf(model, settings) ?? (known && circleRefusal(model, known, settings))
-  if (refusal !== undefined && !isKept) return refusal
+  const rejection = rejectionOf(model, settings) ?? (known && cycleRejection(model, known, settings))
+  if (rejection !== undefined && !isKept) return rejection
   if (exclusive) takeOver(model, name, session, durable)
   const existing = model.queueNamed(name)
   if (existing !== undefined) {
@@ -187,12 +187,12 @@ export function configure(
   return undefined
 }
 
-function circleRefusal(model: ModelState, queue: ModelQueue, settings: KeptSettings): Verdict | undefined {
+function cycleRejection(model: ModelState, queue: ModelQueue, settings: KeptSettings): CommandResult | undefined {
   const former = queue.settings
   queue.settings = settings
-  const isCircle = hasCircle(model, queue.name)
+  const isCycle = hasCycle(model, queue.name)
   queue.settings = former
-  return isCircle ? { code: 'Precondition', message: ANY_TEXT } : undefined
+  return isCycle ? { code: 'Precondition', message: ANY_TEXT } : undefined
 }
 
 /** What operators set for all queues whose names match the pattern. */
@@ -201,14 +201,14 @@ export function override(
   session: ModelSession,
   pattern: string,
   changes: SettingChanges | null,
-): Verdict | undefined {
+): CommandResult | undefined {
   const hasFixed = FIXED_SETTINGS.some((name) => name in (changes ?? {}))
   if (hasFixed || !areSettings(changes ?? {}, model.machineVersion)) return { code: 'Validation', message: ANY_TEXT }
   const former = model.overrides
   const known = former.find((each) => each.pattern === pattern)
   const settings = changes === null ? {} : changed(known?.settings, changes)
-  const refusal = refusalOf(model, settings, model.queueNamed(pattern)?.settings.overflow)
-  if (refusal !== undefined) return refusal
+  const rejection = rejectionOf(model, settings, model.queueNamed(pattern)?.settings.overflow)
+  if (rejection !== undefined) return rejection
   const isByOperator =
     changes?.deadLetter === undefined
       ? known?.isByOperator === true
@@ -216,7 +216,7 @@ export function override(
   const mine: ModelOverride[] = Object.keys(settings).length === 0 ? [] : [{ pattern, settings, isByOperator }]
   model.overrides = [...former.filter((each) => each !== known), ...mine]
   // Unsetting a setting is never rejected.
-  if (typeof settings.deadLetter === 'string' && hasCircle(model, settings.deadLetter)) {
+  if (typeof settings.deadLetter === 'string' && hasCycle(model, settings.deadLetter)) {
     model.overrides = former
     return { code: 'Precondition', message: ANY_TEXT }
   }
@@ -238,7 +238,7 @@ function changed(former: KeptSettings | undefined, changes: FixedSettings & Sett
 }
 
 /** Why no queue can have these settings. `declared` is the `overflow` that applies if they have none. */
-function refusalOf(model: ModelState, settings: KeptSettings, declared?: Overflow): Verdict | undefined {
+function rejectionOf(model: ModelState, settings: KeptSettings, declared?: Overflow): CommandResult | undefined {
   const { maxAttempts, deadLetter, maxLength, maxBytes, overflow = declared } = settings
   if ((maxLength ?? maxBytes) !== undefined && overflow === undefined) return { code: 'Validation', message: ANY_TEXT }
   if (maxAttempts !== undefined && deadLetter === false) return { code: 'Validation', message: ANY_TEXT }
@@ -249,7 +249,7 @@ function refusalOf(model: ModelState, settings: KeptSettings, declared?: Overflo
 }
 
 /** Whether a message that is dead-lettered repeatedly, starting in the queue `first`, reaches a queue twice. */
-function hasCircle(model: ModelState, first: string): boolean {
+function hasCycle(model: ModelState, first: string): boolean {
   const seen = new Set<string>()
   let at = model.queueNamed(first)
   while (at !== undefined && at.name !== DEAD_LETTERS) {
@@ -269,13 +269,13 @@ export function isTarget(model: ModelState, { name }: ModelQueue): boolean {
 }
 
 /** All sessions of the random logs have the same name, but they may belong to different users. */
-function takeOver(model: ModelState, name: string, heir: ModelSession, durable: boolean | undefined): void {
+function takeOver(model: ModelState, name: string, successor: ModelSession, durable: boolean | undefined): void {
   const queue = model.queueNamed(name)
   const owner = queue?.owner
-  if (model.machineVersion < 4 || queue === undefined || owner === undefined || owner === heir) return
-  if (owner.user !== heir.user) return
+  if (model.machineVersion < 4 || queue === undefined || owner === undefined || owner === successor) return
+  if (owner.user !== successor.user) return
   if (owner.to !== undefined || !owner.graceOver) return
   if (durable !== undefined && durable !== queue.durable) return
   for (const consumer of model.consumers.filter((each) => each.queue === queue)) endConsumer(model, consumer)
-  queue.owner = heir
+  queue.owner = successor
 }

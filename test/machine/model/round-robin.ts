@@ -5,7 +5,7 @@
 import type { Rate } from '../../../wire/model/queue-settings.ts'
 import type { ModelMessage, ModelQueue, ModelState } from './state.ts'
 
-const USUAL_PRIORITY = 4
+const DEFAULT_PRIORITY = 4
 
 /**
  * The round-robin group of a message. Messages without a key form one group for each priority. Dead letters are in the
@@ -18,8 +18,8 @@ export function groupOf(message: ModelMessage): string {
 /** With `maxPriority`, messages without a priority have the lowest one. */
 function priorityOf({ isDead, priority, queue: { settings } }: ModelMessage): number {
   const { maxPriority } = settings
-  if (isDead) return maxPriority === undefined ? USUAL_PRIORITY : 0
-  return maxPriority === undefined ? (priority ?? USUAL_PRIORITY) : Math.min(priority ?? 0, maxPriority)
+  if (isDead) return maxPriority === undefined ? DEFAULT_PRIORITY : 0
+  return maxPriority === undefined ? (priority ?? DEFAULT_PRIORITY) : Math.min(priority ?? 0, maxPriority)
 }
 
 function hasKey({ isDead, key }: ModelMessage): boolean {
@@ -27,16 +27,16 @@ function hasKey({ isDead, key }: ModelMessage): boolean {
 }
 
 /**
- * Messages that expire at the same time leave in this order, and those with the same number by age: first those without a
- * key, by priority. No rule demands it. Before all these come the messages that expire by the TTL of their queue.
+ * Messages that expire at the same time leave in this order, and those with the same number by age: first those without
+ * a key, by priority. No rule demands it. Before all these come the messages that expire by the TTL of their queue.
  */
 export function expiryOrder(model: ModelState, message: ModelMessage): number {
   if (model.queueExpiryOf(message) <= message.expiresMs) return -1000
   return hasKey(message) ? 1 : -priorityOf(message)
 }
 
-export function isSuspect({ marks }: ModelMessage): boolean {
-  return marks === 2
+export function isSuspect({ crashCount }: ModelMessage): boolean {
+  return crashCount === 2
 }
 
 /** The messages that a consumer can get beside others, as far as keys and rates allow. */
@@ -72,7 +72,7 @@ export function busy(model: ModelState, message: ModelMessage): number {
 /** The message that must be delivered next. Undefined: none may be delivered now. */
 export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | undefined {
   const { concurrency = 1 } = model.settingOf(queue, 'perKey') ?? {}
-  if (restEndMs(model, queue) > model.timeMs) return undefined
+  if (throttleEndMs(model, queue) > model.timeMs) return undefined
   const firsts = new Map<string, ModelMessage>()
   for (const message of waiting(model, queue)) {
     const group = groupOf(message)
@@ -80,7 +80,7 @@ export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | und
   }
   const free = [...firsts].filter(([group, first]) => {
     if (!hasKey(first)) return true
-    return busy(model, first) < concurrency && restEndMs(model, queue, group) <= model.timeMs
+    return busy(model, first) < concurrency && throttleEndMs(model, queue, group) <= model.timeMs
   })
   const turnOf = (group: string) => queue.turns.get(group) ?? 0
   // Of keys that are next again, that of the older message comes first.
@@ -93,13 +93,13 @@ export function countTurn(model: ModelState, message: ModelMessage): void {
   const { queue } = message
   const group = groupOf(message)
   queue.turns.set(group, ++queue.lastTurn)
-  queue.handedOut.push({ atMs: model.timeMs }, ...(hasKey(message) ? [{ atMs: model.timeMs, key: group }] : []))
+  queue.deliveryTimes.push({ atMs: model.timeMs }, ...(hasKey(message) ? [{ atMs: model.timeMs, key: group }] : []))
   forgetUnlimited(model, queue)
 }
 
 /** Deliveries made without a rate limit do not count against a later limit. */
 export function forgetUnlimited(model: ModelState, queue: ModelQueue): void {
-  queue.handedOut = queue.handedOut.filter(({ key }) => rateOf(model, queue, key) !== undefined)
+  queue.deliveryTimes = queue.deliveryTimes.filter(({ key }) => rateOf(model, queue, key) !== undefined)
 }
 
 function rateOf(model: ModelState, queue: ModelQueue, key?: string): Rate | undefined {
@@ -110,15 +110,15 @@ function rateOf(model: ModelState, queue: ModelQueue, key?: string): Rate | unde
  * When the rate limit allows the queue, or one of its keys, another delivery. The machine may wait longer by a 64th of
  * `perMs`, which rounds to 0 for the short times of the random logs.
  */
-function restEndMs(model: ModelState, queue: ModelQueue, ofKey?: string): number {
+function throttleEndMs(model: ModelState, queue: ModelQueue, ofKey?: string): number {
   const rate = rateOf(model, queue, ofKey)
-  const times = queue.handedOut.filter(({ key }) => key === ofKey).map(({ atMs }) => atMs)
+  const times = queue.deliveryTimes.filter(({ key }) => key === ofKey).map(({ atMs }) => atMs)
   return rate === undefined || times.length < rate.count ? 0 : times.at(-rate.count)! + rate.perMs
 }
 
 /** When throttling ends next, for the queue or for a key. Undefined if nothing is throttled. */
-export function nextRestEndMs(model: ModelState, queue: ModelQueue): number | undefined {
-  const ends = [undefined, ...queue.handedOut.map(({ key }) => key)].map((key) => restEndMs(model, queue, key))
+export function nextThrottleEndMs(model: ModelState, queue: ModelQueue): number | undefined {
+  const ends = [undefined, ...queue.deliveryTimes.map(({ key }) => key)].map((key) => throttleEndMs(model, queue, key))
   const next = ends.filter((each) => each > model.timeMs)
   return next.length === 0 ? undefined : Math.min(...next)
 }

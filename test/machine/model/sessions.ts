@@ -4,7 +4,7 @@ import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
 import { excessOf } from './quotas.ts'
-import { comeBack } from './settlement.ts'
+import { requeue } from './settlement.ts'
 import type { ModelSession, ModelState } from './state.ts'
 
 type NodeFrame = Extract<TestFrame, { kind: 'node' }>['command']
@@ -13,7 +13,7 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
   switch (command.type) {
     case 'openSession':
     case 'attach':
-      return ask(model, command)
+      return requestAttachment(model, command)
     case 'detach': {
       const session = model.sessions.find((each) => each.id === command.session)
       if (session?.to === undefined || session.to.epoch !== command.epoch) return
@@ -39,43 +39,43 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
   }
 }
 
-function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession' | 'attach' }>): void {
+function requestAttachment(model: ModelState, command: Extract<NodeFrame, { type: 'openSession' | 'attach' }>): void {
   const { node, bootId, nonce, connection } = command
-  const refuse = (code: 'SessionLost' | 'Precondition' | 'LimitExceeded', message: string) => {
+  const reject = (code: 'SessionLost' | 'Precondition' | 'LimitExceeded', message: string) => {
     model.expected.push({ type: 'attachRefused', node, bootId, nonce, code, message })
   }
   const isSame = ({ connection: latest, to }: ModelSession) =>
     connection === latest && to?.node === node && to.bootId === bootId
   const user = userOf(model, command)
   const isAtQuota = excessOf(model, user, 'connections') !== undefined
-  const refuseExcess = () => {
+  const rejectExcess = () => {
     const most = model.users.find(({ name }) => name === user)!.quotas.connections
-    refuse('LimitExceeded', `the user '${user}' would exceed its quota of ${most} for connections`)
+    reject('LimitExceeded', `the user '${user}' would exceed its quota of ${most} for connections`)
   }
   let session: ModelSession | undefined
   if (command.type === 'attach') {
     session = model.sessions.find((each) => each.id === command.session && each.user === userOf(model, command))
-    if (session === undefined) return refuse('SessionLost', 'the session expired or never existed')
-    if (isSame(session)) return tellAttached(model, session, nonce, connection)
+    if (session === undefined) return reject('SessionLost', 'the session expired or never existed')
+    if (isSame(session)) return notifyAttached(model, session, nonce, connection)
     if (connection <= session.connection) {
-      return refuse('Precondition', `connection ${session.connection} of the session is the latest`)
+      return reject('Precondition', `connection ${session.connection} of the session is the latest`)
     }
-    if (isAtQuota && session.to === undefined) return refuseExcess()
+    if (isAtQuota && session.to === undefined) return rejectExcess()
   }
   if (isFormer(model, node, bootId)) {
     const latest = model.boots.find((each) => each.node === node)!.bootId
-    return refuse('Precondition', `boot ${latest} of the node is the latest`)
+    return reject('Precondition', `boot ${latest} of the node is the latest`)
   }
   const opening = `${node} ${bootId} ${nonce}`
   const opened = command.type === 'openSession' ? model.openings.get(opening) : undefined
   if (opened !== undefined) {
     session = model.sessions.find((each) => each.id === opened)
-    if (session === undefined) return refuse('SessionLost', 'the session expired or never existed')
-    if (isSame(session)) return tellAttached(model, session, nonce, connection)
-    return refuse('Precondition', `connection ${session.connection} of the session is the latest`)
+    if (session === undefined) return reject('SessionLost', 'the session expired or never existed')
+    if (isSame(session)) return notifyAttached(model, session, nonce, connection)
+    return reject('Precondition', `connection ${session.connection} of the session is the latest`)
   }
   if (isAtQuota && session === undefined) {
-    refuseExcess()
+    rejectExcess()
     return startBoot(model, node, bootId)
   }
   const isOfFormerBoot = session?.to?.node === node && session.to.bootId !== bootId
@@ -84,8 +84,8 @@ function ask(model: ModelState, command: Extract<NodeFrame, { type: 'openSession
   if (command.type === 'attach') returnAllBut(model, session, command.held)
   for (const consumer of model.consumers) if (consumer.session === session) consumer.isSuspended = false
   session.connection = connection
-  session.to = { session: session.id, node, bootId, epoch: model.minted() }
-  tellAttached(model, session, nonce, connection)
+  session.to = { session: session.id, node, bootId, epoch: model.generatedId() }
+  notifyAttached(model, session, nonce, connection)
   startBoot(model, node, bootId)
   model.boots.find((each) => each.node === node)!.lost = false
   if (command.type === 'openSession') model.openings.set(opening, session.id)
@@ -99,7 +99,7 @@ function returnAllBut(model: ModelState, session: ModelSession, held: readonly H
       .some(({ runs }) => runs.some(([first, count]) => delivery >= first && delivery < first + count))
   for (const message of model.openOfSession(session)) {
     const { consumer, delivery } = message.state
-    if (!isHeld(consumer.id, delivery)) comeBack(model, message, 'returned')
+    if (!isHeld(consumer.id, delivery)) requeue(model, message, 'returned')
   }
   for (const consumer of model.consumers.filter((each) => each.session === session && each.served)) {
     if (!held.some((each) => each.consumer === consumer.id && each.runs.length > 0)) endConsumer(model, consumer)
@@ -114,7 +114,7 @@ function userOf(model: ModelState, { user = '' }: { readonly user?: string }): s
 function openSession(model: ModelState, command: Extract<NodeFrame, { type: 'openSession' }>): ModelSession {
   const { leaseMs, detachGraceMs, connection } = command
   const session: ModelSession = {
-    id: model.minted(),
+    id: model.generatedId(),
     user: userOf(model, command),
     leaseMs,
     detachGraceMs,
@@ -133,7 +133,7 @@ function openSession(model: ModelState, command: Extract<NodeFrame, { type: 'ope
   return session
 }
 
-function tellAttached(model: ModelState, session: ModelSession, nonce: number, connection: number): void {
+function notifyAttached(model: ModelState, session: ModelSession, nonce: number, connection: number): void {
   model.expected.push({
     type: 'attached',
     to: session.to!,
@@ -179,7 +179,7 @@ export function endGrace(model: ModelState, session: ModelSession): void {
   session.graceOver = true
   for (const message of model.openOfSession(session)) {
     const { isKept, deadlineMs } = message.state
-    if (!isKept || deadlineMs <= model.timeMs) comeBack(model, message, 'holderDied')
+    if (!isKept || deadlineMs <= model.timeMs) requeue(model, message, 'clientCrashed')
   }
 }
 
@@ -188,7 +188,7 @@ export function endLease(model: ModelState, session: ModelSession): void {
   const kept = model.openOfSession(session).filter(({ state }) => state.isKept)
   session.leaseEndMs = Math.max(...kept.map(({ state }) => state.deadlineMs), 0)
   if (session.leaseEndMs > model.timeMs) return
-  for (const message of kept) comeBack(model, message, 'expired')
+  for (const message of kept) requeue(model, message, 'expired')
   close(model, session, 'expired')
 }
 
@@ -196,7 +196,7 @@ export function close(model: ModelState, session: ModelSession, reason: 'closed'
   detach(model, session, reason)
   model.sessions = model.sessions.filter((each) => each !== session)
   model.listeners = model.listeners.filter((each) => each.session !== session)
-  const why = () => (reason === 'expired' ? 'holderDied' : 'returned')
+  const why = () => (reason === 'expired' ? 'clientCrashed' : 'returned')
   for (const consumer of model.consumers.filter((each) => each.session === session)) endConsumer(model, consumer, why)
   for (const queue of model.queues.filter((each) => each.owner === session)) deleteQueue(model, queue)
 }

@@ -2,14 +2,13 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
-import { graveOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
 import { mayHaveLettersOf } from './rights.ts'
 import { busy, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
 import { backoffMs } from './settings.ts'
 import {
-  type ComingState,
   DEAD_LETTERS,
-  type ErrorPlace,
+  type ErrorLocation,
   type ModelConsumer,
   type ModelDeath,
   type ModelMessage,
@@ -17,6 +16,7 @@ import {
   type ModelRedrive,
   type ModelState,
   type OpenMessage,
+  type PendingState,
   type ScheduledState,
 } from './state.ts'
 
@@ -33,14 +33,17 @@ export type Return =
   /** The consumer has ended. */
   | 'returned'
   /** The message was not handed to a handler. */
-  | 'untouched'
+  | 'unhandled'
   /** Its client crashed. */
-  | 'holderDied'
+  | 'clientCrashed'
 
-/** What counts as a failure and what as an attempt, since version 4. Before, each delivery is an attempt and nothing fails. */
+/**
+ * What counts as a failure and what as an attempt, since version 4. Before, each delivery is an attempt and nothing
+ * fails.
+ */
 const failures: readonly Return[] = ['released', 'failed', 'expired']
 
-export function settle(model: ModelState, message: OpenMessage, item: SettleItem, error?: ErrorPlace): void {
+export function settle(model: ModelState, message: OpenMessage, item: SettleItem, error?: ErrorLocation): void {
   const { outcome, ms } = item
   switch (outcome) {
     case SettleOutcome.accepted:
@@ -48,19 +51,19 @@ export function settle(model: ModelState, message: OpenMessage, item: SettleItem
       model.totals.acked++
       return
     case SettleOutcome.rejected:
-      return die(model, message, 'rejected', error)
+      return deadLetter(model, message, 'rejected', error)
     case SettleOutcome.released:
-      return comeBack(model, message, 'released', ms, error)
+      return requeue(model, message, 'released', ms, error)
     case SettleOutcome.failed:
-      return comeBack(model, message, 'failed', ms, error)
+      return requeue(model, message, 'failed', ms, error)
     case SettleOutcome.postponed:
-      return comeBack(model, message, 'postponed', ms, error)
+      return requeue(model, message, 'postponed', ms, error)
     case SettleOutcome.started:
       message.state.isStarted = true
       return
     case SettleOutcome.returned:
       suspend(model, message.state.consumer)
-      return comeBack(model, message, 'untouched')
+      return requeue(model, message, 'unhandled')
     case SettleOutcome.extended:
     case SettleOutcome.kept:
       message.state.deadlineMs = model.timeMs + ms
@@ -77,7 +80,7 @@ export function timeOut(model: ModelState, consumer: ModelConsumer): void {
     if (deadlineMs > model.timeMs) continue
     const isFailure = !consumer.reportsStarts || isKept || isStarted || (delivery === oldest && message.attempts >= 19)
     suspend(model, consumer)
-    comeBack(model, message, isFailure ? 'expired' : 'expiredUnstarted')
+    requeue(model, message, isFailure ? 'expired' : 'expiredUnstarted')
   }
 }
 
@@ -88,15 +91,15 @@ function suspend(model: ModelState, consumer: ModelConsumer): void {
   model.expected.push({ type: 'suspended', to, consumer: consumer.id })
 }
 
-export function comeBack(model: ModelState, message: ModelMessage, why: Return, ms = 0, error?: ErrorPlace): void {
+export function requeue(model: ModelState, message: ModelMessage, why: Return, ms = 0, error?: ErrorLocation): void {
   if (model.machineVersion < 4) {
     message.attempts++
     wait(model, message, ms)
     return
   }
-  const hasKilledAgain = why === 'holderDied' && message.marks === 2
-  if (why !== 'untouched') message.attempts++
-  if (why === 'holderDied' && !hasKilledAgain && !message.isDead) message.marks++
+  const hasKilledAgain = why === 'clientCrashed' && message.crashCount === 2
+  if (why !== 'unhandled') message.attempts++
+  if (why === 'clientCrashed' && !hasKilledAgain && !message.isDead) message.crashCount++
   if (!failures.includes(why) && !hasKilledAgain) {
     wait(model, message, ms)
     if (message.state.is === 'ready' && !isSuspect(message)) undoTurn(message)
@@ -112,7 +115,7 @@ export function comeBack(model: ModelState, message: ModelMessage, why: Return, 
     model.totals.failedOften++
     model.failing.add(message.queue.name)
   }
-  if (isLast && message.queue.name !== DEAD_LETTERS) die(model, message, 'failed', error)
+  if (isLast && message.queue.name !== DEAD_LETTERS) deadLetter(model, message, 'failed', error)
   else if (why === 'released') wait(model, message, ms)
   else if (hasKilledAgain || maxAttempts !== undefined || retry !== undefined) pause(model, message)
   else wait(model, message, ms)
@@ -121,13 +124,13 @@ export function comeBack(model: ModelState, message: ModelMessage, why: Return, 
 function wait(model: ModelState, message: ModelMessage, ms: number): void {
   // The delay ends no later than the message's TTL.
   const expiresMs = model.expiryOf(message)
-  if (expiresMs <= model.timeMs) die(model, message, 'expired')
+  if (expiresMs <= model.timeMs) deadLetter(model, message, 'expired')
   else message.state = ms === 0 ? { is: 'ready' } : { is: 'delayed', untilMs: Math.min(model.timeMs + ms, expiresMs) }
 }
 
 /** Dead-letters an expired message. A message in flight is checked when it is requeued. */
 export function expire(model: ModelState, message: ModelMessage): void {
-  die(model, message, 'expired')
+  deadLetter(model, message, 'expired')
 }
 
 function pause(model: ModelState, message: ModelMessage): void {
@@ -139,16 +142,21 @@ function remove(model: ModelState, message: ModelMessage): void {
   model.messages = model.messages.filter((each) => each !== message)
 }
 
-export function die(model: ModelState, message: ModelMessage, reason: DeathReason, error?: ErrorPlace): void {
+export function deadLetter(model: ModelState, message: ModelMessage, reason: DeathReason, error?: ErrorLocation): void {
   remove(model, message)
   model.totals[reason === 'rejected' ? 'rejected' : 'died']++
-  bury(model, message, reason, error)
+  sendDeadLetter(model, message, reason, error)
 }
 
 /** Sends a message that is in no queue to the dead-letter destination of its queue. */
-export function bury(model: ModelState, message: DeadMessage, reason: DeathReason, error?: ErrorPlace): void {
+export function sendDeadLetter(
+  model: ModelState,
+  message: DeadMessage,
+  reason: DeathReason,
+  error?: ErrorLocation,
+): void {
   const { queue, attempts = 0 } = message
-  const { queues, to } = graveOf(model, message, reason)
+  const { queues, to } = deadLetterTargetOf(model, message, reason)
   if (queues.length > 0) queue.deadLettered++
   // The attempt that a failure ends is counted already.
   const death: ModelDeath = {
@@ -175,20 +183,20 @@ function move(
   model: ModelState,
   message: DeadMessage,
   queue: ModelQueue,
-  history: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail'>,
+  metadata: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail'>,
 ): void {
   join(
     model,
-    { ...message, ...history, bytes: sizeOnLeaving(message), priority: lastingPriority(model, message) },
+    { ...message, ...metadata, bytes: sizeOnLeaving(message), priority: lastingPriority(model, message) },
     queue,
   )
   model.totals.joined++
 }
 
-type DeadMessage = Joining & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMessage, 'attempts'>>
+type DeadMessage = Portable & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMessage, 'attempts'>>
 
 /** The fields that a message keeps in every queue. */
-type Joining = Pick<
+type Portable = Pick<
   ModelMessage,
   'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail'
 >
@@ -196,7 +204,7 @@ type Joining = Pick<
 /** Appends the message to the queue. It expires by its own TTL, or by that of the queue if that is shorter. */
 export function join(
   model: ModelState,
-  { index, position, key, priority, sent, bytes, deaths, isDead, trail }: Joining,
+  { index, position, key, priority, sent, bytes, deaths, isDead, trail }: Portable,
   queue: ModelQueue,
   ttlMs = Number.POSITIVE_INFINITY,
 ): void {
@@ -204,8 +212,15 @@ export function join(
   const shortestMs = Math.min(ttlMs, ofQueue)
   // With 0 it leaves before anything else happens, unless a consumer has it at once.
   const expiresMs = model.timeMs + ((model.machineVersion >= 5 ? ttlMs : shortestMs) || 0.5)
-  if (shortestMs === 0) queue.isPassed = true
-  const fresh = { attempts: 0, failures: 0, marks: 0, trail, joinedMs: model.timeMs, state: { is: 'ready' } as const }
+  if (shortestMs === 0) queue.hasZeroTtl = true
+  const fresh = {
+    attempts: 0,
+    failures: 0,
+    crashCount: 0,
+    trail,
+    enqueuedMs: model.timeMs,
+    state: { is: 'ready' } as const,
+  }
   const message = { index, position, key, priority, sent, bytes, deaths, isDead, queue, expiresMs, ...fresh }
   joinTurns(model, message)
   queue.mayBeFull = true
@@ -213,13 +228,13 @@ export function join(
 }
 
 /** Adds a delayed or scheduled message. It is not enqueued yet, so only a deletion or purge of the queue removes it. */
-export function joinLater(
+export function enqueueLater(
   model: ModelState,
-  message: Joining,
+  message: Portable,
   queue: ModelQueue,
-  state: ComingState | ScheduledState,
+  state: PendingState | ScheduledState,
 ): void {
-  const fresh = { attempts: 0, failures: 0, marks: 0, joinedMs: 0, expiresMs: Number.POSITIVE_INFINITY, state }
+  const fresh = { attempts: 0, failures: 0, crashCount: 0, enqueuedMs: 0, expiresMs: Number.POSITIVE_INFINITY, state }
   model.messages.push({ ...message, queue, ...fresh })
 }
 

@@ -26,20 +26,20 @@ export interface ModelMessage {
   attempts: number
   failures: number
   /** How many of its consumers crashed while they held it, up to 2. A message with 2 is a suspect. */
-  marks: number
+  crashCount: number
   /** The newest one first. */
   readonly deaths: readonly ModelDeath[]
   /** It is a dead letter in this queue. False after a redrive. */
   readonly isDead: boolean
   /** When its own TTL ends, and before version 5 that of its queue. Infinity: it may stay. */
   readonly expiresMs: number
-  readonly joinedMs: number
+  readonly enqueuedMs: number
   /** The queues that dead-lettered it since it was last published, rejected or moved, and the copies that this made. */
   readonly trail?: ModelTrail | undefined
   state:
     | { readonly is: 'ready' }
     | { readonly is: 'delayed'; readonly untilMs: number }
-    | ComingState
+    | PendingState
     | ScheduledState
     | OpenState
 }
@@ -50,8 +50,8 @@ export interface ModelTrail {
 }
 
 /** A message that was published with a delay. It is enqueued when the delay is over. */
-export interface ComingState {
-  readonly is: 'coming'
+export interface PendingState {
+  readonly is: 'pending'
   readonly untilMs: number
   /** Its own time to live, which counts from then. */
   readonly ttlMs: number | undefined
@@ -90,11 +90,11 @@ export interface ModelDeath {
   readonly to?: string
   readonly origin?: string
   readonly owner?: string
-  readonly error?: ErrorPlace
+  readonly error?: ErrorLocation
 }
 
 /** Where the text of an error is in the log. */
-export interface ErrorPlace {
+export interface ErrorLocation {
   readonly index: number
   readonly position: number
 }
@@ -122,12 +122,12 @@ export interface ModelQueue {
   /** Messages were enqueued, or settings have changed, since its length was last checked. */
   mayBeFull: boolean
   /** Messages with a TTL of 0 were enqueued. */
-  isPassed?: boolean
+  hasZeroTtl?: boolean
   /** Keys, and priorities of messages without a key. The one with the lowest number is next (round-robin.ts). */
   readonly turns: Map<string, number>
   lastTurn: number
   /** What counts for the rate of the queue, and, with a key, for the rate of this key. */
-  handedOut: { readonly atMs: number; readonly key?: string }[]
+  deliveryTimes: { readonly atMs: number; readonly key?: string }[]
   /** With `singleActive`: the active consumer, and the index of the entry that made it active. */
   active?: { readonly consumer: ModelConsumer; readonly fence: number } | undefined
   /** Undefined: it is not paused. Infinity: until it is resumed. */
@@ -152,7 +152,7 @@ export interface ModelConsumer {
   served: boolean
   lastDelivery: number
   /** It got nothing although messages were ready, so it is reserved for a suspect. */
-  makesRoom: boolean
+  isReserved: boolean
   /** Its client says which deliveries a handler has, and when it is ready again after a timeout. */
   readonly reportsStarts: boolean
   isSuspended: boolean
@@ -207,7 +207,9 @@ export interface ModelRedrive {
   readonly perSecond: number | undefined
   /** What was in the queue when it began. */
   readonly letters: readonly ModelMessage[]
-  /** The origin of the last one that it moved. It does not go back to those before, even if their queue is there again. */
+  /**
+   * The origin of the last one that it moved. It does not go back to those before, even if their queue is there again.
+   */
   reached: string
   moved: number
   nextMs: number
@@ -229,7 +231,7 @@ export interface ModelExchange extends ExchangeSettings {
 }
 
 /** A binding that leads from an exchange. `to` is `#` and a queue, or `*` and an exchange. */
-export interface ModelWay {
+export interface ModelBinding {
   readonly from: string
   readonly to: string
   readonly key: string
@@ -266,7 +268,7 @@ export class ModelState {
     { name: 'amq.match', kind: 'headers' },
   ]
   /** Bindings that lead from exchanges. Queues have those of topics. */
-  ways: ModelWay[] = []
+  bindings: ModelBinding[] = []
   /** Messages with a `dedupId`, by destination and id, and how long they count. */
   readonly published: {
     readonly id: string
@@ -319,14 +321,14 @@ export class ModelState {
 
   /** The ready or delayed messages of the queue. */
   waitingIn(queue: ModelQueue, is: 'ready' | 'delayed'): ModelMessage[] {
-    const states = is === 'ready' ? ['ready'] : ['delayed', 'coming', 'scheduled']
+    const states = is === 'ready' ? ['ready'] : ['delayed', 'pending', 'scheduled']
     return this.messages.filter(({ queue: of, state }) => of === queue && states.includes(state.is))
   }
 
   /** When a message that has joined its queue expires by the queue's TTL, which applies as it is now. */
-  queueExpiryOf({ queue, joinedMs }: ModelMessage): number {
+  queueExpiryOf({ queue, enqueuedMs }: ModelMessage): number {
     if (queue.ttlSinceMs === undefined) return Number.POSITIVE_INFINITY
-    return Math.max(joinedMs, queue.ttlSinceMs) + (this.settingOf(queue, 'ttlMs') || 0.5)
+    return Math.max(enqueuedMs, queue.ttlSinceMs) + (this.settingOf(queue, 'ttlMs') || 0.5)
   }
 
   expiryOf(message: ModelMessage): number {
@@ -346,7 +348,7 @@ export class ModelState {
   }
 
   /** The id of an object that the current frame creates. */
-  minted(): number {
+  generatedId(): number {
     return this.index * 4096 + this.frame
   }
 
@@ -358,10 +360,10 @@ export class ModelState {
       if (name === 'deadLetter' && isByOperator && queue.owner !== undefined) continue
       if (settings[name] === undefined || !matches(pattern.split('.'), queue.name.split('.'))) continue
       const fixedWords = pattern.split('.').filter((word) => !/[*#]/.test(word)).length
-      const rank = pattern === queue.name ? 100 : fixedWords
-      if (rank < best) continue
+      const specificity = pattern === queue.name ? 100 : fixedWords
+      if (specificity < best) continue
       found = settings[name]
-      best = rank
+      best = specificity
     }
     return found
   }

@@ -2,7 +2,7 @@
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
-import { reachesTopics, refusalOfExchange, removeWays } from './exchanges.ts'
+import { reachesTopics, rejectionOfExchange, removeBindings } from './exchanges.ts'
 import {
   destinedExchange,
   destinedQueue,
@@ -16,14 +16,14 @@ import { endConsumer, isTarget } from './queues.ts'
 import { has, mayHaveLettersOf } from './rights.ts'
 import { ANY_TEXT, DEAD_LETTERS, type ModelQueue, type ModelSession, type ModelState, type ModelUser } from './state.ts'
 
-type Verdict = Omit<OutcomeNotice, 'sequence'>
+type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
 
 const TOPICS = 'amq.topic'
 /** The valid password hashes of random commands. */
 export const HASHES = ['p', 'q'].map((letter) => `$scrypt$ln=14,r=8,p=5$${'s'.repeat(22)}$${letter.repeat(43)}`)
 
-function refused(code: NonNullable<Verdict['code']>): Verdict {
+function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
   return { code, message: ANY_TEXT }
 }
 
@@ -84,7 +84,8 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   const way = destinedExchange(destination) ?? { exchange: TOPICS, keys: [destination] }
   const { exchange, keys } = way
   if (exchange === '') return keys.every((key) => mayUse(model, session, key))
-  const arrives = model.machineVersion >= 5 && refusalOfExchange(model, way) === undefined && reachesTopics(model, way)
+  const arrives =
+    model.machineVersion >= 5 && rejectionOfExchange(model, way) === undefined && reachesTopics(model, way)
   return (exchange === TOPICS ? keys : [exchange, ...(arrives ? keys : [])]).every((topic) =>
     has(model, session, 'publish', topic),
   )
@@ -109,11 +110,11 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
     case 'declareQueue':
       return (command.exclusive === true && isFree(command.queue)) || uses(command.queue)
     case 'configureQueue':
-      return uses(command.queue) && mayBury(model, session, command.settings.deadLetter)
+      return uses(command.queue) && mayDeadLetterTo(model, session, command.settings.deadLetter)
     case 'overrideSettings':
       return (
         has(model, session, 'manage') &&
-        mayBury(model, session, command.settings?.deadLetter) &&
+        mayDeadLetterTo(model, session, command.settings?.deadLetter) &&
         mayRedirect(model, session, command)
       )
     case 'deleteQueue':
@@ -180,7 +181,11 @@ function mayLead(model: ModelState, session: ModelSession, exchange: string | un
 }
 
 /** Whether the session may send dead letters there. */
-function mayBury(model: ModelState, session: ModelSession, to: string | false | null | undefined | DeadLetterRoute) {
+function mayDeadLetterTo(
+  model: ModelState,
+  session: ModelSession,
+  to: string | false | null | undefined | DeadLetterRoute,
+) {
   if (typeof to === 'string') return queueNameProblem(to) !== undefined || mayUse(model, session, to)
   if (!to || 'drop' in to) return true
   if ('topic' in to) return has(model, session, 'publish', to.topic)
@@ -193,18 +198,18 @@ export function setUser(
   model: ModelState,
   session: ModelSession,
   { user: name, password, tokens = {}, rights = {}, ...newer }: CommandOf<'setUser'>,
-): Verdict | undefined {
+): CommandResult | undefined {
   const { denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
-  if (Object.values(quotas).some((most) => most !== null && most < 0)) return refused('Validation')
+  if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
   const isHash = password === undefined || password === null || HASHES.includes(password)
   const areRights = Object.entries(rights).every(([right, value]) => isRight(right, value))
-  if (!isLoginName(name) || !isHash || !areRights) return refused('Validation')
+  if (!isLoginName(name) || !isHash || !areRights) return rejected('Validation')
   const known = model.users.find((each) => each.name === name)
   const all = model.users.flatMap((each) => Object.entries(each.tokens).map((token) => [each.name, ...token].join(' ')))
   for (const [token, digest] of Object.entries(tokens)) {
     const isElsewhere = all.some((each) => each.endsWith(` ${digest}`) && each !== `${name} ${token} ${digest}`)
     const isTwice = Object.values(tokens).filter((each) => each === digest).length > 1
-    if (digest !== null && (isElsewhere || isTwice)) return refused('Precondition')
+    if (digest !== null && (isElsewhere || isTwice)) return rejected('Precondition')
   }
   const former = known ?? { name, password: '', tokens: {}, rights: {}, denied: {}, quotas: {} }
   const user: ModelUser = {
@@ -215,7 +220,7 @@ export function setUser(
     denied: withoutGaps({ ...former.denied, ...denied }),
     quotas: Object.fromEntries(Object.entries({ ...former.quotas, ...quotas }).filter(([, most]) => most !== null)),
   }
-  if (isLastAdmin(model, session, known) && !isAdmin(user)) return refused('Precondition')
+  if (isLastAdmin(model, session, known) && !isAdmin(user)) return rejected('Precondition')
   if (known === undefined) model.users.push(user)
   else Object.assign(known, user)
   changed(model, name)
@@ -226,10 +231,10 @@ export function removeUser(
   model: ModelState,
   session: ModelSession,
   { user: name }: CommandOf<'removeUser'>,
-): Verdict | undefined {
+): CommandResult | undefined {
   const user = model.users.find((each) => each.name === name)
-  if (user === undefined) return refused('NotFound')
-  if (isLastAdmin(model, session, user)) return refused('Precondition')
+  if (user === undefined) return rejected('NotFound')
+  if (isLastAdmin(model, session, user)) return rejected('Precondition')
   model.users = model.users.filter((each) => each !== user)
   changed(model, name)
   return undefined
@@ -252,8 +257,8 @@ function isLastAdmin(model: ModelState, session: ModelSession, user: ModelUser |
 }
 
 /**
- * Consumers end with the right to their queue. Queues that belong to a session lose the bindings that it may no longer have,
- * and with them their consumers.
+ * Consumers end with the right to their queue. Queues that belong to a session lose the bindings that it may no longer
+ * have, and with them their consumers.
  */
 function changed(model: ModelState, user: string): void {
   const cut = model.queues.filter((queue) => queue.owner?.user === user && losesBindings(model, queue.owner, queue))
@@ -272,9 +277,9 @@ function changed(model: ModelState, user: string): void {
 function losesBindings(model: ModelState, session: ModelSession, queue: ModelQueue): boolean {
   const patterns = [...queue.patterns].filter((pattern) => !has(model, session, 'subscribe', pattern))
   for (const pattern of patterns) queue.patterns.delete(pattern)
-  const ways = model.ways.filter((way) => {
+  const bindings = model.bindings.filter((way) => {
     return way.to === `#${queue.name}` && !mayTake(model, session, { exchange: way.from, key: way.key })
   })
-  removeWays(model, (way) => ways.includes(way))
-  return patterns.length + ways.length > 0
+  removeBindings(model, (way) => bindings.includes(way))
+  return patterns.length + bindings.length > 0
 }

@@ -8,42 +8,42 @@ import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { quotaNouns } from '../../../wire/model/quotas.ts'
 import { patternRights, plainRights } from '../../../wire/model/rights.ts'
 import { Model } from '../model/model.ts'
-import { nextOf, nextRestEndMs } from '../model/round-robin.ts'
+import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
 import type { ModelMessage, ModelQueue } from '../model/state.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf } from '../support/frames.ts'
 import { commandRows } from './commands.ts'
-import { Dice } from './draws.ts'
+import { Chooser } from './draws.ts'
 import { nodeRows } from './log.ts'
 import { opening } from './opening.ts'
 import { ALL_VERSIONS, type Restart } from './restarts.ts'
 import { attributeValues } from './settings.ts'
 
 const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>> = {
-  'a suspect waits': ({ marks, state }) => marks === 2 && state.is === 'ready',
-  'a suspect is open': ({ marks, state }) => marks === 2 && state.is === 'open',
-  'a suspect failed': ({ marks, failures }) => marks === 2 && failures > 0,
+  'a suspect waits': ({ crashCount, state }) => crashCount === 2 && state.is === 'ready',
+  'a suspect is in flight': ({ crashCount, state }) => crashCount === 2 && state.is === 'open',
+  'a suspect failed': ({ crashCount, failures }) => crashCount === 2 && failures > 0,
   'a delivery is kept beyond the grace': ({ state }) =>
     state.is === 'open' && state.isKept && state.consumer.session.to === undefined && state.consumer.session.graceOver,
-  'a message comes later': ({ state }) => state.is === 'coming',
+  'a message is delayed': ({ state }) => state.is === 'pending',
   'a message waits for a time of the wall clock': ({ state }) => state.is === 'scheduled',
   'a message failed too often': ({ deaths }) => deaths[0]?.reason === 'failed',
   'a message stayed for too long': ({ deaths }) => deaths[0]?.reason === 'expired',
   'a queue was too long': ({ deaths }) => deaths[0]?.reason === 'length',
   'a message was rejected': ({ deaths }) => deaths[0]?.reason === 'rejected',
-  'a death has an error': ({ deaths }) => deaths[0]?.error !== undefined,
+  'a dead-letter record has an error': ({ deaths }) => deaths[0]?.error !== undefined,
   'a dead letter was published again': ({ deaths }) => deaths[0]?.to !== undefined,
-  'a dead letter died again': ({ deaths }) => deaths.length > 1,
+  'a dead letter was dead-lettered again': ({ deaths }) => deaths.length > 1,
 }
 
 const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => boolean>> = {
   'one consumer gets all messages': ({ active }) => active !== undefined,
-  'a queue or a key has reached its rate': (queue, model) => nextRestEndMs(model, queue) !== undefined,
+  'a queue or a key has reached its rate': (queue, model) => nextThrottleEndMs(model, queue) !== undefined,
   'messages wait for others with their key': (queue, model) =>
     nextOf(model, queue) === undefined && model.waitingIn(queue, 'ready').some(({ key }) => key),
   'a user redrives its own dead letters': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.user !== undefined),
-  'a redrive goes on': (queue, model) =>
+  'a redrive is running': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.moved > 0 && !each.isDone),
 }
 
@@ -65,7 +65,7 @@ export class Coverage {
     ...pairsOf([...sectionNames.keys()]),
     ...Object.keys(messageStates),
     ...Object.keys(queueStates),
-    ...texts('a refusal by the quota for', Object.values(quotaNouns)),
+    ...texts('a rejection by the quota for', Object.values(quotaNouns)),
     ...EFFECTS.map((effect) => `effect ${effect}`),
     // No message of these logs fails as often as that.
     ...Object.keys(new Machine().totals).flatMap((name) => (name === 'failedOften' ? [] : [`total ${name}`])),
@@ -89,7 +89,7 @@ export class Coverage {
       const { code, reason, message }: { code?: string; reason?: string; message?: string } =
         effect.type === 'outcome' ? effect.outcome : { code: undefined!, ...effect }
       this.#see([`effect ${effect.type}`, `effect ${effect.type} ${code ?? reason}`])
-      if (code === 'LimitExceeded') this.missing.delete(`a refusal by the quota for ${message?.split(' for ')[1]}`)
+      if (code === 'LimitExceeded') this.missing.delete(`a rejection by the quota for ${message?.split(' for ')[1]}`)
     }
     this.#see(Object.entries(machine.totals).flatMap(([name, total]) => (total > 0 ? [`total ${name}`] : [])))
   }
@@ -120,11 +120,14 @@ function pairText(a: number, b: number): string {
   return `a checkpoint with ${sectionNames.get(Math.min(a, b))} and ${sectionNames.get(Math.max(a, b))}`
 }
 
-/** What the newest version must have accepted: each command with each field, and each setting, right, attribute and outcome. */
+/**
+ * What the newest version must have accepted: each command with each field, and each setting, right, attribute and
+ * outcome.
+ */
 function acceptedRows(): string[] {
   const model = new Model()
   for (const frame of opening(model)) model.apply(frame)
-  const draw = { dice: new Dice(1), model, session: model.sessions[0]! }
+  const draw = { random: new Chooser(1), model, session: model.sessions[0]! }
   const changeable = Object.entries(queueSettings).flatMap(([name, { isFixed }]) => (isFixed ? [] : [name]))
   return [
     ...commandTypes.map((type) => `command ${type} type`),
@@ -132,7 +135,7 @@ function acceptedRows(): string[] {
       texts(`command ${type}`, ['type', ...Object.keys(row(draw))]),
     ),
     ...Object.entries(nodeRows).flatMap(([type, row]) =>
-      texts(`command ${type}`, ['type', ...Object.keys(row(model, draw.dice)!)]),
+      texts(`command ${type}`, ['type', ...Object.keys(row(model, draw.random)!)]),
     ),
     ...texts('configureQueue of', Object.keys(queueSettings)),
     ...texts('overrideSettings of', changeable),

@@ -3,7 +3,7 @@ import { Random } from '../../support/random.ts'
 import type { Model } from '../model/model.ts'
 import { DEAD_LETTERS, type ModelConsumer, type ModelSession } from '../model/state.ts'
 
-export class Dice extends Random {
+export class Chooser extends Random {
   /** One of the values. Repeated ones are more likely. */
   oneOf<const T>(...values: readonly T[]): T {
     return this.pick(values)
@@ -28,13 +28,15 @@ export class Dice extends Random {
 
 /** The input of a row. Rows read the model, so that most of their draws are valid and some are nearly valid. */
 export interface Draw {
-  readonly dice: Dice
+  readonly random: Chooser
   readonly model: Model
   /** The session that sends the frame. */
   readonly session: ModelSession
 }
 
-/** A row names each field of its command, so a new field does not compile until it is drawn. Undefined leaves it out. */
+/**
+ * A row names each field of its command, so a new field does not compile until it is drawn. Undefined leaves it out.
+ */
 export type Fields<Command> = {
   readonly [K in Exclude<keyof Command, 'type'>]: Command[K]
 }
@@ -52,14 +54,14 @@ export const QUEUES = ['a', 'a', 'a', 'b.c', 'b.c', 'd', 'd', 'e', 'e', 'f', DEA
 export const PATTERNS = ['x.*', 'x.#', '#', 'x.y', '*.y', '#.z.#', 'x..y']
 
 /** Mostly a queue that exists and that the session may use. */
-export function queueOf({ dice, model, session }: Draw): string {
+export function queueOf({ random, model, session }: Draw): string {
   const own = model.queues.filter(({ owner }) => owner === undefined || owner === session).map(({ name }) => name)
-  return dice.pick(own.length > 0 && dice.chance(0.5) ? own : QUEUES)
+  return random.pick(own.length > 0 && random.chance(0.5) ? own : QUEUES)
 }
 
 /** Mostly one of the session's own consumers that has unacked deliveries. */
-export function consumerOf({ dice, model, session }: Draw): ModelConsumer | undefined {
+export function consumerOf({ random, model, session }: Draw): ModelConsumer | undefined {
   const own = model.consumers.filter((each) => each.session === session)
   const busy = own.filter((each) => model.openOf(each).length > 0)
-  return dice.pick(dice.chance(0.05) ? model.consumers : busy.length === 0 ? own : busy)
+  return random.pick(random.chance(0.05) ? model.consumers : busy.length === 0 ? own : busy)
 }

@@ -11,18 +11,21 @@ const ARGUMENTS = [{ a: 1 }, { 'x-match': 'any', a: 1, b: null }, { a: 1, b: 2 }
 const HEADERS = [{ a: 1 }, { b: 2, c: 3 }, { a: 1, b: 2 }].map(headersText)
 
 export const exchangeRows: Rows<Extract<ControlCommand, { readonly exchange: string }>> = {
-  declareExchange: ({ dice }) => ({
-    exchange: dice.pick(EXCHANGES),
-    kind: dice.pick(exchangeKinds),
-    durable: dice.maybe(0.3, true, false),
-    autoDelete: dice.maybe(0.3, true, true, false),
-    internal: dice.maybe(0.4, true, false, false),
-    alternate: dice.maybe(0.3, ...EXCHANGES),
+  declareExchange: ({ random }) => ({
+    exchange: random.pick(EXCHANGES),
+    kind: random.pick(exchangeKinds),
+    durable: random.maybe(0.3, true, false),
+    autoDelete: random.maybe(0.3, true, true, false),
+    internal: random.maybe(0.4, true, false, false),
+    alternate: random.maybe(0.3, ...EXCHANGES),
   }),
-  deleteExchange: ({ dice }) => ({ exchange: dice.pick(EXCHANGES), ifUnused: dice.maybe(0.5, true, true, false) }),
+  deleteExchange: ({ random }) => ({
+    exchange: random.pick(EXCHANGES),
+    ifUnused: random.maybe(0.5, true, true, false),
+  }),
   bindExchange: drawBinding,
   unbindExchange: (draw) => {
-    const way = draw.dice.maybe(0.7, ...draw.model.ways)
+    const way = draw.random.maybe(0.7, ...draw.model.bindings)
     if (way === undefined) return drawBinding(draw)
     const [queue, toExchange] = ['#', '*'].map((mark) => (way.to[0] === mark ? way.to.slice(1) : undefined))
     return { exchange: way.from, queue, toExchange, key: way.key, arguments: way.values }
@@ -30,20 +33,20 @@ export const exchangeRows: Rows<Extract<ControlCommand, { readonly exchange: str
 }
 
 function drawBinding(draw: Draw): Fields<ExchangeBinding> {
-  const { dice } = draw
-  const toExchange = dice.maybe(0.3, ...EXCHANGES)
+  const { random } = draw
+  const toExchange = random.maybe(0.3, ...EXCHANGES)
   return {
-    exchange: dice.pick(EXCHANGES),
+    exchange: random.pick(EXCHANGES),
     queue: toExchange === undefined ? queueOf(draw) : undefined,
     toExchange,
-    key: dice.pick(KEYS),
-    arguments: dice.maybe(0.4, ...ARGUMENTS),
+    key: random.pick(KEYS),
+    arguments: random.maybe(0.4, ...ARGUMENTS),
   }
 }
 
 export function drawExchangeDestination(draw: Draw): string {
-  const { dice } = draw
-  if (dice.chance(0.1)) return exchangeDestination({ exchange: '', keys: [queueOf(draw), queueOf(draw)] })
-  const keys = dice.chance(0.15) ? [dice.pick(KEYS), dice.pick(KEYS)] : [dice.pick(KEYS)]
-  return exchangeDestination({ exchange: dice.pick(EXCHANGES), keys, headers: dice.maybe(0.6, ...HEADERS) })
+  const { random } = draw
+  if (random.chance(0.1)) return exchangeDestination({ exchange: '', keys: [queueOf(draw), queueOf(draw)] })
+  const keys = random.chance(0.15) ? [random.pick(KEYS), random.pick(KEYS)] : [random.pick(KEYS)]
+  return exchangeDestination({ exchange: random.pick(EXCHANGES), keys, headers: random.maybe(0.6, ...HEADERS) })
 }

@@ -1,6 +1,6 @@
 /**
- * Random logs for the property tests. An operation is a kind of frame and a seed. Its frame is drawn against the model as the
- * log is written, from tables with a row for each command (commands.ts), setting and attribute (settings.ts).
+ * Random logs for the property tests. An operation is a kind of frame and a seed. Its frame is drawn against the model
+ * as the log is written, from tables with a row for each command (commands.ts), setting and attribute (settings.ts).
  */
 import type { NodeCommand } from '../../../node/machine/index.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
@@ -11,7 +11,7 @@ import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { drawCommand } from './commands.ts'
-import { consumerOf, Dice, type Draw, type Fields, queueOf, withoutUndefined } from './draws.ts'
+import { Chooser, consumerOf, type Draw, type Fields, queueOf, withoutUndefined } from './draws.ts'
 import { drawExchangeDestination } from './exchanges.ts'
 import { latestBoot } from './opening.ts'
 import { drawAttributes } from './settings.ts'
@@ -80,24 +80,24 @@ export const randomLog: fc.Arbitrary<LogEntry[]> = fc.noBias(
 )
 
 /** A generator for the choices that are made once for the whole log, such as its first settings. */
-export function diceOf(log: readonly LogEntry[]): Dice {
-  return new Dice(1 + (log[0]?.operations[0]?.seed ?? 0))
+export function randomOf(log: readonly LogEntry[]): Chooser {
+  return new Chooser(1 + (log[0]?.operations[0]?.seed ?? 0))
 }
 
 /** The frame that an operation means in this state; undefined if it means nothing. */
 export function frameOf(model: Model, { type, seed }: Operation): TestFrame | undefined {
-  const dice = new Dice(seed)
-  if (type === 'node') return nodeFrame(model, dice)
-  const session = sessionOf(model, dice, (each) => {
+  const random = new Chooser(seed)
+  if (type === 'node') return nodeFrame(model, random)
+  const session = sessionOf(model, random, (each) => {
     return (
       each.to !== undefined && (type !== 'settle' || model.openOfSession(each).length > 0 || hasSuspended(model, each))
     )
   })
-  if (session === undefined) return nodeFrame(model, dice)
-  const draw = { dice, model, session }
+  if (session === undefined) return nodeFrame(model, random)
+  const draw = { random, model, session }
   if (type === 'publish') return publishFrame(draw)
   if (type === 'control') return { ...stamp(draw), kind: 'control', command: drawCommand(draw) }
-  return { ...stamp(draw), kind: 'settle', tag: dice.below(15), items: some(dice, () => settleItem(draw)) }
+  return { ...stamp(draw), kind: 'settle', tag: random.below(15), items: some(random, () => settleItem(draw)) }
 }
 
 function hasSuspended(model: Model, session: ModelSession): boolean {
@@ -105,61 +105,61 @@ function hasSuspended(model: Model, session: ModelSession): boolean {
 }
 
 /** Mostly a session for which `fits` is true. */
-function sessionOf(model: Model, dice: Dice, fits: (session: ModelSession) => boolean): ModelSession | undefined {
-  return dice.pick(dice.chance(0.07) ? model.sessions : model.sessions.filter(fits))
+function sessionOf(model: Model, random: Chooser, fits: (session: ModelSession) => boolean): ModelSession | undefined {
+  return random.pick(random.chance(0.07) ? model.sessions : model.sessions.filter(fits))
 }
 
-function some<T>(dice: Dice, make: () => T): T[] {
-  return Array.from({ length: 1 + dice.below(5) }, make)
+function some<T>(random: Chooser, make: () => T): T[] {
+  return Array.from({ length: 1 + random.below(5) }, make)
 }
 
 /** The header fields of a frame. Rarely invalid ones: an old epoch, a gap, a duplicate. */
-function stamp({ dice, session }: Draw) {
+function stamp({ random, session }: Draw) {
   return {
     session: session.id,
-    epoch: (session.to?.epoch ?? 1) - Number(dice.chance(0.02)),
-    sequence: Math.max(1, session.lastSequence + 1 + (dice.maybe(0.08, 1, -1, -2, -4) ?? 0)),
-    seen: dice.chance(0.25) ? Math.max(0, session.lastSequence - dice.below(3)) : 0,
+    epoch: (session.to?.epoch ?? 1) - Number(random.chance(0.02)),
+    sequence: Math.max(1, session.lastSequence + 1 + (random.maybe(0.08, 1, -1, -2, -4) ?? 0)),
+    seen: random.chance(0.25) ? Math.max(0, session.lastSequence - random.below(3)) : 0,
   }
 }
 
 /** Features of later versions are occasionally tried under version 3 as well. */
-function mayBeNew({ dice, model }: Draw): boolean {
-  return model.machineVersion >= 4 || dice.chance(0.03)
+function mayBeNew({ random, model }: Draw): boolean {
+  return model.machineVersion >= 4 || random.chance(0.03)
 }
 
 function publishFrame(draw: Draw): TestFrame {
-  const { dice, model, session } = draw
+  const { random, model, session } = draw
   const isNew = mayBeNew(draw)
   const destination = () => {
-    if (!isNew || dice.chance(0.6)) return dice.pick(TOPICS)
-    return dice.chance(0.5) ? `#${queueOf(draw)}` : drawExchangeDestination(draw)
+    if (!isNew || random.chance(0.6)) return random.pick(TOPICS)
+    return random.chance(0.5) ? `#${queueOf(draw)}` : drawExchangeDestination(draw)
   }
   // Messages that follow each other to one destination are stored as a run.
-  const common = dice.maybe(0.3, destination())
-  const topics = some(dice, () => common ?? destination())
-  const hasAttributes = isNew && dice.chance(0.7)
-  const attributes = topics.map(() => (hasAttributes ? drawAttributes(dice, model.clockMs) : {}))
-  const sizes = topics.map(() => dice.oneOf(2, 2, 40, 130, 999))
-  const protocol = model.machineVersion < 5 ? undefined : dice.maybe(0.2, 'sqs')
+  const common = random.maybe(0.3, destination())
+  const topics = some(random, () => common ?? destination())
+  const hasAttributes = isNew && random.chance(0.7)
+  const attributes = topics.map(() => (hasAttributes ? drawAttributes(random, model.clockMs) : {}))
+  const sizes = topics.map(() => random.oneOf(2, 2, 40, 130, 999))
+  const protocol = model.machineVersion < 5 ? undefined : random.maybe(0.2, 'sqs')
   const published = { ...stamp(draw), topics, sizes, protocol, attributes }
-  if (dice.chance(0.04)) return { ...published, kind: 'refused' }
+  if (random.chance(0.04)) return { ...published, kind: 'refused' }
   // A part of a transaction is never sent again.
-  const isTransaction = isNew && published.sequence > session.lastSequence && dice.chance(0.2)
+  const isTransaction = isNew && published.sequence > session.lastSequence && random.chance(0.2)
   return { ...published, kind: 'publish', acks: isTransaction ? acksOf(draw) : undefined }
 }
 
-function acksOf({ dice, model, session }: Draw): DeliveryAck[] {
-  const open = dice.shuffled(model.openOfSession(session)).slice(0, dice.below(3))
+function acksOf({ random, model, session }: Draw): DeliveryAck[] {
+  const open = random.shuffled(model.openOfSession(session)).slice(0, random.below(3))
   const acks = open.map(({ state }) => ({ consumer: state.consumer.id, delivery: state.delivery }))
-  return dice.maybe(0.15, [...acks, ...acks], [{ consumer: 5, delivery: 5 }]) ?? acks
+  return random.maybe(0.15, [...acks, ...acks], [{ consumer: 5, delivery: 5 }]) ?? acks
 }
 
 function settleItem(draw: Draw): SettleItem {
-  const { dice, model } = draw
+  const { random, model } = draw
   const consumer = consumerOf(draw)
   const firstDelivery =
-    dice.pick(consumer === undefined ? [] : model.openOf(consumer))?.state.delivery ?? 1 + dice.below(9)
+    random.pick(consumer === undefined ? [] : model.openOf(consumer))?.state.delivery ?? 1 + random.below(9)
   const isNew = mayBeNew(draw)
   // For other consumers these outcomes mean nothing.
   const reports = consumer?.reportsStarts
@@ -168,85 +168,85 @@ function settleItem(draw: Draw): SettleItem {
   const weights = isNew
     ? { failed: 3, accepted: 2, kept: 2 }
     : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0 }
-  const name = dice.rowOf(SettleOutcome, { ...weights, ...reports, ...(consumer?.isSuspended && { resumed: 10 }) })
+  const name = random.rowOf(SettleOutcome, { ...weights, ...reports, ...(consumer?.isSuspended && { resumed: 10 }) })
   const isExtension = name === 'extended' || name === 'kept'
   const isFinal = name === 'accepted' || name === 'rejected'
   return {
     consumer: consumer?.id ?? 3,
     firstDelivery,
-    count: dice.oneOf(0, 1, 1, 1, 1, 2, 3, 9),
+    count: random.oneOf(0, 1, 1, 1, 1, 2, 3, 9),
     outcome: SettleOutcome[name],
-    ms: isExtension ? dice.oneOf(0, 60, 3000, 3000) : isFinal ? 0 : dice.oneOf(0, 0, 30, 500),
-    error: isNew && !isExtension && name !== 'accepted' ? dice.maybe(0.6, 'boom', 'bang') : undefined,
+    ms: isExtension ? random.oneOf(0, 60, 3000, 3000) : isFinal ? 0 : random.oneOf(0, 0, 30, 500),
+    error: isNew && !isExtension && name !== 'accepted' ? random.maybe(0.6, 'boom', 'bang') : undefined,
   }
 }
 
 type NodeRows = {
   readonly [T in NodeCommand['type']]: (
     model: Model,
-    dice: Dice,
+    random: Chooser,
   ) => Fields<Extract<NodeCommand, { type: T }>> | undefined
 }
 
 /** Undefined: the command makes no sense now. */
 export const nodeRows: NodeRows = {
-  openSession: (model, dice) => {
+  openSession: (model, random) => {
     if (model.sessions.length >= SESSIONS_MAX) return undefined
-    const user = model.users.length > 0 || dice.chance(0.1) ? dice.pick(USERS) : undefined
-    const delays = { leaseMs: dice.oneOf(407, 2003), detachGraceMs: dice.oneOf(0, 53, 1009) }
+    const user = model.users.length > 0 || random.chance(0.1) ? random.pick(USERS) : undefined
+    const delays = { leaseMs: random.oneOf(407, 2003), detachGraceMs: random.oneOf(0, 53, 1009) }
     return {
-      nonce: dice.below(15),
+      nonce: random.below(15),
       connection: 1,
       name: 's',
       user,
-      isLocal: dice.maybe(0.5, true, true, false),
+      isLocal: random.maybe(0.5, true, true, false),
       ...delays,
-      ...bootOf(model, dice),
+      ...bootOf(model, random),
     }
   },
-  attach: (model, dice) => {
-    const session = sessionOf(model, dice, ({ to }) => to === undefined) ?? dice.maybe(0.5, ...model.sessions)
+  attach: (model, random) => {
+    const session = sessionOf(model, random, ({ to }) => to === undefined) ?? random.maybe(0.5, ...model.sessions)
     return {
-      nonce: dice.below(15),
+      nonce: random.below(15),
       session: session?.id ?? 77,
-      connection: Math.max(0, (session?.connection ?? 1) + (dice.maybe(0.2, -1, 0) ?? 1)),
-      user: dice.chance(0.03) ? 'bob' : session?.user || undefined,
-      held: session === undefined ? [] : heldOf({ dice, model, session }),
-      ...bootOf(model, dice),
+      connection: Math.max(0, (session?.connection ?? 1) + (random.maybe(0.2, -1, 0) ?? 1)),
+      user: random.chance(0.03) ? 'bob' : session?.user || undefined,
+      held: session === undefined ? [] : heldOf({ random, model, session }),
+      ...bootOf(model, random),
     }
   },
-  detach: (model, dice) => {
+  detach: (model, random) => {
     const keepers = model.sessions.filter(
       (each) => each.to && model.openOfSession(each).some(({ state }) => state.isKept),
     )
-    const session = dice.pick(keepers) ?? sessionOf(model, dice, ({ to }) => to !== undefined)
-    const epoch = (session?.to?.epoch ?? 1) - Number(dice.chance(0.03))
-    return session && { session: session.id, epoch, isNodeDown: dice.maybe(0.5, true, true, false) }
+    const session = random.pick(keepers) ?? sessionOf(model, random, ({ to }) => to !== undefined)
+    const epoch = (session?.to?.epoch ?? 1) - Number(random.chance(0.03))
+    return session && { session: session.id, epoch, isNodeDown: random.maybe(0.5, true, true, false) }
   },
-  nodeStarted: (model, dice) => bootOf(model, dice, 0.8),
-  nodeLost: (model, dice) => bootOf(model, dice),
+  nodeStarted: (model, random) => bootOf(model, random, 0.8),
+  nodeLost: (model, random) => bootOf(model, random),
   advance: () => ({}),
 }
 
-function nodeFrame(model: Model, dice: Dice): TestFrame | undefined {
-  const type = dice.rowOf(nodeRows, { attach: 12, detach: 4, openSession: 3 })
-  const fields = nodeRows[type](model, dice)
+function nodeFrame(model: Model, random: Chooser): TestFrame | undefined {
+  const type = random.rowOf(nodeRows, { attach: 12, detach: 4, openSession: 3 })
+  const fields = nodeRows[type](model, random)
   return fields && { kind: 'node', command: withoutUndefined({ type, ...fields }) }
 }
 
 /** `other`: how likely it is a former or a new boot of the node. */
-function bootOf(model: Model, dice: Dice, other = 0.05) {
-  const node = dice.oneOf('n1', 'n2')
-  return { node, bootId: latestBoot(model, node) + (dice.maybe(other, -1, 1, 1) ?? 0) }
+function bootOf(model: Model, random: Chooser, other = 0.05) {
+  const node = random.oneOf('n1', 'n2')
+  return { node, bootId: latestBoot(model, node) + (random.maybe(other, -1, 1, 1) ?? 0) }
 }
 
 /** The deliveries that a reconnecting client reports: none, all, or runs that overlap and name unknown deliveries. */
-function heldOf({ dice, model, session }: Draw): HeldDeliveries[] {
-  const way = dice.oneOf('nothing', 'all', 'all', 'runs', 'runs')
+function heldOf({ random, model, session }: Draw): HeldDeliveries[] {
+  const way = random.oneOf('nothing', 'all', 'all', 'runs', 'runs')
   const own = way === 'nothing' ? [] : model.consumers.filter((each) => each.session === session)
   return own.map((consumer) => {
     const all = model.openOf(consumer).map(({ state }) => [state.delivery, 1] as const)
-    const run = () => [Math.max(1, consumer.lastDelivery - dice.below(9)), 1 + dice.below(5)] as const
+    const run = () => [Math.max(1, consumer.lastDelivery - random.below(9)), 1 + random.below(5)] as const
     return { consumer: consumer.id, runs: way === 'all' ? all : [run(), run()] }
   })
 }

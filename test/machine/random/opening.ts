@@ -1,10 +1,13 @@
-/** How random logs begin, so that their operations find something to work on. Each generator makes the frames of one entry. */
+/**
+ * How random logs begin, so that their operations find something to work on. Each generator makes the frames of one
+ * entry.
+ */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
-import type { Dice } from './draws.ts'
+import type { Chooser } from './draws.ts'
 import { drawSettings } from './settings.ts'
 import { firstUsers } from './users.ts'
 
@@ -38,30 +41,30 @@ export function* opening(model: Model): Iterable<TestFrame> {
  * The setup that follows as soon as version 4 or a later one is in effect: failures count, and a consumer takes the
  * dead letters. Each log has different settings, and most have exchanges, users, an override and an unused queue.
  */
-export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame> {
-  const mostly = (...commands: ControlCommand[]) => (dice.chance(0.7) ? commands : [])
+export function* openingOfVersion4(model: Model, random: Chooser): Iterable<TestFrame> {
+  const mostly = (...commands: ControlCommand[]) => (random.chance(0.7) ? commands : [])
   const users = mostly(...firstUsers)
   yield* newSession(model, 'n2', undefined, [
     { type: 'configureQueue', queue: 'e', settings: { retry: { initialMs: 10 } } },
     { type: 'configureQueue', queue: 'a', settings: { maxAttempts: 3, retry: { initialMs: 4 }, deadLetter: 'e' } },
     ...['a', 'a', 'b.c', 'e'].map(
-      (queue) => ({ type: 'configureQueue', queue, settings: drawSettings(dice, 0) }) as const,
+      (queue) => ({ type: 'configureQueue', queue, settings: drawSettings(random, 0) }) as const,
     ),
     ...mostly({ type: 'consume', queue: 'e', prefetch: 1, visibilityTimeoutMs: 300, channel: 0, priority: 1 }),
     ...mostly(
       {
         type: 'configureQueue',
         queue: 'f',
-        settings: { expiresMs: 2000, ...dice.maybe(0.3, { amqp: {} }), ...drawSettings(dice, 1) },
+        settings: { expiresMs: 2000, ...random.maybe(0.3, { amqp: {} }), ...drawSettings(random, 1) },
       },
       { type: 'bind', queue: 'f', pattern: 'x.z' },
     ),
     ...mostly(
-      { type: 'declareExchange', exchange: 'x', kind: dice.pick(exchangeKinds) },
+      { type: 'declareExchange', exchange: 'x', kind: random.pick(exchangeKinds) },
       { type: 'bindExchange', exchange: 'x', queue: 'a', key: 'x.y' },
     ),
     ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),
-    ...mostly({ type: 'overrideSettings', queues: dice.oneOf('b.c', 'd', 'f'), settings: drawSettings(dice, 0) }),
+    ...mostly({ type: 'overrideSettings', queues: random.oneOf('b.c', 'd', 'f'), settings: drawSettings(random, 0) }),
     ...users,
   ])
   if (users.length === 0) return
@@ -70,9 +73,9 @@ export function* openingOfVersion4(model: Model, dice: Dice): Iterable<TestFrame
     ...subscription('sub.2', 'x.y'),
     { type: 'consume', queue: 'sub.2', prefetch: 2, visibilityTimeoutMs: 1000 },
     // One more than his quota allows.
-    ...(dice.chance(0.2) ? subscription('sub.3', 'x.y') : []),
+    ...(random.chance(0.2) ? subscription('sub.3', 'x.y') : []),
   ])
-  if (dice.chance(0.4)) yield* beyondQuotas(model)
+  if (random.chance(0.4)) yield* beyondQuotas(model)
 }
 
 /** The user of the newest session tries to have more queues, dedup ids and connections than it may. */
@@ -100,7 +103,7 @@ function* newSession(
   commands: readonly ControlCommand[],
 ): Iterable<TestFrame> {
   const client = {
-    nonce: model.minted() + 100,
+    nonce: model.generatedId() + 100,
     connection: 1,
     name: 's',
     isLocal: node === 'n2',

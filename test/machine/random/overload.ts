@@ -1,9 +1,10 @@
 /**
- * More work than one entry may do, on top of the state of a random log. Only then does a checkpoint have the sections for
- * unfinished work. The model knows no bound on work, so the machine is compared with one that restarts in the middle of it.
+ * More work than one entry may do, on top of the state of a random log. Only then does a checkpoint have the sections
+ * for unfinished work. The model knows no bound on work, so the machine is compared with one that restarts in the
+ * middle of it.
  */
 import { ASSIGNMENTS_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
-import { mintId } from '../../../node/machine/entry/entry.ts'
+import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
@@ -35,7 +36,7 @@ export function overload({ chunks }: Restart): Restart {
       frames.map((frame) => encodeFrame(frame)),
     )
   const apply = (...frames: TestFrame[]) => machine.apply(machine.appliedIndex + 1, 1, entry(frames))
-  const nextId = (frame: number) => mintId(machine.appliedIndex + 1, frame)
+  const nextId = (frame: number) => generateId(machine.appliedIndex + 1, frame)
   const session = nextId(0)
   const sender = { session, epoch: session, seen: 0 }
   let sequence = 1

@@ -1,11 +1,14 @@
-/** Random logs with what happens to nodes meanwhile: upgrades of the machine version, checkpoints, and restarts from them. */
+/**
+ * Random logs with what happens to nodes meanwhile: upgrades of the machine version, checkpoints, and restarts from
+ * them.
+ */
 import { CheckpointReader, type Effect, Machine } from '../../../node/machine/index.ts'
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { fc } from '../../support/property.ts'
 import type { Applied, Upgrade } from '../support/beside-model.ts'
 import { bytesOf, hexOf } from '../support/checkpoints.ts'
-import { Dice } from './draws.ts'
+import { Chooser } from './draws.ts'
 import { randomLog } from './log.ts'
 
 export const ALL_VERSIONS = Array.from(
@@ -15,11 +18,12 @@ export const ALL_VERSIONS = Array.from(
 
 /** A cluster begins with any version, mostly the newest one. It may be upgraded to each later one, at any entry. */
 function upgradesOf(seed: number): Upgrade[] {
-  const dice = new Dice(seed)
-  const first = dice.oneOf(...ALL_VERSIONS, MACHINE_VERSION)
+  const random = new Chooser(seed)
+  const first = random.oneOf(...ALL_VERSIONS, MACHINE_VERSION)
   const upgrades = [{ at: 1, version: first }]
   for (const version of ALL_VERSIONS) {
-    if (version > first && dice.chance(0.6)) upgrades.push({ at: upgrades.at(-1)!.at + 1 + dice.below(60), version })
+    if (version > first && random.chance(0.6))
+      upgrades.push({ at: upgrades.at(-1)!.at + 1 + random.below(60), version })
   }
   return upgrades
 }
@@ -51,11 +55,11 @@ export function restart(chunks: readonly Uint8Array[]): Restart & { readonly mac
 }
 
 /**
- * Applies the log to a machine that runs all the time, and to one that restarts from its own checkpoint again and again.
- * Expects no difference between them. The first one encodes each checkpoint only at the next restart, as a node does while
- * it applies further entries.
+ * Applies the log to a machine that runs all the time, and to one that restarts from its own checkpoint again and
+ * again. Expects no difference between them. The first one encodes each checkpoint only at the next restart, as a node
+ * does while it applies further entries.
  */
-export function applyWithRestarts(applied: Applied, dice: Dice): Restart[] {
+export function applyWithRestarts(applied: Applied, random: Chooser): Restart[] {
   const steady = new Machine()
   let restarted = new Machine()
   const restarts: Restart[] = []
@@ -66,7 +70,7 @@ export function applyWithRestarts(applied: Applied, dice: Dice): Restart[] {
     expectEqual(restarted.nextTimerMs(), steady.nextTimerMs())
     // The count decides what a full entry leaves undone, so it must not depend on a restart.
     if (steady.version >= 5) expectEqual(restarted.lastWork, steady.lastWork)
-    if (!dice.chance(0.1)) continue
+    if (!random.chance(0.1)) continue
     encodeLate()
     const { machine, ...read } = restart(bytesOf(restarted.checkpoint()))
     const captured = steady.checkpoint()

@@ -1,8 +1,10 @@
-/** The settings of queues and the attributes of messages in random logs: a row for each, with the values to draw from. */
+/**
+ * The settings of queues and the attributes of messages in random logs: a row for each, with the values to draw from.
+ */
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { type QueueSettingName, type QueueSettings, queueSettings } from '../../../wire/model/queue-settings.ts'
 import { DEAD_LETTERS } from '../model/state.ts'
-import type { Dice } from './draws.ts'
+import type { Chooser } from './draws.ts'
 
 type Values<T> = { readonly [K in keyof T]-?: readonly Exclude<T[K], undefined>[] }
 
@@ -51,10 +53,10 @@ const settingValues: Values<QueueSettings> = {
 const WRONG_VALUES = [-1, 0.5, 'no good', 2 ** 50, { count: 1 }, [1]]
 
 /** Some settings, of which a few are wrong. `fixed`: how likely a setting that cannot change stays among them. */
-export function drawSettings(dice: Dice, fixed: number): QueueSettings {
+export function drawSettings(random: Chooser, fixed: number): QueueSettings {
   const settings: Record<string, unknown> = {}
-  for (let left = dice.oneOf(0, 1, 1, 2, 2, 3, 4); left > 0; left--) {
-    const name = dice.rowOf(queueSettings, {
+  for (let left = random.oneOf(0, 1, 1, 2, 2, 3, 4); left > 0; left--) {
+    const name = random.rowOf(queueSettings, {
       deadLetter: 4,
       maxAttempts: 2,
       ttlMs: 2,
@@ -63,25 +65,25 @@ export function drawSettings(dice: Dice, fixed: number): QueueSettings {
       amqp: 2,
     })
     const { isFixed } = queueSettings[name]
-    if (isFixed && !dice.chance(fixed)) continue
-    settings[name] = dice.chance(0.03)
-      ? dice.pick(name === 'deadLetter' ? ['no good'] : WRONG_VALUES)
-      : dice.chance(isFixed ? 0.03 : 0.25)
+    if (isFixed && !random.chance(fixed)) continue
+    settings[name] = random.chance(0.03)
+      ? random.pick(name === 'deadLetter' ? ['no good'] : WRONG_VALUES)
+      : random.chance(isFixed ? 0.03 : 0.25)
         ? null
-        : drawValue(dice, name)
+        : drawValue(random, name)
   }
   const hasLimit = settings.maxLength !== undefined || settings.maxBytes !== undefined
-  if (hasLimit && dice.chance(0.85) && !('overflow' in settings)) settings.overflow = drawValue(dice, 'overflow')
+  if (hasLimit && random.chance(0.85) && !('overflow' in settings)) settings.overflow = drawValue(random, 'overflow')
   return settings
 }
 
-function drawValue(dice: Dice, name: QueueSettingName): unknown {
-  return dice.pick<unknown>(settingValues[name])
+function drawValue(random: Chooser, name: QueueSettingName): unknown {
+  return random.pick<unknown>(settingValues[name])
 }
 
 /**
- * The times to live are so far apart that the machine ends each of them exactly. `deliverAtMs` counts from the time that the
- * wall clock shows.
+ * The times to live are so far apart that the machine ends each of them exactly. `deliverAtMs` counts from the time
+ * that the wall clock shows.
  */
 export const attributeValues: Values<MessageAttributes> = {
   ttlMs: [0, 1, 30, 60, 70, 400],
@@ -94,13 +96,13 @@ export const attributeValues: Values<MessageAttributes> = {
   dedupMs: [50, 2000],
 }
 
-export function drawAttributes(dice: Dice, clockMs: number): MessageAttributes {
+export function drawAttributes(random: Chooser, clockMs: number): MessageAttributes {
   const attributes: Record<string, unknown> = {}
-  for (let left = dice.oneOf(0, 1, 1, 1, 2, 2, 3); left > 0; left--) {
-    const name = dice.rowOf(attributeValues, { key: 3, priority: 2, dedupMs: 0.2 })
-    attributes[name] = dice.pick<unknown>(attributeValues[name])
+  for (let left = random.oneOf(0, 1, 1, 1, 2, 2, 3); left > 0; left--) {
+    const name = random.rowOf(attributeValues, { key: 3, priority: 2, dedupMs: 0.2 })
+    attributes[name] = random.pick<unknown>(attributeValues[name])
   }
-  if (attributes.dedupId !== undefined) attributes.dedupMs ??= dice.pick(attributeValues.dedupMs)
+  if (attributes.dedupId !== undefined) attributes.dedupMs ??= random.pick(attributeValues.dedupMs)
   if (typeof attributes.deliverAtMs === 'number') attributes.deliverAtMs += clockMs
   return attributes
 }

@@ -3,7 +3,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { QUOTAS, type QuotaChanges } from '../../../wire/model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
 import { HASHES } from '../model/users.ts'
-import { type Dice, type Rows, withoutUndefined } from './draws.ts'
+import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
 /** Who opens sessions. Repeated names are more likely. */
 export const USERS = ['ann', 'bob', 'ann', undefined, undefined]
@@ -41,29 +41,29 @@ export const firstUsers: readonly ControlCommand[] = [
 ]
 
 export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' | 'removeUser' }>> = {
-  setUser: ({ dice, session }) => {
+  setUser: ({ random, session }) => {
     // Users may change their own passwords, but nothing else.
-    const isOwn = session.user !== '' && dice.chance(0.2)
+    const isOwn = session.user !== '' && random.chance(0.2)
     const share = isOwn ? 0.1 : 1
     return {
-      user: isOwn ? session.user : dice.pick(NAMES),
-      password: dice.maybe(isOwn ? 1 : 0.4, ...HASHES, null, 'no hash'),
-      tokens: dice.maybe(0.4 * share, { [dice.oneOf('main', 'next')]: dice.oneOf(null, ...DIGESTS) }),
-      rights: dice.maybe(0.9 * share, ALL, drawRights(dice), drawRights(dice)),
-      denied: dice.maybe(0.3 * share, ...DENIED),
-      quotas: dice.maybe(0.5 * share, drawQuotas(dice)),
+      user: isOwn ? session.user : random.pick(NAMES),
+      password: random.maybe(isOwn ? 1 : 0.4, ...HASHES, null, 'no hash'),
+      tokens: random.maybe(0.4 * share, { [random.oneOf('main', 'next')]: random.oneOf(null, ...DIGESTS) }),
+      rights: random.maybe(0.9 * share, ALL, drawRights(random), drawRights(random)),
+      denied: random.maybe(0.3 * share, ...DENIED),
+      quotas: random.maybe(0.5 * share, drawQuotas(random)),
     }
   },
-  removeUser: ({ dice }) => ({ user: dice.pick(NAMES) }),
+  removeUser: ({ random }) => ({ user: random.pick(NAMES) }),
 }
 
 /** Changes some rights, and leaves the others. */
-function drawRights(dice: Dice): UserRights {
-  const rights = Object.entries(rightValues).map(([right, values]) => [right, dice.maybe<unknown>(0.3, ...values)])
+function drawRights(random: Chooser): UserRights {
+  const rights = Object.entries(rightValues).map(([right, values]) => [right, random.maybe<unknown>(0.3, ...values)])
   return withoutUndefined(Object.fromEntries(rights))
 }
 
-function drawQuotas(dice: Dice): QuotaChanges {
-  const quotas = QUOTAS.map((quota) => [quota, dice.maybe(0.6, 0, 1, 1, 2, 2, null, null, -1)])
+function drawQuotas(random: Chooser): QuotaChanges {
+  const quotas = QUOTAS.map((quota) => [quota, random.maybe(0.6, 0, 1, 1, 2, 2, null, null, -1)])
   return withoutUndefined(Object.fromEntries(quotas))
 }

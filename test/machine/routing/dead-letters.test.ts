@@ -42,7 +42,7 @@ function scene() {
 }
 
 /** The dead-letter records of a delivered message, as short strings. */
-function storyOf(delivery: ReturnType<typeof deliveriesOf>[number] | undefined) {
+function recordsOf(delivery: ReturnType<typeof deliveriesOf>[number] | undefined) {
   return delivery?.deaths?.[0]?.map(({ queue, reason, count }) => `${queue} ${reason} ${count}`)
 }
 
@@ -164,7 +164,7 @@ describe('A message that waits in another queue for its next try', () => {
       world.advance(200)
     }
     const delivery = take('work')
-    expect(storyOf(delivery)).toEqual(['pause expired 3', 'work rejected 3'])
+    expect(recordsOf(delivery)).toEqual(['pause expired 3', 'work rejected 3'])
     const [pause, work] = delivery!.deaths![0]!
     expect(pause).toMatchObject({ from: '*\0pause', to: '*\0work' })
     expect(work).toMatchObject({ isFirst: true, to: '*\0pause' })

@@ -14,7 +14,7 @@ import { usageOf } from '../model/quotas.ts'
 import { deadLettersIn } from '../model/settlement.ts'
 import { ANY_TEXT, type ModelMessage, type ModelQueue, matches } from '../model/state.ts'
 import { mayRespond } from '../model/users.ts'
-import { diceOf, frameOf, type LogEntry, type Operation } from '../random/log.ts'
+import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.ts'
 import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
 
@@ -52,13 +52,15 @@ export interface Applied {
   readonly machine: Machine
 }
 
-type Look = (machine: Machine, model: Model, index: number) => void
+type Observer = (machine: Machine, model: Model, index: number) => void
 
-/** Most entries have no frames, and only run timers. A difference in the states stays, and to compare them takes long. */
+/**
+ * Most entries have no frames, and only run timers. A difference in the states stays, and to compare them takes long.
+ */
 const COMPARE_EVERY = 8
 
 /** Applies the log to both, compares their effects and states, and calls `after` with both after every entry. */
-export function applyToBoth(log: readonly LogEntry[], after: Look = () => {}, upgrades: Upgrades = []): Applied {
+export function applyToBoth(log: readonly LogEntry[], after: Observer = () => {}, upgrades: Upgrades = []): Applied {
   return write(log, upgrades, (machine, model, index) => {
     if (model.frame >= 0 || index % COMPARE_EVERY === 0) compareStates(machine, model)
     after(machine, model, index)
@@ -71,7 +73,7 @@ export function entriesOf(log: readonly LogEntry[], upgrades: Upgrades = []): re
 }
 
 /** What an operation means depends on the model, and the model follows the machine. So this needs both. */
-function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Applied {
+function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): Applied {
   const machine = new Machine()
   const model = new Model()
   const entries: Uint8Array[] = []
@@ -143,7 +145,7 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Look): Appli
   let isSetUp = false
   for (const { elapsedMs, jumpMs, operations } of [...log, ...QUIET]) {
     if (!isSetUp && model.machineVersion >= 4 && operations.length > 0) {
-      applyEntry(1, openingOfVersion4(model, diceOf(log)))
+      applyEntry(1, openingOfVersion4(model, randomOf(log)))
       isSetUp = true
     }
     clockAheadMs += jumpMs
@@ -168,10 +170,10 @@ function send(model: Model, frame: TestFrame): SentFrame {
   const isNew = !('sequence' in frame) || frame.sequence - 1 === session?.lastSequence
   const before = model.expected.length
   model.apply(frame)
-  return { frame, version: model.machineVersion, isAccepted: isNew && !model.expected.slice(before).some(isRefusal) }
+  return { frame, version: model.machineVersion, isAccepted: isNew && !model.expected.slice(before).some(isRejection) }
 }
 
-function isRefusal(effect: Effect): boolean {
+function isRejection(effect: Effect): boolean {
   if (effect.type === 'outcome') return effect.outcome.code !== undefined
   if (effect.type === 'settled') return effect.notice.stale.length > 0
   return ['staleFrame', 'attachRefused', 'bootRefused'].includes(effect.type)
@@ -190,7 +192,7 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
   expectEqual(model.acceptDeliveries(deliveries), [])
   expectEqual(
     received.sort((a, b) => a.consumer - b.consumer),
-    model.judgeReceives(),
+    model.endReceives(),
   )
 }
 
@@ -255,11 +257,11 @@ function compareQueues(machine: Machine, model: Model): void {
       consumers: model.presentIn(queue).length,
       bindings: [...queue.patterns].sort(),
     })
-    if (model.machineVersion >= 4) compareNewFigures(machine, model, queue)
+    if (model.machineVersion >= 4) compareNewStats(machine, model, queue)
   }
 }
 
-function compareNewFigures(machine: Machine, model: Model, queue: ModelQueue): void {
+function compareNewStats(machine: Machine, model: Model, queue: ModelQueue): void {
   const settings = changeable.map((name) => [name, model.settingOf(queue, name)])
   expectFields(machine.queueStats(queue.name)!, {
     ...Object.fromEntries(settings),

@@ -1,4 +1,7 @@
-/** What the tests of checkpoints need: the bytes of one, a machine made from them, and a world whose machine is restored all the time. */
+/**
+ * What the tests of checkpoints need: the bytes of one, a machine made from them, and a world whose machine is restored
+ * all the time.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
 import { CheckpointReader, type Effect, Machine, type MachineCheckpoint } from '../../../node/machine/index.ts'
@@ -21,7 +24,10 @@ export function hexOf(chunks: Iterable<Uint8Array>): string {
   return [...chunks].map((chunk) => Buffer.from(chunk).toString('hex')).join(' ')
 }
 
-/** A world with a twin that is restored from a checkpoint of its machine after each entry, and must do the same with the next one. */
+/**
+ * A world with a twin that is restored from a checkpoint of its machine after each entry, and must do the same with the
+ * next one.
+ */
 export class MirroredWorld extends World {
   #twin = new Machine()
 

@@ -22,7 +22,9 @@ export function scene(world: World = new MirroredWorld(), version = MACHINE_VERS
     send: (queue: string, ...attributes: MessageAttributes[]) =>
       world.apply({ ...client.publishFrame(...attributes.map(() => `#${queue}`)), attributes }),
     ready: (...queues: string[]) => queues.map((queue) => world.machine.queueStats(queue)!.ready),
-    /** Lets time pass until no timer is left before `untilMs`. Returns the number of entries, which is at most `most`. */
+    /**
+     * Lets time pass until no timer is left before `untilMs`. Returns the number of entries, which is at most `most`.
+     */
     runTimers(untilMs = Number.POSITIVE_INFINITY, most = 1000) {
       let entries = 0
       for (; entries < most && (world.machine.nextTimerMs() ?? untilMs) < untilMs; entries++) {
