@@ -75,15 +75,15 @@ export function combinedLog(seed: number): Uint8Array[] {
     for (const { consumer } of deliveriesOf(effects).slice(0, 1))
       client.settleItems({ consumer, firstDelivery: 1, count: 2, outcome, ms: 0 })
   }
-  const pace = () => pick([{}, {}, { perSecond: 10 }])
+  const rateLimit = () => pick([{}, {}, { perSecond: 10 }])
   const steps = [
     ...[publishSome, publishSome, publishSome, take, take],
     () => world.advance(pick([0, 50, 200, 1_000])),
     () => world.advance(pick([0, 50, 200, 1_000])),
     () => control({ type: 'configureQueue', queue: pick(QUEUES), settings: pick(SETTINGS) }),
     () => control({ type: 'overrideSettings', queues: pick(['*', 'a', 'b']), settings: pick([...SETTINGS, null]) }),
-    () => control({ type: 'move', queue: pick(QUEUES), to: pick(QUEUES), ...pace() }),
-    () => control({ type: 'redrive', queue: pick(['c', 'd', 'meshmq.dead-letters']), ...pace() }),
+    () => control({ type: 'move', queue: pick(QUEUES), to: pick(QUEUES), ...rateLimit() }),
+    () => control({ type: 'redrive', queue: pick(['c', 'd', 'meshmq.dead-letters']), ...rateLimit() }),
     () => {
       const queue = pick(QUEUES)
       if (pick([true, false])) return control({ type: 'purgeQueue', queue })

@@ -96,7 +96,7 @@ function processFrame(
   view: DataView,
   at: number,
   count: number | undefined,
-  judge: (from: number) => number,
+  apply: (from: number) => number,
 ): void {
   const first = logHeader.sequence(view, at)
   if (count === undefined || !isSequence(first) || !isSequence(first + count - 1)) {
@@ -111,7 +111,7 @@ function processFrame(
   }
   const repeats = Math.min(expected - first, count)
   repeatOutcomes(context, session, to, first, repeats)
-  const applied = judge(repeats)
+  const applied = apply(repeats)
   context.effects.push({ type: 'confirm', to, upTo: session.lastSequence })
   if (applied < count) context.effects.push({ type: 'gap', to, expected: session.lastSequence + 1 })
 }
@@ -135,7 +135,7 @@ function publishFrom(
 ): number {
   const { state } = context
   const { count } = frame
-  const judge = publishAuthorizer(state, session)
+  const authorize = publishAuthorizer(state, session)
   const routes: (Route | RoutingRejection | undefined)[] = []
   for (let i = from; i < count; ) {
     if (context.routing <= 0) return i
@@ -143,7 +143,7 @@ function publishFrom(
     const runEnd = frame.runEnd(i)
     let routed = routes[topic]
     if (routed === undefined) {
-      routed = judge?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
+      routed = authorize?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
       routes[topic] = routed
       // The cost must be the same on all replicas, but their caches differ. So a route from the cache costs as much as
       // a new one.

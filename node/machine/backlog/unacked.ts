@@ -102,7 +102,7 @@ export class UnackedDeliveries {
   }
 
   /**
-   * Returns the message in an open row, together with those of the next open rows if they follow it directly. Looks at
+   * Returns the message in an open row, together with those of the next open rows if they follow it directly. Reads
    * rows before `endRow` only.
    */
   runAt(row: number, endRow: number): MessageRun {

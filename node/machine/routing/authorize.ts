@@ -91,9 +91,9 @@ export function publishAuthorizer(
     const { exchange, keys } = target
     if (exchange !== TOPICS_EXCHANGE && exchange !== DEFAULT_EXCHANGE)
       return lackOf(exchange) ?? lackOnArrival(destination, keys)
-    const judged = keys.filter((key) => key.length <= limits.nameBytesMax)
+    const checked = keys.filter((key) => key.length <= limits.nameBytesMax)
     const lackOfKey = exchange === TOPICS_EXCHANGE ? lackOf : (name: string) => lackOfQueue(state, session, name)
-    return judged.map(lackOfKey).find((rejection) => rejection !== undefined)
+    return checked.map(lackOfKey).find((rejection) => rejection !== undefined)
   }
 }
 

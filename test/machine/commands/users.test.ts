@@ -165,7 +165,7 @@ describe('an exclusive queue', () => {
   })
 })
 
-it('An exclusive queue that nobody consumes loses its bindings with the right to subscribe', () => {
+it('An exclusive queue without consumers loses its bindings with the right to subscribe', () => {
   setRights('ann', { queues: ['x'], subscribe: ['a', 'b'] })
   const ann = world.open({ user: 'ann' })
   const queue = 'sub.x'
@@ -240,7 +240,7 @@ it('A consumer and a responder end with the right, and others stay', () => {
 })
 
 describe('a session', () => {
-  it('belongs to its user: nobody else can attach to it', () => {
+  it('belongs to its user: no other user can attach to it', () => {
     setRights('ann', {})
     setRights('bob', {})
     const ann = world.open({ user: 'ann' })

@@ -202,7 +202,7 @@ interface OrderedMessage {
   is: 'free' | 'open' | 'delayed' | 'gone'
 }
 
-/** A queue as a list in the order in which messages joined, with one consumer. */
+/** A queue as a list in the order in which messages were enqueued, with one consumer. */
 class OrderedQueue {
   readonly #messages: OrderedMessage[] = []
   readonly open = new Map<number, OrderedMessage>()

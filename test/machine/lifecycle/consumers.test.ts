@@ -54,7 +54,7 @@ describe('a consumer', () => {
     expect(world.machine.totals.delivered).toBe(11)
   })
 
-  it('is found among hundreds without credit when its own comes back', () => {
+  it('is found among hundreds without credit when it regains credit', () => {
     const { world, client, consumer } = withConsumer(1)
     const idle = world.open()
     for (let i = 0; i < 500; i++) idle.consume('q', 1)

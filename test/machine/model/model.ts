@@ -373,7 +373,7 @@ export class Model extends ModelState {
     return this.published.find(({ id, untilMs }) => id === this.nameOf(topic, dedupId) && untilMs > this.timeMs)
   }
 
-  /** `ahead`: the sizes of messages that join queues before this one. */
+  /** `ahead`: the sizes of messages that are enqueued before this one. */
   private rejectionOf(
     session: ModelSession,
     topic: string,

@@ -20,7 +20,7 @@ import {
   type ScheduledState,
 } from './state.ts'
 
-/** Why a message comes back. */
+/** Why a message is requeued. */
 export type Return =
   /** Outcomes of settles. */
   | 'released'
@@ -255,8 +255,8 @@ export function deadLettersIn(model: ModelState, queue: ModelQueue): ModelMessag
  */
 export function continueRedrive(model: ModelState, redrive: ModelRedrive): void {
   const { perSecond, isMove, max = Number.POSITIVE_INFINITY } = redrive
-  const pace = perSecond === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.floor(perSecond / 10))
-  const most = Math.min(pace, max - redrive.moved)
+  const batchMax = perSecond === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.floor(perSecond / 10))
+  const most = Math.min(batchMax, max - redrive.moved)
   let moved = 0
   let mustWait = false
   while (moved < most && !mustWait && !redrive.isDone) {

@@ -164,7 +164,7 @@ export interface ModelSession {
   readonly user: string
   readonly leaseMs: number
   readonly detachGraceMs: number
-  /** Its client dies with the process of its node. */
+  /** Its client exits with the process of its node. */
   readonly isLocal: boolean
   connection: number
   to: Attachment | undefined
@@ -260,7 +260,7 @@ export class ModelState {
   overrides: ModelOverride[] = []
   consumers: ModelConsumer[] = []
   listeners: { id: number; session: ModelSession; pattern: string }[] = []
-  /** All copies that are in queues, in the order in which they joined. */
+  /** All copies that are in queues, in the order in which they were enqueued. */
   messages: ModelMessage[] = []
   redrives: ModelRedrive[] = []
   exchanges: ModelExchange[] = [
@@ -325,7 +325,7 @@ export class ModelState {
     return this.messages.filter(({ queue: of, state }) => of === queue && states.includes(state.is))
   }
 
-  /** When a message that has joined its queue expires by the queue's TTL, which applies as it is now. */
+  /** When an enqueued message expires by the queue's TTL, which applies as it is now. */
   queueExpiryOf({ queue, enqueuedMs }: ModelMessage): number {
     if (queue.ttlSinceMs === undefined) return Number.POSITIVE_INFINITY
     return Math.max(enqueuedMs, queue.ttlSinceMs) + (this.settingOf(queue, 'ttlMs') || 0.5)
