@@ -27,7 +27,7 @@ export interface QueueFigures extends ChangeableSettings {
   readonly delayed: number
   /** Number of consumers whose clients are connected, or will soon be again. Calls of `receive` do not count. */
   readonly consumers: number
-  /** True: an operator has stopped the queue from handing out messages. */
+  /** True: an operator has paused the queue. */
   readonly paused: boolean
   /** When the pause ends by itself, by the wall clock, milliseconds. */
   readonly resumesAtMs?: number
