@@ -51,6 +51,8 @@ interface Peer {
   accepted: Link | undefined
   /** When a request or reply was last sent on `dialed`, because `accepted` was missing. */
   fallbackUsedMs: number
+  /** The last process that has announced its shutdown. */
+  stopping: PeerIdentity | undefined
   /** The peer's process is down, as indicated by a refused redial. */
   down: boolean
   /** The process that must first be reached at the member's address, and how often it has dialed in. */
@@ -112,6 +114,7 @@ export class Mesh implements Transport {
         dialer,
         ...links,
         fallbackUsedMs: Number.NEGATIVE_INFINITY,
+        stopping: undefined,
         down: false,
         caller: undefined,
         calls: 0,
@@ -264,6 +267,11 @@ export class Mesh implements Transport {
       link.close()
       return
     }
+    // A handshake may complete after the process has closed its other links. Replies sent on this link would be lost.
+    if (peer.stopping !== undefined && isSameProcess(peer.stopping, link.peer) && !this.connected(peer.id)) {
+      if (direction === 'dialed') link.onClose(() => peer.dialer.redial())
+      return link.close()
+    }
     const existing = this.#links(peer.id).find((other) => !isSameProcess(other.peer, link.peer))
     const newcomer = this.#candidate(peer, link, direction)
     if (existing !== undefined) {
@@ -317,6 +325,7 @@ export class Mesh implements Transport {
       const { incarnation, place = 'another place' } = successor.peer
       this.#refuse(peer, link, direction, `'${peer.id}' is directory ${incarnation} now, ${place}`)
     }
+    if (!this.connected(peer.id)) this.#node.requests.onLost(peer.id)
   }
 
   /** Rejects a link. Both sides log the reason, since an operator may read either log. */
@@ -397,6 +406,7 @@ export class Mesh implements Transport {
           return node.requests.onReplies(decodeReplies(envelope.payload))
         case ParcelKind.notes: {
           const notes = decodeNotes(envelope.payload)
+          if (notes.some(({ type }) => type === 'parting')) this.#peers.get(peer.node)!.stopping = peer
           node.space.onNotes(peer.node, notes)
           return node.requests.onNotes(peer.node, notes)
         }

@@ -5,10 +5,10 @@ import { runRollingRestart } from './rolling-restart.ts'
 /** Half the time that a node gives its clients to leave, in simulated milliseconds. */
 const SLOWEST_MS = 2_500
 
-/** In this run, a second link comes up just before a node stops, so that notes can overtake replies. */
-const LINK_CHANGE_SEED = 144
+/** In these runs, a link comes up just before a node stops (144), or just after it (256, 408). */
+const LATE_LINK_SEEDS = [144, 256, 408]
 
-const seeds = [...new Set([...Array.from({ length: runs(150) }, (_, i) => i + 1), LINK_CHANGE_SEED])]
+const seeds = [...new Set([...Array.from({ length: runs(150) }, (_, i) => i + 1), ...LATE_LINK_SEEDS])]
 
 it.each(seeds)('a graceful rolling restart fails no call, and delays none for long: seed %i', async (seed) => {
   const { failures, calls, slowestMs } = await runRollingRestart(seed)
