@@ -111,7 +111,7 @@ const ways: Readonly<Record<string, Way>> = {
 }
 
 it('The guide lists the same ways', () => {
-  expect(tableRows(readText('docs/GUIDE.md'), 'Way')!.map(([way]) => way)).toEqual(
+  expect(tableRows(readText('docs/guide/queues.md'), 'Way')!.map(([way]) => way)).toEqual(
     Object.keys(ways).map((way) => expect.stringContaining(way.slice(0, 5))),
   )
 })
