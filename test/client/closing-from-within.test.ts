@@ -13,7 +13,7 @@ function deliver({ node }: Scene, number = 1): void {
   node.socket.deliver(node.minted, number, [number])
 }
 
-/** Lets other promises settle first, as a handler does that works before it closes something. */
+/** Yields to the event loop, like a handler that does some work before it closes something. */
 const work = () => new Promise((resolve) => setImmediate(resolve))
 
 describe('a handler', () => {
@@ -81,7 +81,7 @@ describe('a handler', () => {
     expect(closed).toBe(2)
   })
 
-  it('of requests may drain the client, and its answer leaves', async () => {
+  it('of requests may drain the client, and its reply is sent', async () => {
     const { node, clock, client } = await connected()
     void client.respond('a', async () => {
       await work()
@@ -120,7 +120,7 @@ describe('a loop', () => {
     expect(node.commands.at(-1)).toBe('cancel')
   })
 
-  it('that closes the client ends the session at once: its message goes back', async () => {
+  it('that closes the client ends the session at once, and its message is requeued', async () => {
     const scene = await connected()
     const messages = scene.client.subscribe('orders.*', { queue: 'q' })[Symbol.asyncIterator]()
     const next = watched(messages.next().then(() => scene.client.close()))
@@ -167,7 +167,7 @@ describe('a loop', () => {
     expect(draining?.isSettled).toBe(false)
   })
 
-  it('that settles no message learns from the log why it gets no more', async () => {
+  it('that settles no message causes a warning that explains the stall', async () => {
     const warnings: string[] = []
     const warn = (message: string) => void warnings.push(message)
     const scene = await connected({ logger: { debug() {}, info() {}, warn, error() {} } })

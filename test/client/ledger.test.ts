@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { type Client, connectWith, type MeshError } from '../../client/index.ts'
 import { fc, runs } from '../support/property.ts'
-import { Judge } from './support/judge.ts'
+import { Judge } from './support/sequence-model.ts'
 import { ManualClock } from './support/manual-clock.ts'
 import { watched } from './support/scene.ts'
 import { ScriptedNode } from './support/scripted-node.ts'
@@ -9,9 +9,9 @@ import { ScriptedNode } from './support/scripted-node.ts'
 type Step =
   | { readonly do: 'publish'; readonly count: number; readonly timeoutMs: number }
   | { readonly do: 'apply'; readonly frames: number }
-  | { readonly do: 'tell' }
+  | { readonly do: 'report' }
   | { readonly do: 'drop'; readonly survivors: number }
-  | { readonly do: 'greet' }
+  | { readonly do: 'handshake' }
   | { readonly do: 'loseSession' }
   | { readonly do: 'wait'; readonly ms: number }
 
@@ -25,9 +25,9 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     }),
   },
   { weight: 4, arbitrary: fc.record({ do: fc.constant('apply' as const), frames: fc.integer({ min: 1, max: 3 }) }) },
-  { weight: 3, arbitrary: fc.record({ do: fc.constant('tell' as const) }) },
+  { weight: 3, arbitrary: fc.record({ do: fc.constant('report' as const) }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('drop' as const), survivors: fc.nat(3) }) },
-  { weight: 4, arbitrary: fc.record({ do: fc.constant('greet' as const) }) },
+  { weight: 4, arbitrary: fc.record({ do: fc.constant('handshake' as const) }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('loseSession' as const) }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('wait' as const), ms: fc.constantFrom(1, 30, 300) }) },
 )
@@ -54,15 +54,15 @@ class Run {
   async take(step: Step): Promise<void> {
     if (step.do === 'publish') this.#publish(step.count, step.timeoutMs)
     else if (step.do === 'apply') this.judge.apply(step.frames)
-    else if (step.do === 'tell') this.judge.tell()
+    else if (step.do === 'report') this.judge.tell()
     else if (step.do === 'drop') this.judge.drop(step.survivors)
-    else if (step.do === 'greet') this.judge.greet(false)
+    else if (step.do === 'handshake') this.judge.greet(false)
     else if (step.do === 'loseSession') await this.#loseSession()
     else await this.clock.advance(step.ms)
     await this.clock.settle()
   }
 
-  /** Ends all faults, and lets everything become known that still can. */
+  /** Ends all faults, and lets every outcome arrive that still can. */
   async heal(): Promise<void> {
     for (let i = 0; i < 200; i++) {
       await this.clock.advance(5)
@@ -116,7 +116,7 @@ it('whatever breaks, confirmed messages were applied once and in order, "not app
             else seen.unsent++
           } else {
             expect(error.outcome).toBe('unknown')
-            // Unless its session was lost, the publish was sent until the cluster had judged it.
+            // Unless its session was lost, the publish was resent until it had an outcome.
             if (error.code === 'SessionLost') seen.lost++
             else seen.unknown++
             expect(times.length).toBeLessThanOrEqual(1)
@@ -130,7 +130,7 @@ it('whatever breaks, confirmed messages were applied once and in order, "not app
     ),
     { numRuns: runs(300) },
   )
-  // If the property never met one of these cases, it would say nothing about it.
+  // The property would prove nothing about a case that never occurred.
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(10)
 })
 

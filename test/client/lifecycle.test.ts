@@ -5,7 +5,7 @@ import { encodeMessage } from '../../wire/message/message.ts'
 import { connected, lose, watched } from './support/scene.ts'
 
 describe('draining', () => {
-  it('hands out nothing more, waits for handlers and for every answer, and gives the rest back', async () => {
+  it('stops dispatching, waits for handlers and for every outcome, and requeues the rest', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.auto.settle = false
     })
@@ -32,7 +32,7 @@ describe('draining', () => {
     expect(node.commands).not.toContain('cancel')
     node.socket.say(FrameKind.settled, { tag: 1, stale: [] })
     await clock.settle()
-    // The cluster hears that nobody had the other two messages in hand, so they do not count as attempts.
+    // The other two messages never reached a handler, so they do not count as attempts.
     expect(node.controls.at(-1)!.command).toEqual({ type: 'cancel', consumer: node.minted, touched: [] })
     expect(draining.isSettled).toBe(false)
     node.socket.confirm(5)
@@ -133,7 +133,7 @@ describe('draining', () => {
 })
 
 describe('closing', () => {
-  it('ends the session after everything that is on its way, and leaves no timer and no socket', async () => {
+  it('ends the session after all pending calls, and leaves no timer and no socket', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.auto.control = false
     })
@@ -200,7 +200,7 @@ describe('closing', () => {
     await expect(client.queue('q').stats()).rejects.toMatchObject({ code: 'Closed' })
   })
 
-  it('waits for acks that were called for, hands out nothing more, and aborts the signals of the handlers that are left', async () => {
+  it('waits for pending acks, stops dispatching, and aborts the signals of the remaining handlers', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.auto.settle = false
     })
@@ -256,7 +256,7 @@ describe('closing', () => {
 })
 
 describe('following the status', () => {
-  it('may be done by several followers, and by nobody', async () => {
+  it('works with several readers, and with none', async () => {
     const scene = await connected()
     const { clock, client } = scene
     const one = client.status()

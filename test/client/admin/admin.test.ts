@@ -9,7 +9,7 @@ async function operating() {
   })
 }
 
-it('Operators set settings of queues, take them back and list them', async () => {
+it('Operators set, unset and list overrides of queue settings', async () => {
   const { node, clock, client } = await operating()
   const calls = [
     client.admin.setQueues('orders.*', { visibilityTimeoutMs: 5_000 }),
@@ -31,7 +31,7 @@ it('Operators set settings of queues, take them back and list them', async () =>
   expect(listed.value).toEqual(value)
 })
 
-it('Settings that a queue does not have, or that cannot change, are refused by name', async () => {
+it('Settings that a queue does not have, or that cannot change, are rejected by name', async () => {
   const { node, client } = await operating()
   const { admin } = client
   await expect(admin.setQueues('a', { durable: true } as object)).rejects.toThrow("setQueues has no option 'durable'")
@@ -42,7 +42,7 @@ it('Settings that a queue does not have, or that cannot change, are refused by n
   expect(node.controls).toEqual([])
 })
 
-it('The route of a topic is asked of a majority, and a pattern is no topic', async () => {
+it('The route of a topic is a linearizable query, and a pattern is rejected', async () => {
   const { node, clock, client } = await operating()
   await expect(client.admin.route('orders.*')).rejects.toThrow('only patterns have wildcards')
   const asked = watched(client.admin.route(topic('orders.created')))

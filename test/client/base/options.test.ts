@@ -5,7 +5,7 @@ import { connect, connectWith } from '../../../client/index.ts'
 import { connected } from '../support/scene.ts'
 
 describe('an option that a call does not have', () => {
-  it('is refused by its name, with a list of the options that there are', () => {
+  it('is rejected by its name, with a list of the options that there are', () => {
     expect(() => refuseUnknown('declare', { durable: true, maxDeliveries: 5 }, ['durable', 'exclusive'])).toThrow(
       "declare has no option 'maxDeliveries'; it has durable, exclusive",
     )
@@ -18,7 +18,7 @@ describe('an option that a call does not have', () => {
     }
   })
 
-  it('is refused if the options are something else, and the error names what they are', () => {
+  it('is rejected if the options are something else, and the error names what they are', () => {
     const others = [() => {}, 'durable', 5, ['durable'], new Map(), new Uint8Array(1), new AbortController().signal]
     const names = ['a function', 'a string', 'a number', 'an Array', 'a Map', 'a Uint8Array', 'an AbortSignal']
     for (const [i, options] of others.entries()) {
@@ -62,7 +62,7 @@ describe('an option that a call does not have', () => {
     await expect(connect({ reconnect: { max: 5 } })).rejects.toThrow("reconnect has no option 'max'")
   })
 
-  it('does not come with true, which stands for the defaults of reconnect and autoExtend', async () => {
+  it('is not reported for true, which selects the defaults of reconnect and autoExtend', async () => {
     const { client, clock } = await connected({ reconnect: true as never })
     const subscribing = client.subscribe('a', () => {}, { autoExtend: true as never })
     await clock.settle()
@@ -70,7 +70,7 @@ describe('an option that a call does not have', () => {
   })
 })
 
-it('connect takes options behind the servers, and refuses servers or options that come twice', async () => {
+it('connect takes options after the servers, and rejects servers or options that are given twice', async () => {
   const options = { token: 't', connectTimeoutMs: 1 }
   const refused = connect('ws://127.0.0.1:1', { ...options, reconnect: { max: 5 } } as never)
   await expect(refused).rejects.toThrow("reconnect has no option 'max'")
@@ -95,7 +95,7 @@ describe('the option tls', () => {
     [{ caFile: 'ca.pem' }, "tls has no option 'caFile'"],
     [{ rejectUnauthorized: 'no' }, 'tls.rejectUnauthorized must be true or false'],
     [{ ca: [pem, 5] }, 'tls.ca must be the contents of a PEM file'],
-  ])('refuses %j', async (tls, message) => {
+  ])('rejects %j', async (tls, message) => {
     const connecting = connect('wss://127.0.0.1:1', { tls: tls as never })
     await expect(connecting).rejects.toMatchObject({ code: 'Validation', message: expect.stringContaining(message) })
   })

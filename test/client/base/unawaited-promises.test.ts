@@ -35,7 +35,7 @@ async function holding(count: number) {
   node.socket.deliver(consumer, 1, Array(count).fill('x'))
   await clock.settle()
   node.auto.settle = false
-  /** The cluster answers that it has given all of the messages to others. */
+  /** Makes the node report all the messages as stale. */
   const lose = async () => {
     await clock.settle()
     node.socket.say(FrameKind.settled, { tag: node.settles.at(-1)!.sequence, stale: [[consumer, 1, count]] })
@@ -44,7 +44,7 @@ async function holding(count: number) {
   return { ...scene, held, warnings, consumer, lose }
 }
 
-describe('a promise that nobody awaits', () => {
+describe('an unawaited promise', () => {
   it.each(['ack', 'nack', 'reject', 'extend'] as const)(
     'of %s on a lost lease ends no process, and the logger gets the failure',
     async (call) => {
@@ -100,7 +100,7 @@ describe('a promise that nobody awaits', () => {
   })
 })
 
-describe('a promise that somebody awaits', () => {
+describe('an awaited promise', () => {
   it('rejects, however it is awaited, and nothing is logged', async () => {
     const { held, warnings, lose } = await holding(4)
     const [a, b, c, d] = held.messages.map((message) => message.ack())

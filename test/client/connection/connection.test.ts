@@ -19,7 +19,7 @@ function connecting(
   return { node, clock, outcome: watched(promise) }
 }
 
-/** The statuses that the client has reported so far, gathered in the background. */
+/** Collects the client's status events in the background. */
 function gather(statuses: AsyncIterable<Status>): Status[] {
   const told: Status[] = []
   void (async () => {
@@ -38,7 +38,7 @@ async function refuse({ node, clock }: { node: ScriptedNode; clock: ManualClock 
 }
 
 describe('connect', () => {
-  it('says hello on the socket and resolves with the welcome', async () => {
+  it('sends hello on the socket and resolves with the welcome', async () => {
     const { node, clock, outcome } = connecting({ name: 'billing', token: 'secret' })
     await clock.settle()
     expect(outcome.isSettled).toBe(true)
@@ -68,7 +68,7 @@ describe('connect', () => {
     expect(node.sockets.map(({ url }) => url)).toEqual(servers)
   })
 
-  it('waits a random time up to a bound that doubles with every round over the servers', async () => {
+  it('backs off for a random time up to a bound that doubles with every round over the servers', async () => {
     const { node, clock } = connecting({ reconnect: { initialMs: 100, maxMs: 350 } }, (n, c) => {
       n.auto.open = false
       c.rolls.push(1, 0.5, 0, 1, 0.5, 1, 1, 1, 1, 1)
@@ -181,7 +181,7 @@ describe('connect', () => {
     [{ maxInFlight: 1.5 }, 'maxInFlight'],
     [{ maxBufferedBytes: 0 }, 'maxBufferedBytes'],
     [{ reconnect: { maxMs: -1 } }, 'maxMs'],
-  ])('refuses %j', async (options, name) => {
+  ])('rejects %j', async (options, name) => {
     const { outcome, clock } = connecting(options)
     await clock.settle()
     expect(outcome.error).toMatchObject({ code: 'Validation' })
@@ -226,7 +226,7 @@ describe('a connection that is lost', () => {
       delays.push(waitedMs)
       await clock.settle()
     }
-    // There are two servers, and each pause is half of the bound.
+    // There are two servers, and each backoff is half of the bound.
     expect(delays).toEqual([50, 50, 100, 100, 200, 200])
     await clock.advance(100)
     await clock.advance(4_000)
@@ -298,7 +298,7 @@ describe('liveness', () => {
     expect(node.heartbeats).toBe(2)
   })
 
-  it('gives up a node that is silent for two intervals and a half, and not one that speaks', async () => {
+  it('drops a node that is silent for two and a half intervals, and keeps one that sends heartbeats', async () => {
     const { node, clock } = await connected({}, beating)
     for (let i = 0; i < 20; i++) {
       await clock.advance(900)
@@ -323,7 +323,7 @@ describe('liveness', () => {
     expect(node.sockets).toHaveLength(2)
   })
 
-  it('does not blame the node for a stall of its own process', async () => {
+  it('keeps the connection after a stall of its own process', async () => {
     const { node, clock } = await connected({}, beating)
     clock.stall(60_000)
     // Timers fire before the frames that have arrived are read.

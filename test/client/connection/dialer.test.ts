@@ -25,7 +25,7 @@ describe('dialling', () => {
     expect(node.sockets).toHaveLength(1)
   })
 
-  it('passes over silent hosts after a moment each, takes the first socket that opens, and closes the others', async () => {
+  it('tries the next host after a short delay, takes the first socket that opens, and closes the others', async () => {
     const { node, clock, outcome } = dialling()
     await clock.advance(1_100)
     expect(node.sockets.map(({ url }) => url)).toEqual(servers.slice(0, 3))
@@ -37,7 +37,7 @@ describe('dialling', () => {
     expect(node.sockets).toHaveLength(3)
   })
 
-  it('says hello on one socket alone, even if two open at the same moment', async () => {
+  it('sends hello on only one socket, even if two open at the same moment', async () => {
     const { node, clock, outcome } = dialling()
     await clock.advance(600)
     const [first, second] = node.sockets
@@ -49,7 +49,7 @@ describe('dialling', () => {
     expect(first!.ended).toBe('closed')
   })
 
-  it('still takes the first server when that is slow and its rivals are slower', async () => {
+  it('still takes the first server when that is slow and the others are slower', async () => {
     const { node, clock, outcome } = dialling()
     await clock.advance(1_600)
     node.sockets[0]!.open()
@@ -58,7 +58,7 @@ describe('dialling', () => {
     expect(node.sockets.slice(1).map(({ ended }) => ended)).toEqual(['closed', 'closed', 'closed'])
   })
 
-  it('goes to the next server at once when a rival is refused', async () => {
+  it('tries the next server at once when a parallel attempt is refused', async () => {
     const { node, clock } = dialling()
     await clock.advance(500)
     node.sockets[1]!.break('ECONNREFUSED')

@@ -16,14 +16,14 @@ function waiting(answers: readonly (number | ErrorCode)[]) {
   return { clock, called: watched(untilSupported({ clock, status }, 4, 'such setting', 5_000)) }
 }
 
-it('A call that needs newer rules survives a time without a node', async () => {
+it('A call that needs a newer machine version survives a time without a node', async () => {
   const { clock, called } = waiting([3, 'Connection', 'Timeout', 4])
   await clock.advance(2_000)
   expect(called).toMatchObject({ isSettled: true, value: 3_500 })
 })
 
 it.each(['Connection', 'Unsupported'] as const)(
-  'A call that needs newer rules fails with %s at its deadline',
+  'A call that needs a newer machine version fails with %s at its deadline',
   async (code) => {
     const { clock, called } = waiting(code === 'Unsupported' ? [3] : [code])
     await clock.advance(4_400)
@@ -33,7 +33,7 @@ it.each(['Connection', 'Unsupported'] as const)(
   },
 )
 
-it('A call that needs newer rules fails at once when the client is closed', async () => {
+it('A call that needs a newer machine version fails at once when the client is closed', async () => {
   const { clock, called } = waiting(['Closed'])
   await clock.settle()
   expect(called.error).toMatchObject({ code: 'Closed' })

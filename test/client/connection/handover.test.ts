@@ -19,7 +19,7 @@ function gather(statuses: AsyncIterable<Status>): Status[] {
   return told
 }
 
-/** Lets the node say goodbye, and returns its socket. Nothing else happens by itself. */
+/** Makes the node send `goodbye`, and returns its socket. The test drives all further steps. */
 async function goodbye({ node, clock }: Pick<Scene, 'node' | 'clock'>): Promise<ScriptedSocket> {
   const old = node.socket
   node.auto.open = false
@@ -39,7 +39,7 @@ async function welcomes({ node, clock }: Pick<Scene, 'node' | 'clock'>, consumer
   await clock.settle()
 }
 
-describe('a client whose node says goodbye', () => {
+describe('a client whose node sends goodbye', () => {
   it('attaches elsewhere under the next number while the old socket serves, and reports no disconnection', async () => {
     const { node, clock, client } = await connected()
     const told = gather(client.status())
@@ -49,7 +49,7 @@ describe('a client whose node says goodbye', () => {
     expect(node.hellos[1]).toMatchObject({ version: 1, connection: 2, session: 4096 })
     expect(node.socket.url).not.toBe(old.url)
     expect(told).toMatchObject([{ type: 'connected', server: node.socket.url }])
-    // The node closes the old socket, since it may still have something to say.
+    // Closing the old socket is left to the node, which may still have frames to send.
     expect(old.ended).toBeUndefined()
     await clock.advance(10_000)
     expect(old.ended).toBe('closed')
@@ -67,7 +67,7 @@ describe('a client whose node says goodbye', () => {
     expect(publishing.isSettled).toBe(true)
   })
 
-  it('sends nothing more before it says hello, and sends all that it kept back on the new socket', async () => {
+  it('pauses sending before its hello, and sends the pending frames on the new socket', async () => {
     const scene = await connected({}, (node) => {
       node.auto.part = false
     })
@@ -140,7 +140,7 @@ describe('a client whose node says goodbye', () => {
     ])
   })
 
-  it('still hears replies, answers and requests on the old socket, and answers these requests on the new one', async () => {
+  it('still reads replies and requests on the old socket, and replies to these requests on the new one', async () => {
     const scene = await connected()
     const { node, client, clock } = scene
     void client.respond('b', ({ body }) => body)
@@ -160,8 +160,8 @@ describe('a client whose node says goodbye', () => {
   })
 })
 
-describe('deliveries during a move', () => {
-  it('are handed out until hello; later ones are not held, and come again under another number', async () => {
+describe('deliveries during a handover', () => {
+  it('are dispatched until hello; later ones are not held, and are redelivered under another number', async () => {
     const scene = await consuming()
     const { node, clock, held, consumer } = scene
     const old = await goodbye(scene)
@@ -182,7 +182,7 @@ describe('deliveries during a move', () => {
     expect(settlesOf(node)).toContainEqual([accepted, 4, 1])
   })
 
-  it('are not kept in doubt for a consumer that is never extended', async () => {
+  it('are dispatched without a renewal if autoExtend is off', async () => {
     const scene = await consuming({ autoExtend: false })
     const { node, clock, held, consumer } = scene
     const old = await goodbye(scene)
@@ -194,7 +194,7 @@ describe('deliveries during a move', () => {
     expect(held.bodies).toEqual(['again'])
   })
 
-  it('are not handed out because of an answer about an earlier attachment', async () => {
+  it('are not dispatched because of an answer about an earlier attachment', async () => {
     const scene = await consuming({ concurrency: 1 }, (node) => {
       node.auto.settle = false
     })
@@ -213,7 +213,7 @@ describe('deliveries during a move', () => {
     expect(held.bodies).toEqual(['a'])
   })
 
-  it('of a consumer that begins during the move are not held', async () => {
+  it('of a consumer that starts during the handover are not held', async () => {
     const scene = await connected({}, (node) => {
       node.auto.control = false
     })
@@ -235,7 +235,7 @@ describe('deliveries during a move', () => {
     expect(bodies).toEqual(['again'])
   })
 
-  it('go on over the old socket if no other node takes the client, once the cluster says that they are still held', async () => {
+  it('continue on the old socket if no other node accepts the client, once their leases are confirmed', async () => {
     const scene = await consuming({}, () => {}, ['ws://a:1', 'ws://b:2', 'ws://c:3'])
     const { node, clock, held, consumer } = scene
     const old = await goodbye(scene)
@@ -250,7 +250,7 @@ describe('deliveries during a move', () => {
   })
 })
 
-describe('a move that does not succeed at once', () => {
+describe('a handover that does not succeed at once', () => {
   const servers = ['ws://a:1', 'ws://b:2', 'ws://c:3', 'ws://d:4']
 
   it('tries each other server once, each for two seconds at most, while the old socket serves', async () => {
@@ -281,11 +281,11 @@ describe('a move that does not succeed at once', () => {
     expect(scene.node.socket.url).toBe('ws://d:4')
   })
 
-  it.each(['opening', 'silent', 'greeted'])(
+  it.each(['opening', 'paused', 'helloSent'])(
     'goes on with the socket that is %s when the old one ends',
     async (stage) => {
       const scene = await connected({}, (node) => {
-        node.auto.part = stage !== 'silent'
+        node.auto.part = stage !== 'paused'
       })
       const { node, client, clock } = scene
       const old = await goodbye(scene)
@@ -315,11 +315,11 @@ describe('a move that does not succeed at once', () => {
   })
 })
 
-describe('a client with nowhere to go', () => {
+describe('a client without another server', () => {
   const alone = (prepare?: (node: ScriptedNode) => void) => connected({ servers: ['ws://a:1'] }, prepare)
 
   it.each(['answer', 'reply'])(
-    'asks for no more requests, closes the socket after the last %s, and comes back',
+    'takes no more requests, closes the socket after the last %s, and reconnects',
     async (last) => {
       const scene = await alone()
       const { node, client, clock } = scene
@@ -387,7 +387,7 @@ describe('a client with nowhere to go', () => {
 })
 
 describe('a node that stops', () => {
-  it('is passed over at once, until all nodes have said that they stop', async () => {
+  it('is skipped without backoff, until all nodes have reported that they are stopping', async () => {
     const node = new ScriptedNode()
     const clock = new ManualClock()
     node.auto.welcome = false
@@ -425,7 +425,7 @@ describe('a replica that has jumped to a checkpoint', () => {
       outcomes: [{ sequence: 4, code: 'NotFound', message: 'no' }],
       consumers: [consumer],
     })
-    // Delivery 3 went back meanwhile, and 4 and 5 came and went.
+    // Delivery 3 was requeued meanwhile, and 4 and 5 were delivered and requeued.
     node.socket.deliver(consumer, 1, ['a', 'b'])
     node.socket.deliver(consumer, 6, ['d'])
     await clock.settle()

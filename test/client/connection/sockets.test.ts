@@ -49,7 +49,7 @@ const adapters: [string, OpenSocket, () => void][] = [
   ],
 ]
 
-it.each([1, 2_000])('the socket of ws writes a frame of %i bytes at a flush, before its turn ends', async (bytes) => {
+it.each([1, 2_000])('the socket of ws writes a frame of %i bytes at a flush, before the event-loop turn ends', async (bytes) => {
   const accepted = once(server, 'connection')
   const { told, socket } = opened(openWebSocket, url)
   const [peer] = (await accepted) as [WebSocket]
@@ -100,7 +100,7 @@ describe.each(adapters)('the socket of %s', (_, openSocket, prepare) => {
     expect(told).toEqual(['open', 'frame a0', 'frame a1', 'frame a2', 'close moved away'])
   })
 
-  it('sends everything that it was given before an orderly close', async () => {
+  it('writes all pending frames before a graceful close', async () => {
     const accepted = once(server, 'connection')
     const { told, socket } = opened(openSocket, `${url}/other`)
     const [peer, request] = (await accepted) as [WebSocket, { url: string }]
@@ -134,7 +134,7 @@ describe.each(adapters)('the socket of %s', (_, openSocket, prepare) => {
     expect(told[1]).toMatch(/^close/)
   })
 
-  it('refuses an address that is not one of a WebSocket', () => {
+  it('rejects an address that is not one of a WebSocket', () => {
     for (const address of ['', 'nowhere', 'http://127.0.0.1:1']) {
       expect(() => openSocket(address, { onOpen() {}, onFrame() {}, onClose() {} })).toThrow(
         expect.objectContaining({ code: 'Validation' }),
@@ -154,14 +154,14 @@ const welcome: Welcome = {
   heartbeatMs: 5_000,
 }
 
-/** Sends everybody a welcome, and confirms nothing. */
+/** Sends each client a welcome, and confirms nothing. */
 function welcomeAll(): void {
   server.on('connection', (peer) => {
     peer.once('message', () => peer.send(encodeSessionFrame(FrameKind.welcome, welcome)))
   })
 }
 
-it('connect refuses an invalid address at once, wherever it stands in the list', async () => {
+it('connect rejects an invalid address at once, at any position in the list', async () => {
   welcomeAll()
   const servers = [...Array(50).fill(url), 'http://127.0.0.1:1']
   await expect(connect(servers)).rejects.toMatchObject({ code: 'Validation' })
@@ -181,7 +181,7 @@ describe('the bundle for browsers', () => {
       alias: { msgpackr: 'msgpackr/index-no-eval' },
     })
 
-  it('contains neither ws nor anything of Node, and evaluates no text', async () => {
+  it('contains neither ws nor anything of Node, and does not use eval', async () => {
     const { metafile, outputFiles } = await bundle()
     const packages = Object.keys(metafile.inputs)
       .map((input) => /node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(input)?.[1])

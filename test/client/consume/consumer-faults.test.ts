@@ -35,7 +35,7 @@ describe('a consumer that the cluster ended', () => {
     expect(await messages.next()).toEqual({ done: true, value: undefined })
   })
 
-  it('while the client was away is noticed at the welcome', async () => {
+  it('while the client was disconnected is noticed at the welcome', async () => {
     const scene = await consuming()
     await reattach(scene, [])
     await expect(scene.subscription.closed).rejects.toMatchObject({ code: 'Cancelled' })
@@ -69,7 +69,7 @@ describe('a consumer after a reconnect', () => {
     expect(settlesOf(node).slice(3)).toContainEqual([accepted, 3, 1])
   })
 
-  it('hands out buffered messages only when the cluster has said that they are still held, and drops the others', async () => {
+  it('dispatches buffered messages only when the cluster has confirmed their leases, and drops the others', async () => {
     const scene = await consuming({ concurrency: 1 }, (node) => {
       node.auto.settle = false
     })
@@ -80,7 +80,7 @@ describe('a consumer after a reconnect', () => {
     expect(settlesOf(node)).toEqual([[extended, 1, 4]])
     held.finish(0)
     await clock.settle()
-    // A message that went back is delivered again before the answer arrives.
+    // A requeued message is redelivered before the response arrives.
     node.socket.deliver(consumer, 9, ['b'], { attempt: 2 })
     await clock.settle()
     expect(held.bodies).toEqual(['a'])
@@ -108,7 +108,7 @@ describe('a consumer after a reconnect', () => {
     expect(scene.node.controls.at(-1)!.command).toEqual({ type: 'cancel', consumer: 999 })
   })
 
-  it('that was made while the client was away begins with the welcome', async () => {
+  it('that was created while the client was disconnected starts with the welcome', async () => {
     const scene = await connected({}, (n) => {
       n.auto.control = false
     })
@@ -131,7 +131,7 @@ describe('a consumer after a reconnect', () => {
 })
 
 describe('a lost session', () => {
-  it('takes everything with it that was held, and the subscription is made again under the next session', async () => {
+  it('ends all leases, and the subscription is set up again under the next session', async () => {
     const scene = await consuming({ concurrency: 1 })
     const { node, clock, held, consumer, subscription } = scene
     node.socket.deliver(consumer, 1, ['a', 'b'])
@@ -169,7 +169,7 @@ describe('a lost session', () => {
     expect(ack.error).toMatchObject({ code: 'SessionLost', outcome: 'unknown' })
   })
 
-  it('gives an exclusive queue a new name, and a subscription that was being made goes on', async () => {
+  it('gives an exclusive queue a new name, and a running setup continues', async () => {
     const scene = await connected({}, (n) => {
       n.auto.control = false
     })
@@ -208,7 +208,7 @@ describe('a lost session', () => {
     expect(bodies).toEqual(['x'])
   })
 
-  it('leaves no consumer of an attempt that is over: its late answer is cancelled', async () => {
+  it('leaves no consumer of a timed-out attempt: a late result is cancelled', async () => {
     const scene = await connected({ publishTimeoutMs: 1_000 })
     const { node, clock, client } = scene
     await lose(scene)
@@ -245,7 +245,7 @@ describe('a lost session', () => {
     expect(node.settles.map(({ items }) => items[0]!.consumer)).toEqual([778])
   })
 
-  it('does not report the end of a subscription that its user closed while it was being made again', async () => {
+  it('does not report the end of a subscription that the application closed during its new setup', async () => {
     const scene = await consuming()
     const { node, clock, client, subscription } = scene
     const told: unknown[] = []
@@ -265,7 +265,7 @@ describe('a lost session', () => {
     expect(told).not.toContain('subscriptionEnded')
   })
 
-  it('ends a subscription that the cluster refuses to make again', async () => {
+  it('ends a subscription whose new setup the cluster rejects', async () => {
     const scene = await consuming()
     const { node, clock, subscription } = scene
     await lose(scene)

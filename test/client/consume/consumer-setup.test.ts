@@ -21,7 +21,7 @@ async function answer({ node, clock }: Scene, ...answers: ({ code: ErrorCode } |
   await clock.settle()
 }
 
-describe('a queue that somebody else has declared with other settings', () => {
+describe('a queue that another client has declared with other settings', () => {
   it('is subscribed to as it is', async () => {
     const scene = await byHand()
     const subscribing = watched(scene.client.subscribe('a', () => {}, { queue: 'q' }))
@@ -78,7 +78,7 @@ describe('a queue that is deleted while it is subscribed to', () => {
     expect(subscribing).toMatchObject({ isSettled: true, error: undefined })
   })
 
-  it('and declared again by somebody else is subscribed to again', async () => {
+  it('and declared again by another client is subscribed to again', async () => {
     const scene = await byHand()
     const { node, clock, client } = scene
     const subscribing = watched(client.subscribe('a', () => {}, { queue: 'q' }))
@@ -94,7 +94,7 @@ describe('a queue that is deleted while it is subscribed to', () => {
     expect(subscribing).toMatchObject({ isSettled: true, error: undefined })
   })
 
-  it('again and again is given up in the end', async () => {
+  it('repeatedly fails the subscription in the end', async () => {
     const { node, clock, client } = await connected()
     node.auto.control = false
     const subscribing = watched(client.subscribe('a', () => {}, { queue: 'q' }))
@@ -107,7 +107,7 @@ describe('a queue that is deleted while it is subscribed to', () => {
 })
 
 describe('messages that a client publishes after its subscribe', () => {
-  it('leave after the binding', async () => {
+  it('are sent after the binding', async () => {
     const { node, clock, client } = await connected()
     const messages = client.subscribe('a')
     void client.publish('a', 1)

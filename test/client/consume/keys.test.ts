@@ -28,7 +28,7 @@ describe('a key and a priority', () => {
     ])
   })
 
-  it('wait for a cluster that knows them', async () => {
+  it('wait for a cluster that supports them', async () => {
     const { node, clock, client } = await connected({}, ofVersion(3))
     const published = watched(client.publish('a', 0, { key: 'acme' }))
     await clock.settle()
@@ -45,7 +45,7 @@ describe('a key and a priority', () => {
     [{ priority: 256 }, 'priority must be a whole number from 0 to 255, not 256'],
     [{ priority: -1 }, 'priority must be a whole number from 0 to 255, not -1'],
     [{ priority: '9' }, 'priority must be a whole number from 0 to 255, not a string'],
-  ])('are refused with the reason: %j', async (options, reason) => {
+  ])('are rejected with the reason: %j', async (options, reason) => {
     const { client } = await connected({}, ofVersion(4))
     const error = { code: 'Validation', message: expect.stringContaining(reason) }
     await expect(client.publish('a', 0, options)).rejects.toMatchObject(error)
@@ -65,8 +65,8 @@ describe('a key and a priority', () => {
   })
 })
 
-describe('messages that wait in a client for a busy handler', () => {
-  /** Hands out all messages one after the other, and returns their bodies in this order. */
+describe('messages that are buffered for a busy handler', () => {
+  /** Dispatches all messages one after the other, and returns their bodies in this order. */
   async function orderOf(messages: readonly (readonly [body: string, fields: object])[]): Promise<unknown[]> {
     const { node, clock, held, consumer } = await consuming({ concurrency: 1, prefetch: 20 })
     node.socket.deliver(consumer, 1, ['busy'])
@@ -78,7 +78,7 @@ describe('messages that wait in a client for a busy handler', () => {
     return held.bodies.slice(1)
   }
 
-  it('are handed out by priority, but never within a key', async () => {
+  it('are dispatched by priority, but never within a key', async () => {
     const order = await orderOf([
       ['plain', { wallMs: 1 }],
       ['first of acme', { wallMs: 2, key: 'acme' }],
@@ -88,7 +88,7 @@ describe('messages that wait in a client for a busy handler', () => {
     expect(order).toEqual(['urgent', 'plain', 'first of acme', 'urgent of acme'])
   })
 
-  it('take turns by their keys, so that the old messages of one key do not pass those of others', async () => {
+  it('keep the order of arrival across keys, so that old messages of one key do not overtake those of others', async () => {
     const order = await orderOf([
       ['young', { wallMs: 100, key: 'small' }],
       ['old', { wallMs: 1, key: 'large' }],

@@ -10,7 +10,7 @@ import { ScriptedNode } from '../support/scripted-node.ts'
 const { accepted, extended } = SettleOutcome
 const TEN = Array.from({ length: 10 }, (_, i) => i)
 
-/** A subscription whose handler takes `handlerMs` for each message, on a cluster that watches the time. */
+/** A subscription whose handler takes `handlerMs` for each message, on a cluster model that expires leases. */
 async function working(handlerMs: number, options: SubscribeOptions) {
   const { node, clock, client } = await connected()
   const handled: string[] = []
@@ -24,7 +24,7 @@ async function working(handlerMs: number, options: SubscribeOptions) {
   return { handled, leasing: new Leasing(node, clock, node.minted, options.visibilityTimeoutMs ?? 30_000) }
 }
 
-describe('messages that nobody extends while they are handled', () => {
+describe('messages with autoExtend off', () => {
   const options = { visibilityTimeoutMs: 3_000, autoExtend: false, concurrency: 1, prefetch: 100 } as const
 
   it.each([200, 900, 1_600, 2_700])(
@@ -38,7 +38,7 @@ describe('messages that nobody extends while they are handled', () => {
     },
   )
 
-  it('come again if their handler takes longer than their time, and the messages behind them go to others', async () => {
+  it('are redelivered if their handler outlasts the lease, and the messages behind them go to others', async () => {
     const { node, clock, held, consumer, client } = await consuming(options)
     const statuses = client.status()
     const leasing = new Leasing(node, clock, consumer, 3_000)
@@ -51,15 +51,14 @@ describe('messages that nobody extends while they are handled', () => {
     await leasing.pass(6_000)
     held.finish(0)
     await leasing.pass(100)
-    // Both messages have been delivered again, more than once. Only what the cluster still keeps for this client is
-    // handed out.
+    // Both messages have been redelivered more than once. Only a delivery with a valid lease is dispatched.
     expect(held.told).toHaveLength(2)
     expect(held.messages[1]!.attempt).toBeGreaterThan(1)
   })
 })
 
 describe('an extension', () => {
-  it('by hand is shortened neither by the client’s own extensions nor by a shorter one', async () => {
+  it('by the application is shortened neither by automatic renewals nor by a shorter one', async () => {
     const { node, clock, held, consumer } = await consuming({ visibilityTimeoutMs: 3_000 })
     const leasing = new Leasing(node, clock, consumer, 3_000)
     leasing.deliver(['x', 'y'])
@@ -76,7 +75,7 @@ describe('an extension', () => {
     expect(held.told).toEqual(['x 1', 'y 1'])
   })
 
-  it('and an ack of one turn are applied in their order', async () => {
+  it('and an ack in one event-loop turn are applied in their order', async () => {
     const { node, clock, held, consumer } = await consuming()
     node.socket.deliver(consumer, 1, ['x'])
     await clock.settle()
@@ -128,7 +127,7 @@ describe('a client whose timers fire once a minute', () => {
       expect(handled).toEqual(['a 1', 'b 1'])
       expect(leasing.open).toBe(3)
       expect(node.sockets).toHaveLength(1)
-      // A node gives up a client that is silent for three heartbeats.
+      // A node disconnects a client that is silent for three heartbeats.
       expect(leasing.silenceMs).toBeLessThan(15_000)
     },
   )

@@ -31,7 +31,7 @@ function bodies(messages: readonly Message[] | undefined): unknown[] {
 }
 
 describe('a receive', () => {
-  it('asks for one message, now, and for 30 seconds of visibility, unless its options say otherwise', async () => {
+  it('requests one message, no wait and a lease of 30 seconds by default', async () => {
     const { node, client, clock } = await receiving()
     void client.queue('r').receive({ max: 7, waitMs: 1500, visibilityTimeoutMs: 9000 })
     await clock.settle()
@@ -41,7 +41,7 @@ describe('a receive', () => {
     ])
   })
 
-  it('refuses invalid options before it sends anything', async () => {
+  it('rejects invalid options before it sends anything', async () => {
     const { node, client, clock } = await connected()
     const wrong: ReceiveOptions[] = [
       ...[{ max: 0 }, { max: 1.5 }, { max: limits.receiveMessagesMax + 1 }],
@@ -104,7 +104,7 @@ describe('a receive', () => {
     expect(receive.error).toMatchObject({ code: 'NotFound', outcome: 'not-applied' })
   })
 
-  it('asks again if its queue is deleted, and so learns of that', async () => {
+  it('repeats its command if its queue is deleted, and rejects with NotFound', async () => {
     const { node, clock, receive, consumer } = await receiving({ waitMs: 5000 })
     node.auto.control = false
     node.socket.say(FrameKind.cancelled, { consumer, reason: "the queue 'q' was deleted" })
@@ -130,7 +130,7 @@ describe('a receive whose connection is lost', () => {
     expect(node.controls).toHaveLength(1)
   })
 
-  it('asks again for what is left of its time if the cluster no longer knows it', async () => {
+  it('repeats its command for the remaining time if the cluster no longer knows it', async () => {
     const scene = await receiving({ max: 2, waitMs: 60_000 })
     const { node, clock, consumer, receive } = scene
     await clock.advance(20_000)
@@ -142,7 +142,7 @@ describe('a receive whose connection is lost', () => {
     expect(again).toMatchObject({ type: 'receive', queue: 'q', max: 2 })
     expect((again as { waitMs: number }).waitMs).toBeLessThanOrEqual(40_000)
     expect((again as { waitMs: number }).waitMs).toBeGreaterThan(30_000)
-    // A late notice for the former consumer means nothing to the new one.
+    // A late notice for the former consumer is ignored.
     got(scene, consumer, 0)
     await clock.settle()
     expect(receive.isSettled).toBe(false)
@@ -151,7 +151,7 @@ describe('a receive whose connection is lost', () => {
     expect(receive.value).toEqual([])
   })
 
-  it('asks again if its outcome comes with a welcome that no longer knows it', async () => {
+  it('repeats its command if its outcome comes with a welcome that no longer knows it', async () => {
     const scene = await receiving({}, (node) => {
       node.auto.control = false
     })
@@ -164,7 +164,7 @@ describe('a receive whose connection is lost', () => {
     expect(receive.isSettled).toBe(false)
   })
 
-  it('names the messages that have come, and hands them out once the cluster says that they are still held', async () => {
+  it('lists the messages that have arrived, and returns them once their leases are confirmed', async () => {
     const scene = await receiving({ max: 5 }, (node) => {
       node.auto.settle = false
     })
@@ -183,7 +183,7 @@ describe('a receive whose connection is lost', () => {
     expect(bodies(receive.value)).toEqual(['b'])
   })
 
-  it('asks again if all messages that had come have gone back', async () => {
+  it('repeats its command if all messages that had arrived were requeued', async () => {
     const scene = await receiving({ max: 5 }, (node) => {
       node.auto.settle = false
     })
@@ -203,7 +203,7 @@ describe('a receive whose connection is lost', () => {
     expect(receive.value).toEqual([])
   })
 
-  it('asks again if the client was away for longer than the cluster keeps messages that nobody extends', async () => {
+  it('repeats its command if the client was disconnected for longer than the lease', async () => {
     const scene = await receiving({ max: 5, visibilityTimeoutMs: 300, autoExtend: false }, (node) => {
       node.auto.settle = false
     })
@@ -216,7 +216,7 @@ describe('a receive whose connection is lost', () => {
     await reopen(scene)
     node.socket.welcome({ consumers: [consumer], lastSequence: 1 })
     await clock.settle()
-    // Only the cluster knows whether the messages have gone back.
+    // Only the cluster knows whether the messages were requeued.
     node.socket.say(FrameKind.settled, { tag: node.settles[0]!.sequence, stale: [[consumer, 1, 2]] })
     await clock.settle()
     expect(node.controls.slice(1).map(({ command }) => command.type)).toEqual(['cancel', 'receive'])
@@ -244,7 +244,7 @@ describe('a receive whose connection is lost', () => {
     expect(node.controls).toHaveLength(1)
   })
 
-  it('asks under the next session if its own is lost, and messages that were handed out are lost too', async () => {
+  it('repeats its command under the next session if its own is lost, and returned messages are lost too', async () => {
     const scene = await receiving({ waitMs: 5000 })
     const { node, clock, client, receive } = scene
     const holding = watched(client.queue('r').receive())
@@ -269,7 +269,7 @@ describe('a receive whose connection is lost', () => {
 })
 
 describe('a receive without an answer', () => {
-  it('fails at its deadline as unknown, and gives up its consumer', async () => {
+  it('fails at its deadline as unknown, and cancels its consumer', async () => {
     const { node, clock, receive, consumer } = await receiving({ waitMs: 5000 })
     await clock.advance(34_999)
     expect(receive.isSettled).toBe(false)
@@ -278,7 +278,7 @@ describe('a receive without an answer', () => {
     expect(node.controls.at(-1)!.command).toEqual({ type: 'cancel', consumer })
   })
 
-  it('gives up a consumer that is made too late', async () => {
+  it('cancels a consumer that is created too late', async () => {
     const { node, clock, receive } = await receiving({}, (n) => {
       n.auto.control = false
     })
@@ -289,7 +289,7 @@ describe('a receive without an answer', () => {
     expect(node.controls.at(-1)!.command).toEqual({ type: 'cancel', consumer: 55 })
   })
 
-  it('hands out the messages that have come by then, sends back later ones, and gives up the rest', async () => {
+  it('returns the messages that have arrived by then, requeues later ones, and cancels the consumer', async () => {
     const scene = await receiving({ max: 3 })
     const { node, clock, receive, consumer } = scene
     got(scene, consumer, 3)
@@ -306,7 +306,7 @@ describe('a receive without an answer', () => {
 })
 
 describe('a client with receives', () => {
-  it('that is drained waits for messages that are handed out, and for nothing more', async () => {
+  it('that is drained waits for returned messages, and for nothing more', async () => {
     const scene = await receiving({ waitMs: 60_000 })
     const { node, clock, client, receive } = scene
     const holding = watched(client.queue('r').receive({ max: 2 }))

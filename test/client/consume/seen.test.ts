@@ -59,7 +59,7 @@ describe('outcomes that the cluster keeps for a client', () => {
     expect(told()).toEqual([])
   })
 
-  it('are acknowledged up to the middle of a frame whose rest is not judged yet', async () => {
+  it('are acknowledged up to the middle of a frame whose rest has no outcome yet', async () => {
     const { client, clock, node } = await connected()
     const published = publishAll(client, 3)
     await clock.settle()

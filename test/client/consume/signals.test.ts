@@ -68,7 +68,7 @@ describe('an aborted signal', () => {
     expect(called.error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })
   })
 
-  it.each([...changes, ...questions])('takes back %s that was not sent yet', async (_name, call) => {
+  it.each([...changes, ...questions])('withdraws %s that was not sent yet', async (_name, call) => {
     const scene = await silent()
     await lose(scene)
     const controller = new AbortController()
@@ -122,7 +122,7 @@ describe('a signal that is aborted later', () => {
     expect(node.commands.filter((command) => command === 'cancel' || command === 'unlisten')).toHaveLength(4)
   })
 
-  it('gives back the messages of a receive that is still waiting', async () => {
+  it('cancels the consumer of a receive that is still waiting', async () => {
     const { node, clock, client } = await connected()
     const controller = new AbortController()
     const receiving = watched(client.queue('q').receive({ waitMs: 60_000, signal: controller.signal }))
@@ -134,7 +134,7 @@ describe('a signal that is aborted later', () => {
   })
 })
 
-describe('a call that had no options in the first release', () => {
+describe('a call that had no options in release 0.1.0', () => {
   it('still ignores what else is passed in their place', async () => {
     const { clock, client, held, consumer, node } = await consuming()
     node.socket.deliver(consumer, 1, ['a'])

@@ -3,7 +3,7 @@ import type { Status } from '../../../client/index.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import { type ConsumerScene, consuming } from '../support/consuming.ts'
 
-/** Lets half a minute pass, and answers the client's questions about its queue. */
+/** Lets half a minute pass, and responds to the client's queries about its queue. */
 async function look({ node, clock }: ConsumerScene, ready: number): Promise<void> {
   const asked = node.queries.length
   await clock.advance(30_000)
@@ -22,7 +22,7 @@ async function statusesOf({ client }: ConsumerScene): Promise<Status['type'][]> 
   return told
 }
 
-it('a consumer that is passed over twice in a row attaches again, and says so', async () => {
+it('a consumer that is stalled in two consecutive checks causes a reconnect and a status event', async () => {
   const scene = await consuming()
   const told = await statusesOf(scene)
   await look(scene, 5)
@@ -36,7 +36,7 @@ it('a consumer that is passed over twice in a row attaches again, and says so', 
   expect(scene.node.hellos[1]).toMatchObject({ version: 1, session: 4096, connection: 2 })
 })
 
-it('a consumer is not suspected while its queue is empty, while it gets something, or while it holds something', async () => {
+it('a consumer is not stalled while its queue is empty, while it gets messages, or while it has open deliveries', async () => {
   const scene = await consuming()
   const { node, held, consumer, clock } = scene
   for (const ready of [0, 0, 5, 0, 5, 0]) await look(scene, ready)
@@ -53,7 +53,7 @@ it('a consumer is not suspected while its queue is empty, while it gets somethin
   expect(node.socket.ended).toBeUndefined()
 })
 
-it('a delivery that overtakes the answer clears the consumer', async () => {
+it('a delivery that arrives before the response resets the check', async () => {
   const scene = await consuming()
   const { node, clock, held, consumer } = scene
   await look(scene, 5)
@@ -68,7 +68,7 @@ it('a delivery that overtakes the answer clears the consumer', async () => {
   expect(node.socket.ended).toBeUndefined()
 })
 
-it('no question is asked while nobody consumes, and a question without an answer accuses nobody', async () => {
+it('no query is sent without consumers, and a failed query causes no reconnect', async () => {
   const scene = await consuming()
   const { node, clock, subscription } = scene
   await clock.advance(200_000)

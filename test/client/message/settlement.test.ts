@@ -6,14 +6,14 @@ import { type ConsumerScene, consuming, settlesOf } from '../support/consuming.t
 
 const { accepted, released, rejected, extended, postponed, failed, kept } = SettleOutcome
 
-/** A client whose cluster follows the rules of this machine version. */
+/** A client whose cluster runs this machine version. */
 async function consumingUnder(machineVersion: number | undefined, options: SubscribeOptions = {}) {
   return await consuming(options, (node) => {
     node.welcomeFields = machineVersion === undefined ? {} : { machineVersion }
   })
 }
 
-/** Delivers a message in its third attempt to a handler that throws this. Returns what the cluster is told. */
+/** Delivers a message in its third attempt to a handler that throws this value. Returns the settle that is sent. */
 async function settleAfter(thrown: unknown, { node, clock, held, consumer }: ConsumerScene) {
   node.socket.deliver(consumer, 1, ['x'], { attempt: 3 })
   await clock.settle()
@@ -23,12 +23,12 @@ async function settleAfter(thrown: unknown, { node, clock, held, consumer }: Con
 }
 
 describe('a handler that throws', () => {
-  it('fails its message, and the queue decides when that comes again', async () => {
+  it('fails its message, and leaves the backoff to the queue', async () => {
     const item = await settleAfter(new Error('no mail server'), await consumingUnder(4))
     expect(item).toMatchObject({ outcome: failed, ms: 200, error: 'no mail server' })
   })
 
-  it('fails its message with the pause of the subscription, if its user gave one', async () => {
+  it('fails its message with the backoff of the subscription, if it has one', async () => {
     const item = await settleAfter(new Error('busy'), await consumingUnder(4, { retry: { initialMs: 10 } }))
     expect(item).toMatchObject({ outcome: released, ms: 20, error: 'busy' })
   })
@@ -43,7 +43,7 @@ describe('a handler that throws', () => {
     expect(item).toMatchObject({ outcome: rejected, ms: 0, error: 'no address' })
   })
 
-  it('a long text or a strange value is cut, or described', async () => {
+  it('a long text is truncated, and a value without a message is described', async () => {
     const { error } = (await settleAfter(new Error('x'.repeat(5_000)), await consumingUnder(4)))!
     expect(error).toHaveLength(1_000)
     expect(error).toMatch(/^xxx.*5000 characters in all\)$/)
@@ -56,17 +56,17 @@ describe('a handler that throws', () => {
     [new Error('busy'), released, 200],
     [new RetryAfterError(5_000), released, 5_000],
     [new PermanentError('never'), rejected, 0],
-  ])('tells a cluster of the first release what that understands: %s', async (thrown, outcome, ms) => {
+  ])('downgrades the settle for a cluster of release 0.1.0: %s', async (thrown, outcome, ms) => {
     const item = await settleAfter(thrown, await consumingUnder(undefined))
     expect(item).toEqual({ consumer: 101, firstDelivery: 1, count: 1, outcome, ms })
   })
 })
 
-it('A retry after no length of time is refused where it is made', () => {
+it('RetryAfterError throws for an invalid delay', () => {
   expect(() => new RetryAfterError(-1)).toThrow('ms must be from 0 to')
 })
 
-it('A program settles messages by hand, and says what is a failure and why', async () => {
+it('An application settles messages explicitly, with or without a failure and its reason', async () => {
   const { node, clock, held, consumer } = await consumingUnder(4)
   node.socket.deliver(consumer, 1, ['a', 'b', 'c', 'd', 'e', 'f'], { attempt: 2 })
   await clock.settle()
@@ -100,7 +100,7 @@ it('Long errors of many messages travel in frames of bounded size', async () => 
   expect(Math.max(...node.settles.map(({ bytes }) => bytes))).toBeLessThan(300_000)
 })
 
-it('A message that its handler extended is kept though the client may be away, and the client extends others', async () => {
+it('An explicit extension is sent as kept, and automatic renewals as extended', async () => {
   const { node, clock, held, consumer } = await consumingUnder(4)
   node.socket.deliver(consumer, 1, ['a', 'b'])
   await clock.settle()
@@ -114,7 +114,7 @@ it('A message that its handler extended is kept though the client may be away, a
 })
 
 describe('a subscription that closes', () => {
-  it('names the messages that somebody had in hand, and those whose outcome is not known', async () => {
+  it('lists the dispatched messages, and those whose settles are unconfirmed', async () => {
     const { node, clock, held, consumer, subscription } = await consumingUnder(4, { prefetch: 9, concurrency: 4 })
     node.socket.deliver(consumer, 1, Array(9).fill('x'))
     await clock.settle()
@@ -125,7 +125,7 @@ describe('a subscription that closes', () => {
     expect(node.controls.at(-1)!.command).toEqual({ type: 'cancel', consumer, touched: [[1, 4]] })
   })
 
-  it('gives its messages back without a failure, if they came through the consumer of another one', async () => {
+  it('requeues its messages without a failure, if another subscription’s consumer delivered them', async () => {
     const scene = await consumingUnder(4, { concurrency: 1, prefetch: 1 })
     const { node, clock, client, consumer } = scene
     const never = () => new Promise(() => {})
@@ -143,7 +143,7 @@ describe('a subscription that closes', () => {
   })
 })
 
-it('A client that was attached when the cluster was upgraded learns of the new rules by itself', async () => {
+it('A client that was attached during an upgrade detects the new machine version', async () => {
   const { node, clock, held, consumer } = await consumingUnder(3)
   const fail = async (delivery: number) => {
     node.socket.deliver(consumer, delivery, ['x'])
@@ -164,7 +164,7 @@ it('A client that was attached when the cluster was upgraded learns of the new r
   ])
 })
 
-it('A dead letter tells what happened to it, the latest time first', async () => {
+it('A dead letter carries its records, the latest first', async () => {
   const { node, clock, held, consumer } = await consumingUnder(4)
   const deaths = [
     { queue: 'second', reason: 'rejected', attempts: 1, count: 1, wallMs: 2_000 },

@@ -37,7 +37,7 @@ describe('a topic with a schema', () => {
   it.each([
     ['at once', orderCreated],
     ['later', slowly],
-  ])('sends only bodies that fit, if its validator answers %s', async (_when, orders) => {
+  ])('sends only valid bodies, if its validator returns %s', async (_when, orders) => {
     const { node, clock, client } = await logging()
     const calls = [
       watched(client.publish(orders, bad)),
@@ -57,7 +57,7 @@ describe('a topic with a schema', () => {
   it.each([
     ['at once', orderCreated],
     ['later', slowly],
-  ])('hands out only messages that fit, if its validator answers %s', async (_when, orders) => {
+  ])('dispatches only valid messages, if its validator returns %s', async (_when, orders) => {
     const { node, clock, client, lines } = await logging()
     const held = new Held()
     const subscribing = client.subscribe(orders, held.handler, { queue: 'q', concurrency: 1 })
@@ -80,7 +80,7 @@ describe('a topic with a schema', () => {
   it.each([
     ['at once', orderCreated],
     ['later', slowly],
-  ])('gives a loop only messages that fit, if its validator answers %s', async (_when, orders) => {
+  ])('gives a loop only valid messages, if its validator returns %s', async (_when, orders) => {
     const { node, clock, client } = await logging()
     const loop = client.subscribe(orders, { queue: 'q' })
     const next = watched(loop.next())
@@ -93,7 +93,7 @@ describe('a topic with a schema', () => {
     expect(closed.isSettled).toBe(true)
   })
 
-  it('gives a message back that was being checked when its subscription closed', async () => {
+  it('requeues a message that was being validated when its subscription closed', async () => {
     const { node, clock, client } = await logging()
     const answers: ((result: { value: unknown }) => void)[] = []
     const validate = () => new Promise<{ value: unknown }>((resolve) => answers.push(resolve))
@@ -119,7 +119,7 @@ describe('a topic with a schema', () => {
     ])
   })
 
-  it('answers requests that do not fit with the error, and gives its responder the others', async () => {
+  it('replies to invalid requests with the error, and passes the others to its responder', async () => {
     const { node, clock, client } = await logging()
     for (const orders of [orderCreated, slowly]) {
       const responding = client.respond(orders, ({ body }) => body.items.length)
@@ -139,7 +139,7 @@ describe('a topic with a schema', () => {
     }
   })
 
-  it('lets a receive hand out messages that do not fit, so that a program can reject them', async () => {
+  it('lets a receive return invalid messages, so that an application can reject them', async () => {
     const { node, clock, client } = await logging()
     const receiving = watched(client.queue('q', slowly.schema).receive({ max: 2 }))
     await clock.settle()
@@ -151,7 +151,7 @@ describe('a topic with a schema', () => {
     expect(fitting!.body).toEqual(good)
   })
 
-  it('sends a body as it was given, and hands out what the schema makes of it', async () => {
+  it('sends a body as it was given, and delivers the schema’s output', async () => {
     const { node, clock, client } = await logging()
     const opened = topic('shop.opened', z.object({ at: z.string().transform((text) => new Date(text)) }))
     const loop = client.subscribe(opened, { queue: 'q' })
@@ -194,7 +194,7 @@ describe('a topic with a schema', () => {
     expect(sent.value).toEqual({ id: '0-4096-1' })
   })
 
-  it('turns the failure of a validator into an error, and lists the first places only', async () => {
+  it('turns the failure of a validator into an error, and lists only the first issues', async () => {
     const { client } = await logging()
     const broken = z.string().transform((): string => {
       throw new Error('no database')
@@ -208,7 +208,7 @@ describe('a topic with a schema', () => {
 })
 
 describe('topic', () => {
-  it('refuses an invalid name, and a schema that is none', () => {
+  it('rejects an invalid name or schema', () => {
     expect(() => topic('a..b')).toThrow(expect.objectContaining({ code: 'Validation' }))
     expect(() => topic('a', {} as never)).toThrow("topic needs a schema with '~standard'")
   })

@@ -1,4 +1,4 @@
-/** Messages that arrive and cannot be decoded: nobody gets them as something else, and none is lost. */
+/** Messages that arrive and cannot be decoded: no handler gets a wrong value, and none of them is lost. */
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import type { Message } from '../../../client/index.ts'
@@ -20,7 +20,7 @@ async function logging() {
 }
 
 describe('a message that cannot be decoded', () => {
-  it('goes back to its queue after longer and longer pauses, while its handler gets the others', async () => {
+  it('is requeued with exponential backoff, while its handler gets the others', async () => {
     const { node, clock, client, lines } = await logging()
     const bodies: unknown[] = []
     const handler = ({ body }: Message) => void bodies.push(body)
@@ -61,7 +61,7 @@ describe('a message that cannot be decoded', () => {
     expect(settlesOf(node)).toEqual([[released, 1, 50]])
   })
 
-  it('is handed out by a receive, so that a program can look at its bytes and reject it', async () => {
+  it('is returned by a receive, so that an application can inspect its bytes and reject it', async () => {
     const { node, clock, client } = await connected()
     const receiving = watched(client.queue('q').receive())
     await clock.settle()
@@ -135,14 +135,14 @@ describe('headers', () => {
     }
   })
 
-  it('are refused if they have no names, or hold a value that no message carries', () => {
+  it('are rejected if they have no names, or hold a value that no message carries', () => {
     const encode = (headers: unknown) => () => encodeChecked(1, { headers } as never)
     expect(encode(['a'])).toThrow('options.headers must be an object with a value for each name')
     expect(encode({ done: () => {} })).toThrow(/headers.*done.* is a function/)
   })
 })
 
-describe('a message of the first release', () => {
+describe('a message of release 0.1.0', () => {
   const [nil, no, zero, empty] = [0xc0, 0xc2, 0x00, 0xa0]
 
   it.each([

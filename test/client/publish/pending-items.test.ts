@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { CommandItem } from '../../../client/publish/pending-items.ts'
 
-describe('a command on its way', () => {
-  it('rejects if its onResult throws, so that nobody waits for ever', async () => {
+describe('a pending command', () => {
+  it('rejects if its onResult throws, so that its caller does not hang', async () => {
     const failure = new Error('cannot use the result')
     const item = new CommandItem({ type: 'listen', pattern: 'x' }, 0, 0, () => {
       throw failure

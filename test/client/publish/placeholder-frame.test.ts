@@ -4,8 +4,8 @@ import { connected, type Scene, watched } from '../support/scene.ts'
 import type { ScriptedSocket } from '../support/scripted-node.ts'
 
 /**
- * A node that judges each frame. It refuses to read a frame that has a poisonous body or declares a poisonous queue: it
- * says so and closes the socket, as a gateway does. It does not look at later frames on the same socket.
+ * A node that validates each frame. For a frame with a poison body or queue it sends a fault and closes the socket, as
+ * a gateway does. It ignores later frames on the same socket.
  */
 class Strict {
   readonly #scene: Scene
@@ -21,7 +21,7 @@ class Strict {
     scene.node.auto.welcome = false
   }
 
-  /** Lets the client and the node talk until nothing changes. */
+  /** Exchanges frames between the client and the node until nothing changes. */
   async run(): Promise<void> {
     for (let i = 0; i < 200; i++) {
       await this.#scene.clock.advance(20)
@@ -71,8 +71,8 @@ function isPoison(command: ControlCommand | undefined): boolean {
   return command?.type === 'declareQueue' && command.queue === 'poison'
 }
 
-describe('a frame that the node refuses', () => {
-  it('fails the one call that it stands for, and all others go on in their order', async () => {
+describe('a frame that the node rejects', () => {
+  it('fails only its own call, and all others continue in their order', async () => {
     const scene = await connected()
     const node = new Strict(scene)
     const { client } = scene

@@ -26,7 +26,7 @@ describe('a batch', () => {
     expect(node.publishes).toMatchObject([{ topics: ['a', 'counts'], bodies: [1, 3] }])
   })
 
-  it('that is larger than the buffer waits for room, and leaves room for other calls', async () => {
+  it('that is larger than the buffer waits for space, and leaves space for other calls', async () => {
     const { node, clock, client } = await connected({ maxBufferedBytes: 10_000 })
     const batch = watched(client.publishBatch(messages(100)))
     await clock.settle()
@@ -43,7 +43,7 @@ describe('a batch', () => {
     expect(arrived).toEqual(messages(100).map(({ body }) => body))
   })
 
-  it('that gets no room fails what is left at its deadline, and at once when it is aborted', async () => {
+  it('that gets no buffer space fails the rest at its deadline, and at once when it is aborted', async () => {
     const { clock, client } = await connected({ maxBufferedBytes: 10_000, publishTimeoutMs: 500 })
     const controller = new AbortController()
     const aborted = watched(client.publishBatch(messages(30), { signal: controller.signal }))
@@ -85,7 +85,7 @@ describe('a batch', () => {
     expect((await published).flat()).toHaveLength(4)
   })
 
-  it('refuses arguments that are no batch', async () => {
+  it('rejects arguments that are not a batch', async () => {
     const { client } = await connected()
     await expect(client.publishBatch('a' as never)).rejects.toThrow('publishBatch takes a list of messages')
     await expect(client.publishBatch([], { max: 1 } as never)).rejects.toThrow("publishBatch has no option 'max'")

@@ -5,7 +5,7 @@ import { connected, lose, publishAll, reopen, watched } from '../support/scene.t
 describe('a deadline', () => {
   const quick: Partial<ConnectOptions> = { publishTimeoutMs: 400 }
 
-  it('fails a publish that was sent and not confirmed as NoQuorum, unknown, and it is still sent until it is judged', async () => {
+  it('fails a sent, unconfirmed publish as NoQuorum, unknown, and it is resent until it has an outcome', async () => {
     const scene = await connected(quick)
     const { node, clock, client } = scene
     const [published] = publishAll(client, 1)
@@ -23,7 +23,7 @@ describe('a deadline', () => {
     expect(node.publishes[2]).toMatchObject({ sequence: 2 })
   })
 
-  it('fails a publish that never left as Connection, not applied, and it is never sent', async () => {
+  it('fails an unsent publish as Connection, not applied, and it is never sent', async () => {
     const scene = await connected(quick)
     const { node, clock, client } = scene
     await lose(scene)
@@ -39,7 +39,7 @@ describe('a deadline', () => {
     expect(node.publishes).toMatchObject([{ sequence: 1, bodies: [3] }])
   })
 
-  it('says NoQuorum if that is why the nodes send the client away', async () => {
+  it('reports NoQuorum if that is why the nodes reject the client', async () => {
     const scene = await connected({ publishTimeoutMs: 2_000 })
     const { node, clock, client } = scene
     const [sent] = publishAll(client, 1)
@@ -58,7 +58,7 @@ describe('a deadline', () => {
     expect(unsent!.error).toMatchObject({ code: 'NoQuorum', outcome: 'not-applied' })
   })
 
-  it('fails a publish that finds no room in the window as Overloaded, not applied', async () => {
+  it('fails a publish that is blocked by a full window as Overloaded, not applied', async () => {
     const { node, clock, client } = await connected({ ...quick, maxInFlight: 2 })
     const published = publishAll(client, 3)
     await clock.advance(400)
@@ -97,7 +97,7 @@ describe('a deadline', () => {
 })
 
 describe('an abort', () => {
-  it('ends the waiting: a publish that had not left is not applied, any other is unknown and still sent again', async () => {
+  it('ends the waiting: an unsent publish is not applied, and any other is unknown and still resent', async () => {
     const scene = await connected()
     const { node, clock, client } = scene
     const abort = new AbortController()
@@ -135,7 +135,7 @@ describe('an abort', () => {
 })
 
 describe('bounds', () => {
-  it('let no more than maxInFlight leave without an outcome, and the rest when outcomes come', async () => {
+  it('allow no more than maxInFlight without an outcome, and send the rest when outcomes arrive', async () => {
     const { node, clock, client } = await connected({ maxInFlight: 10 })
     const published = publishAll(client, 25)
     await clock.settle()
@@ -154,7 +154,7 @@ describe('bounds', () => {
     expect(published.map(({ value }) => value?.id)).toEqual(published.map((_, i) => `0-4096-${i + 1}`))
   })
 
-  it('refuse publishes as Overloaded that do not fit the buffer, even while disconnected, and take them when there is room', async () => {
+  it('reject publishes as Overloaded beyond the buffer, even while disconnected, and accept them when there is space', async () => {
     const scene = await connected({ maxBufferedBytes: 10_000, publishTimeoutMs: 500 })
     const { clock, client } = scene
     await lose(scene)
@@ -194,7 +194,7 @@ describe('bounds', () => {
     expect(node.publishes).toHaveLength(1)
   })
 
-  it('keep 16 MiB of frames on the way at most', async () => {
+  it('keep at most 16 MiB of frames in flight', async () => {
     const { node, clock, client } = await connected()
     const body = new Uint8Array(1_000_000)
     for (let i = 0; i < 40; i++) client.publish('a', body).catch(() => {})

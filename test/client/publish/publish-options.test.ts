@@ -28,7 +28,7 @@ describe('requireQueue', () => {
     expect(node.publishes[0]!.attributes).toEqual([required, required, {}, required, {}])
   })
 
-  it('waits for the rules that know it, and fails as Unsupported at the deadline', async () => {
+  it('waits for the machine version that supports it, and fails at the deadline', async () => {
     const { node, clock, client } = await connected()
     const published = watched(client.publish('a', 1, { requireQueue: true, timeoutMs: 400 }))
     await clock.settle()
@@ -85,7 +85,7 @@ describe('dedupId', () => {
     [{ dedupMs: 5 }, 'dedupMs needs a dedupId'],
     [{ dedupId: 'x', dedupMs: 0 }, 'dedupMs must be a number above 0'],
     [{ dedupId: 'x', dedupMs: 8 * 86_400_000 }, 'dedupMs must be from 0 to 604800000'],
-  ])('is refused as in %j', async (options, message) => {
+  ])('is rejected as in %j', async (options, message) => {
     const { client, node } = await connected({}, version4)
     await expect(client.publish('a', 1, options as never)).rejects.toThrow(message)
     expect(node.publishes).toEqual([])
@@ -110,7 +110,7 @@ describe('deliverAt', () => {
     ['an invalid date', { deliverAt: new Date('soon') }, 'not an invalid date'],
     ['infinity', { deliverAt: Number.POSITIVE_INFINITY }, 'not Infinity'],
     ['a delay beside it', { deliverAt: new Date(), delayMs: 0 }, 'delayMs or deliverAt, not both'],
-  ])('refuses %s', async (_, options, reason) => {
+  ])('rejects %s', async (_, options, reason) => {
     const { node, client } = await connected({}, version4)
     await expect(client.publish('a', 1, options)).rejects.toMatchObject({
       code: 'Validation',

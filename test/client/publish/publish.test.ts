@@ -4,7 +4,7 @@ import { limits } from '../../../wire/limits.ts'
 import { connected, lose, publishAll, reopen, watched } from '../support/scene.ts'
 
 describe('publishing', () => {
-  it('gathers the messages of one turn into one frame, in order, and resolves with ids when they are confirmed', async () => {
+  it('batches the messages of one event-loop turn into one frame, in order, and resolves with ids when they are confirmed', async () => {
     const { node, clock, client } = await connected()
     const published = publishAll(client, 100)
     await clock.settle()
@@ -45,7 +45,7 @@ describe('publishing', () => {
     for (const { bytes } of node.publishes) expect(bytes).toBeLessThanOrEqual(limits.frameBytesMax)
   })
 
-  it('reports a refusal once, by its code, and leaves the messages around it alone', async () => {
+  it('reports a rejection once, by its code, without affecting the messages around it', async () => {
     const { node, clock, client } = await connected()
     const [first, second, third] = publishAll(client, 3)
     await clock.settle()
@@ -93,14 +93,14 @@ describe('publishing', () => {
     ['a.*', 1],
     [7 as unknown as string, 1],
     ['a', Symbol('no')],
-  ])('refuses topic %j with body %s before anything is sent', async (topic, body) => {
+  ])('rejects topic %j with body %s before anything is sent', async (topic, body) => {
     const { node, clock, client } = await connected()
     await expect(client.publish(topic, body)).rejects.toMatchObject({ code: 'Validation', outcome: 'not-applied' })
     await clock.settle()
     expect(node.publishes).toHaveLength(0)
   })
 
-  it('takes a message of full size and refuses one byte more', async () => {
+  it('takes a message of full size and rejects one byte more', async () => {
     const { node, clock, client } = await connected({}, (scripted) => {
       scripted.welcomeFields = { machineVersion: 4 }
     })
@@ -113,7 +113,7 @@ describe('publishing', () => {
     expect(node.publishes).toHaveLength(1)
   })
 
-  it('waits with a message above 1 MiB while an older node keeps the cluster from it, then fails and names that node', async () => {
+  it('waits with a message above 1 MiB while the cluster has an older node, then fails and names that node', async () => {
     const { node, clock, client } = await connected()
     const late = watched(client.publish('a', new Uint8Array(2_000_000), { timeoutMs: 400 }))
     const sent = watched(client.publish('a', new Uint8Array(2_000_000)))
@@ -164,7 +164,7 @@ describe('after a reconnect', () => {
     expect([...published, ...later].map(({ value }) => value?.id)).toEqual([1, 2, 3, 4, 5].map((n) => `0-4096-${n}`))
   })
 
-  it('follows the welcome: everything is judged up to a sequence, with these outcomes where it was not plain success', async () => {
+  it('applies the welcome: every sequence up to the last is confirmed, except for the listed outcomes', async () => {
     const scene = await connected()
     const { node, clock, client } = scene
     const first = publishAll(client, 3)
@@ -181,7 +181,7 @@ describe('after a reconnect', () => {
     expect(node.publishes.slice(2)).toMatchObject([{ sequence: 4, seen: 3, bodies: [4, 5] }])
   })
 
-  it('sends a whole frame again if a part of it was judged, and waits only for the rest', async () => {
+  it('resends a whole frame if a part of it was confirmed, and waits only for the rest', async () => {
     const scene = await connected()
     const { node, clock, client } = scene
     const published = publishAll(client, 4)
@@ -215,7 +215,7 @@ describe('after a reconnect', () => {
     ])
   })
 
-  it('gives up a node that claims to know more than was ever sent', async () => {
+  it('drops a node that confirms more than was ever sent', async () => {
     const scene = await connected()
     await lose(scene)
     await reopen(scene)

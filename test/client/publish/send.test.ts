@@ -12,7 +12,7 @@ async function connectedTo(machineVersion: number | undefined): Promise<Scene> {
   return scene
 }
 
-/** Answers all questions about the cluster that are open. */
+/** Responds to all pending cluster queries. */
 function tellVersion({ node }: Scene, version: number): void {
   for (const { id } of node.queries.splice(0))
     node.socket.say(FrameKind.answer, { id, value: { machine: { version } } })
@@ -32,7 +32,7 @@ describe('send', () => {
     expect(node.queries).toEqual([])
   })
 
-  it('waits until no older node keeps the cluster from it, and keeps order and body', async () => {
+  it('waits until the cluster is upgraded, and keeps order and body', async () => {
     const scene = await connectedTo(undefined)
     const { node, clock, client } = scene
     const body = { n: 1 }
@@ -78,7 +78,7 @@ describe('send', () => {
     expect(scene.node.publishes).toEqual([])
   })
 
-  it('refuses a bad name, an unknown option and a closed client', async () => {
+  it('rejects a bad name, an unknown option and a closed client', async () => {
     const { client, clock } = await connectedTo(4)
     await expect(client.queue('a..b').send(1)).rejects.toMatchObject({ code: 'Validation' })
     const message = /^send has no option 'ttl'; it has /
@@ -91,7 +91,7 @@ describe('send', () => {
 })
 
 describe('declare', () => {
-  it('names only the settings that its user gave, if the cluster can do that', async () => {
+  it('sends only the settings that the application gave, if the cluster supports that', async () => {
     const { node, clock, client } = await connectedTo(4)
     const declared = [client.queue('a').declare(), client.queue('b').declare({ durable: false, exclusive: undefined })]
     await clock.settle()
@@ -161,7 +161,7 @@ describe('consume', () => {
     expect(next.value).toMatchObject({ done: false, value: { body: 'a' } })
   })
 
-  it('refuses a pattern in place of a handler, and options that only subscribe has', async () => {
+  it('rejects a pattern in place of a handler, and options that only subscribe has', async () => {
     const { client } = await connectedTo(4)
     const queue = client.queue('jobs')
     await expect(queue.consume(() => {}, { queue: 'x' } as object)).rejects.toThrow("consume has no option 'queue'")

@@ -9,7 +9,7 @@ function operating(): Promise<Scene> {
   })
 }
 
-/** Answers the latest question. */
+/** Responds to the latest query. */
 async function answer({ node, clock }: Scene, value: unknown): Promise<void> {
   node.socket.say(FrameKind.answer, { id: node.queries.at(-1)!.id, value })
   await clock.settle()
@@ -32,7 +32,7 @@ async function redriving(options: { signal?: AbortSignal } = {}) {
   return { ...scene, filter, progress, redriving, tell }
 }
 
-it('A redrive tells its progress, and resolves with the number of moved messages when the cluster is done', async () => {
+it('A redrive reports its progress, and resolves with the number of moved messages when the cluster is done', async () => {
   const { node, clock, filter, progress, redriving: call, tell } = await redriving()
   expect(node.controls[0]!.command).toEqual({ type: 'redrive', queue: 'dead', ...filter, mayStop: true })
   await tell({ redrive: 6, moved: 99, isDone: true }, { redrive: 7, moved: 3, isDone: false })
@@ -68,7 +68,7 @@ it('A move of messages is followed in the same way', async () => {
   expect(call.value).toBe(10)
 })
 
-it('A redrive is followed through a time without answers', async () => {
+it('Polling a redrive survives failed queries', async () => {
   const { node, clock, redriving: call, tell } = await redriving()
   node.socket.say(FrameKind.answer, { id: node.queries.at(-1)!.id, code: 'NoQuorum', message: 'no majority' })
   await clock.advance(1_000)
@@ -86,7 +86,7 @@ it('An aborted redrive is ended in the cluster', async () => {
   expect(call.error).toMatchObject({ code: 'Aborted', outcome: 'unknown' })
 })
 
-it('A redrive whose answer comes after the deadline is ended, since nobody follows it', async () => {
+it('A redrive whose result arrives after the deadline is ended', async () => {
   const { node, clock, client } = await operating()
   node.auto.control = false
   const call = watched(client.queue('dead').redrive())
@@ -97,7 +97,7 @@ it('A redrive whose answer comes after the deadline is ended, since nobody follo
   expect(node.controls.at(-1)!.command).toEqual({ type: 'endRedrive', queue: 'dead', redrive: 7 })
 })
 
-it('Messages are shown with their deaths while they wait in their queue', async () => {
+it('peek returns messages with their dead-letter records', async () => {
   const scene = await operating()
   const { node, clock, client } = scene
   const peeking = watched(client.queue('dead').peek({ max: 5, origin: 'mails', reason: 'failed' }))
@@ -126,7 +126,7 @@ it('Dead letters are counted by the queue that they came from', async () => {
   expect(counting.value).toEqual(counts)
 })
 
-it('Wrong names, reasons and numbers are refused before anything is sent', async () => {
+it('Wrong names, reasons and numbers are rejected before anything is sent', async () => {
   const { node, client } = await operating()
   const dead = client.queue('dead')
   await expect(dead.redrive({ to: 'a b' })).rejects.toMatchObject({ code: 'Validation' })
@@ -137,7 +137,7 @@ it('Wrong names, reasons and numbers are refused before anything is sent', async
   expect([node.controls, node.queries]).toEqual([[], []])
 })
 
-it('The rules for failures are settings of the queue, and null takes one back', async () => {
+it('The rules for failures are settings of the queue, and null unsets one', async () => {
   const { node, clock, client } = await operating()
   const settings = { maxAttempts: 5, retry: { initialMs: 500 }, deadLetter: 'dead' } as const
   void client.queue('mails').declare(settings)

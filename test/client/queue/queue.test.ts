@@ -56,7 +56,7 @@ describe('a queue', () => {
     expect(called.error).toMatchObject({ code: 'Precondition', outcome: 'not-applied', message })
   })
 
-  it('that cannot be asked for its settings makes declare reject in the words of the cluster', async () => {
+  it('whose settings cannot be queried makes declare reject with the cluster’s error', async () => {
     const { clock, called } = await refused(
       (queue) => queue.declare({ durable: false }),
       'Precondition',
@@ -85,7 +85,7 @@ describe('a queue', () => {
     ],
     ['waitMs must be from 0 to 86400000 milliseconds, not NaN', (q) => q.receive({ waitMs: Number.NaN })],
     ['visibilityTimeoutMs must be a number above 0, not -1', (q) => q.receive({ visibilityTimeoutMs: -1 })],
-  ])('refuses: %s', async (message, call) => {
+  ])('rejects: %s', async (message, call) => {
     const { node, client, clock } = await connected()
     await expect(call(client.queue('jobs'))).rejects.toMatchObject({ code: 'Validation', message })
     await clock.settle()
@@ -94,7 +94,7 @@ describe('a queue', () => {
 })
 
 describe('a nack', () => {
-  it('without a delay pauses as after a handler that threw, and with a delay pauses for that time', async () => {
+  it('uses the handler’s backoff by default, and otherwise the given delay', async () => {
     const { node, clock, held, consumer } = await consuming({ retry: { initialMs: 50, maxMs: 300 } })
     const nacks = [
       undefined,

@@ -71,7 +71,7 @@ describe('a transaction', () => {
     expect(settlesOf(node)).toEqual([[failed, 1, 1]])
   })
 
-  it('that is refused leaves its message as it was, and is no failure for want of room', async () => {
+  it('that is rejected leaves its message open, and a full disk or queue is no failure of the handler', async () => {
     for (const [code, outcome] of [
       ['DiskFull', postponed],
       ['QueueFull', postponed],
@@ -160,7 +160,7 @@ describe('the function of a transaction', () => {
     await expect(wrong).rejects.toThrow("no option 'timeoutMs'")
   })
 
-  it('is refused if it collects more than one frame holds', async () => {
+  it('is rejected if it collects more than one frame holds', async () => {
     const { client, node } = await scene()
     const large = client.transaction((tx) => {
       for (let i = 0; i < 2; i++) tx.publish('a', new Uint8Array(9_000_000))
@@ -176,7 +176,7 @@ describe('the function of a transaction', () => {
   })
 })
 
-it('A transaction fails as Unsupported at its deadline while the cluster follows older rules', async () => {
+it('A transaction fails as Unsupported at its deadline while the cluster runs an older machine version', async () => {
   const { node, clock, client } = await connected()
   const late = watched(client.transaction((tx) => tx.publish('a', 1), { timeoutMs: 400 }))
   await clock.settle()

@@ -1,4 +1,4 @@
-/** Requests and replies that leave before the end of their turn. */
+/** Requests and replies that are flushed before the end of their event-loop turn. */
 import { describe, expect, it } from 'vitest'
 import { connectWith, type OpenSocket } from '../../../client/index.ts'
 import { soon } from '../../../client/ws/flush-queue.ts'
@@ -34,7 +34,7 @@ async function connected() {
 }
 
 describe('a burst of requests', () => {
-  it('leaves in frames of 16, 32, 64 and so on while it is made, and the next burst begins with 16 again', async () => {
+  it('is sent in frames of 16, 32, 64 and so on while it is made, and the next burst begins with 16 again', async () => {
     const { clock, sent, ask } = await connected()
     ask(120)
     expect(sent.splice(0)).toEqual([16, 'flush', 32, 'flush', 64, 'flush'])
@@ -51,7 +51,7 @@ describe('a burst of requests', () => {
     expect(node.order.slice(-2)).toEqual(['publish', 'request'])
   })
 
-  it('waits while there is no connection, and then leaves once', async () => {
+  it('waits while there is no connection, and is then sent once', async () => {
     const { node, clock, ask } = await connected()
     await lose({ node, clock })
     ask(100)
@@ -64,7 +64,7 @@ describe('a burst of requests', () => {
 })
 
 describe('a request', () => {
-  it('does not wait for other events if no call is under way, and else gathers with theirs', async () => {
+  it('does not wait for other events if no call is pending, and is otherwise batched with theirs', async () => {
     const { clock, sent, ask } = await connected()
     for (let event = 0; event < 3; event++) {
       ask(2)

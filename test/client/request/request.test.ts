@@ -6,7 +6,7 @@ import { connected, lose, reopen, watched } from '../support/scene.ts'
 const bytesOf = (body: unknown) => encodeMessage(body, undefined)
 
 describe('a request', () => {
-  it('travels with the other requests of its turn, and each gets its own reply', async () => {
+  it('is batched with the other requests of its event-loop turn, and each gets its own reply', async () => {
     const { node, clock, client } = await connected()
     const asked = [1, 2, 3].map((n) => client.request('price.quote', n, { timeoutMs: 1_000 * n }))
     await clock.settle()
@@ -49,7 +49,7 @@ describe('a request', () => {
     expect(asked.error).toMatchObject({ code, outcome })
   })
 
-  it('fails with Remote if the responder threw, and the cause holds the responder’s words', async () => {
+  it('fails with Remote if the responder threw, and the cause is the responder’s error', async () => {
     const { node, clock, client } = await connected()
     const asked = watched(client.request('a', 1))
     await clock.settle()
@@ -154,12 +154,12 @@ describe('a request', () => {
     expect(node.requests[0]![2]).toBe(sentMs)
   })
 
-  it.each([0, -1, Number.NaN, '5' as unknown as number])('with a timeout of %s is refused', async (timeoutMs) => {
+  it.each([0, -1, Number.NaN, '5' as unknown as number])('with a timeout of %s is rejected', async (timeoutMs) => {
     const { client } = await connected()
     await expect(client.request('a', 1, { timeoutMs })).rejects.toMatchObject({ code: 'Validation' })
   })
 
-  it('travels in frames that the node takes, however many small requests a turn has', async () => {
+  it('is sent in frames that the node accepts, however many small requests are batched', async () => {
     const { node, clock, client } = await connected()
     const topic = `${'€'.repeat(80)}.a`
     for (let i = 0; i < 20_000; i++) client.request(topic, i).catch(() => {})
@@ -179,7 +179,7 @@ describe('a request', () => {
     expect((asked.error as Error).cause).toMatchObject({ message: 'no', ...thrown })
   })
 
-  it('is refused if too many others wait for their replies', async () => {
+  it('is rejected if too many others wait for their replies', async () => {
     const { client } = await connected()
     const asked = Array.from({ length: 65_537 }, (_, i) => client.request('a', i))
     for (const each of asked) each.catch(() => {})
@@ -189,7 +189,7 @@ describe('a request', () => {
 })
 
 describe('a query', () => {
-  it('asks for a queue, all queues, the cluster, and gives the answer', async () => {
+  it('returns the stats of a queue or all queues, or the status of the cluster', async () => {
     const { node, clock, client } = await connected()
     const asked = [client.queue('q').stats({ consistent: true }), client.admin.queues(), client.admin.cluster()]
     await clock.settle()
@@ -213,7 +213,7 @@ describe('a query', () => {
     expect(silent.error).toMatchObject({ code: 'Timeout', outcome: 'not-applied' })
   })
 
-  it('is asked again after a reconnect', async () => {
+  it('is resent after a reconnect', async () => {
     const scene = await connected()
     const { node, clock, client } = scene
     const asked = watched(client.queue('q').stats())

@@ -19,7 +19,7 @@ function read([token, bytes, error]: ReplyItem): [string, unknown] {
 }
 
 describe('a responder', () => {
-  it('listens, answers with the result of its handler, and sends the answers of a turn together', async () => {
+  it('registers, replies with the result of its handler, and batches the replies of an event-loop turn', async () => {
     const { node, clock, client } = await connected()
     const responding = client.respond('price.*', async ({ body }) => ({ twice: 2 * (body as number) }))
     await clock.settle()
@@ -98,7 +98,7 @@ describe('a responder', () => {
     expect(read(node.replies[1]!)).toEqual(['t2', 'good'])
   })
 
-  it('sends no frame that its node would refuse, however much it sends in one turn', async () => {
+  it('sends no frame that its node would reject, however many replies are batched', async () => {
     const { node, clock, client } = await connected()
     const sizes: number[] = []
     const error = new Error('€😀'.repeat(400_000))
@@ -167,7 +167,7 @@ describe('a responder', () => {
     expect(closing.isSettled).toBe(true)
   })
 
-  it('takes turns with others of this client that match, and a request that none matches is refused', async () => {
+  it('shares requests with other matching responders of this client, and an unmatched request is rejected', async () => {
     const { node, clock, client } = await connected()
     const responding = [client.respond('a.*', () => 'one'), client.respond('a.#', () => 'two')]
     await clock.settle()
@@ -183,11 +183,11 @@ describe('a responder', () => {
     expect(new Set([answers.get('t1'), answers.get('t2')])).toEqual(new Set(['one', 'two']))
     expect(answers.get('t3')).toBe('two')
     expect(answers.get('t4')).toContain('no responder')
-    // The cluster may ask another responder.
+    // The cluster may try another responder.
     expect(node.replies.find(([token]) => token === 't4')![3]).toEqual({ unseen: true })
   })
 
-  it('that is closed tells the cluster first, and then finishes the requests that it has', async () => {
+  it('that is closed unregisters first, and then finishes its running requests', async () => {
     const { node, clock, client } = await connected()
     let finish = () => {}
     const responding = client.respond('a', () => new Promise<string>((resolve) => (finish = () => resolve('done'))))
@@ -207,7 +207,7 @@ describe('a responder', () => {
     await responder.closed
   })
 
-  it('is made again under the next session, and ends when the cluster refuses that', async () => {
+  it('is made again under the next session, and ends when the cluster rejects that', async () => {
     const scene = await connected()
     const { node, clock, client } = scene
     const responding = client.respond('a', () => 'pong')
@@ -246,7 +246,7 @@ describe('a responder', () => {
     expect(node.replies.map(read)).toEqual([['t', 'pong']])
   })
 
-  it('keeps no listener of an attempt that is over: its late answer is taken back', async () => {
+  it('keeps no listener of a timed-out attempt: a late result is undone', async () => {
     const scene = await connected({ publishTimeoutMs: 1_000 })
     const { node, clock, client } = scene
     await lose(scene)
@@ -267,7 +267,7 @@ describe('a responder', () => {
     expect(sent.slice(2)).toEqual([{ type: 'unlisten', listener: 777 }])
   })
 
-  it('rejects for an invalid pattern, and if the cluster refuses it', async () => {
+  it('rejects for an invalid pattern, and if the cluster rejects it', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.auto.control = false
     })

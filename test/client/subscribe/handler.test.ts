@@ -43,7 +43,7 @@ describe('a message', () => {
     expect(settlesOf(node)).toEqual([[accepted, 1, 1]])
   })
 
-  it('refuses a delay that the cluster would not take, and can still be settled', async () => {
+  it('rejects a delay that the cluster would not take, and can still be settled', async () => {
     const { node, clock, held, consumer } = await consuming()
     node.socket.deliver(consumer, 1, ['x'])
     await clock.settle()
@@ -60,7 +60,7 @@ describe('a message', () => {
 })
 
 describe('a handler', () => {
-  it('goes on with the next messages and gives the failed one back, though the logger throws', async () => {
+  it('continues with the next messages and requeues the failed one, though the logger throws', async () => {
     const error = (message: string) => {
       throw new Error(`cannot log: ${message}`)
     }
@@ -84,7 +84,7 @@ describe('a handler', () => {
     ])
   })
 
-  it('acknowledges by returning, and the acks of a turn travel as runs in one frame, whatever their order', async () => {
+  it('acknowledges by returning, and concurrent acks are sent as runs in one frame, whatever their order', async () => {
     const { node, clock, held, consumer } = await consuming()
     node.socket.deliver(consumer, 1, ['a', 'b', 'c', 'd', 'e', 'f'])
     await clock.settle()
@@ -99,7 +99,7 @@ describe('a handler', () => {
     ])
   })
 
-  it('returns the message by throwing: at once the first time, then after longer and longer pauses up to a bound', async () => {
+  it('requeues the message by throwing: at once the first time, then with exponential backoff up to a bound', async () => {
     const { node, clock, held, consumer } = await consuming({ retry: { initialMs: 50, maxMs: 300 } })
     for (let attempt = 1; attempt <= 6; attempt++) {
       node.socket.deliver(consumer, attempt, ['x'], { attempt })
@@ -172,7 +172,7 @@ describe('a handler', () => {
     expect(settlesOf(node)).toEqual([[accepted, 1, 10_000]])
   })
 
-  it('learns from its signal that the message went back meanwhile, and its return settles nothing', async () => {
+  it('has its signal aborted when the lease is lost, and its return settles nothing', async () => {
     const { node, clock, held, consumer, client } = await consuming({ visibilityTimeoutMs: 300 }, (n) => {
       n.auto.settle = false
     })
@@ -233,7 +233,7 @@ describe('the visibility timeout', () => {
     expect(settlesOf(node).at(-1)).toEqual([accepted, 1, 1])
   })
 
-  it('is not extended when autoExtend is off, and extend does it by hand', async () => {
+  it('is not extended when autoExtend is off, except by a call of extend', async () => {
     const { node, clock, held, consumer } = await consuming({ visibilityTimeoutMs: 300, autoExtend: false })
     node.socket.deliver(consumer, 1, ['x'])
     await clock.advance(3_000)

@@ -37,7 +37,7 @@ function listening() {
   return { logger, warnings, errors }
 }
 
-/** Answers the latest question about the queue. */
+/** Responds to the latest query about the queue. */
 function tellFacts({ node }: Scene, facts: { ready?: number; consumers?: number; bindings?: string[] }): void {
   const { id } = node.queries.at(-1)!
   const value = { queue: 'shop', durable: true, exclusive: false, ready: 0, consumers: 1, bindings: [], ...facts }
@@ -60,7 +60,7 @@ describe('subscriptions of one client on one queue', () => {
   it.each([
     ['equal patterns', 'shop.*', 'shop.*'],
     ['patterns that overlap', 'shop.#', 'shop.created'],
-  ])('take turns when several match: %s', async (_, one, other) => {
+  ])('share messages in round-robin order when several match: %s', async (_, one, other) => {
     const scene = await sharing([[one], [other]])
     for (let i = 1; i <= 6; i++) deliver(scene, scene.subscribed[0]!.consumer, i, 'shop.created')
     await scene.clock.settle()
@@ -113,7 +113,7 @@ describe('subscriptions of one client on one queue', () => {
 })
 
 describe('a subscription that is closed while another one of its queue goes on', () => {
-  it('leaves the messages alone that the other one has in hand, and its consumer goes when they are done', async () => {
+  it('keeps the messages that the other one is handling, and its consumer is cancelled when they are done', async () => {
     const scene = await sharing([['shop.created'], ['shop.cancelled']])
     const { node, clock } = scene
     const [created, cancelled] = scene.subscribed
@@ -130,7 +130,7 @@ describe('a subscription that is closed while another one of its queue goes on',
     expect(node.controls.at(-1)!.command).toMatchObject({ type: 'cancel', consumer: created!.consumer })
   })
 
-  it('gives back at its deadline the messages that came through the other one’s consumer', async () => {
+  it('requeues at its deadline the messages that the other one’s consumer delivered', async () => {
     const scene = await sharing([['shop.created'], ['shop.cancelled']])
     const [created, cancelled] = scene.subscribed
     deliver(scene, cancelled!.consumer, 1, 'shop.created')
@@ -145,7 +145,7 @@ describe('a subscription that is closed while another one of its queue goes on',
 })
 
 describe('a message that matches no subscription of the client', () => {
-  it('goes back after longer and longer pauses, and a warning names its binding once', async () => {
+  it('is requeued with exponential backoff, and a warning names its binding once', async () => {
     const { logger, warnings } = listening()
     const scene = await sharing([['shop.created']], logger)
     const [{ consumer, held }] = scene.subscribed as [(typeof scene.subscribed)[0]]
@@ -172,7 +172,7 @@ describe('a message that matches no subscription of the client', () => {
     expect(warnings[0]).not.toContain(`unbind('shop.created')`)
   })
 
-  it('goes on to the next client at once, or pauses, by chance while others use the queue', async () => {
+  it('is requeued at once or with a backoff, at random, while others consume the queue', async () => {
     const scene = await sharing([['shop.created']])
     const [{ consumer }] = scene.subscribed as [(typeof scene.subscribed)[0]]
     await scene.clock.advance(2_000)

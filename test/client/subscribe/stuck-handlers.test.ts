@@ -133,7 +133,7 @@ describe('a handler that hangs', () => {
   })
 })
 
-it('a loop that hangs between two messages gives its buffer back, and goes on when it asks again', async () => {
+it('a loop that hangs between two messages returns its buffer, and continues at its next call', async () => {
   const { node, jobs, send } = await scene({ maxAttempts: 1 })
   await send(['a', 'b', 'c'])
   const messages = jobs.consume({ autoExtend: { maxMs: TIMEOUT_MS } })

@@ -30,9 +30,9 @@ describe('subscribing', () => {
     ['100 messages by default', { queue: 'q' }, 100],
     ['as many messages as it handles at a time, since others share the queue', { queue: 'q', concurrency: 1 }, 1],
     ['as many as it handles at a time, however many', { queue: 'q', concurrency: 250 }, 250],
-    ['as many messages as its user says', { queue: 'q', concurrency: 1, prefetch: 20 }, 20],
-    ['100 messages of a queue that nobody shares, though it handles one at a time', { concurrency: 1 }, 100],
-  ])('asks for %s', async (_, options, prefetch) => {
+    ['as many messages as the option says', { queue: 'q', concurrency: 1, prefetch: 20 }, 20],
+    ['100 messages of a private queue, though it handles one at a time', { concurrency: 1 }, 100],
+  ])('prefetches %s', async (_, options, prefetch) => {
     const { node, clock, client } = await connected()
     const subscribing = client.subscribe('orders.*', () => {}, options)
     await clock.settle()
@@ -40,7 +40,7 @@ describe('subscribing', () => {
     expect(node.controls[1]!.command).toMatchObject({ type: 'consume', prefetch })
   })
 
-  it('without a queue makes one that nobody else may use, and that disappears with the subscription', async () => {
+  it('without a queue creates a private one, which is deleted with the subscription', async () => {
     const { node, clock, client } = await connected()
     const subscribing = client.subscribe('orders.*', () => {})
     await clock.settle()
@@ -72,7 +72,7 @@ describe('subscribing', () => {
     expect(bodies).toEqual(['at once'])
   })
 
-  it('rejects with the refusal of the cluster, and leaves nothing behind', async () => {
+  it('rejects with the error of the cluster, and leaves nothing behind', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.auto.control = false
     })
@@ -85,7 +85,7 @@ describe('subscribing', () => {
     expect(node.commands).toHaveLength(3)
   })
 
-  it('gives its consumer back when the binding is refused', async () => {
+  it('cancels its consumer when the binding is rejected', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.auto.control = false
     })
@@ -99,7 +99,7 @@ describe('subscribing', () => {
     expect(node.controls.slice(3).map(({ command }) => command)).toMatchObject([{ type: 'cancel', consumer: 77 }])
   })
 
-  it('gives a consumer back that was made after its caller had given up', async () => {
+  it('cancels a consumer that was created after the call had timed out', async () => {
     const { node, clock, client } = await connected({ publishTimeoutMs: 300 }, (n) => {
       n.auto.control = false
     })
@@ -118,14 +118,14 @@ describe('subscribing', () => {
     [{ retry: { initialMS: 3 } }, `retry has no option 'initialMS'`],
     [{ autoExtend: { max: 3 } }, `autoExtend has no option 'max'`],
     ['billing', 'subscribe takes'],
-  ])('refuses the options %j and names what is wrong', async (options, problem) => {
+  ])('rejects the options %j and names what is wrong', async (options, problem) => {
     const { client } = await connected()
     const refusal = { code: 'Validation', message: expect.stringContaining(problem) }
     await expect(client.subscribe('a', () => {}, options as SubscribeOptions)).rejects.toMatchObject(refusal)
     expect(() => client.subscribe('a', options as SubscribeOptions)).toThrow(expect.objectContaining(refusal))
   })
 
-  it('refuses options before the handler, which would never be called', async () => {
+  it('rejects options before the handler, which would never be called', async () => {
     const { client } = await connected()
     const swapped = [{ queue: 'q' }, () => {}] as unknown as [() => void, SubscribeOptions]
     expect(() => client.subscribe('a', ...swapped)).toThrow('the handler before the options')
@@ -141,7 +141,7 @@ describe('subscribing', () => {
     ['a', { visibilityTimeoutMs: 2 ** 40 }],
     ['a', { autoExtend: { maxMs: 0 } }],
     ['a', { retry: { initialMs: -1 } }],
-  ])('refuses %s with %j', async (pattern, options) => {
+  ])('rejects %s with %j', async (pattern, options) => {
     const { node, client } = await connected()
     await expect(client.subscribe(pattern, () => {}, options)).rejects.toMatchObject({ code: 'Validation' })
     expect(() => client.subscribe(pattern, options)).toThrow(expect.objectContaining({ code: 'Validation' }))
@@ -154,7 +154,7 @@ describe('iterating', () => {
     return client.subscribe('orders.*', { queue: 'q', ...options })
   }
 
-  it('claims the queue at once, so that no message before the first call of next is missed', async () => {
+  it('sets up its consumer at once, so that no message before the first call of next is missed', async () => {
     const { node, clock, client } = await connected()
     const messages = iterating(client)
     await clock.settle()
@@ -165,7 +165,7 @@ describe('iterating', () => {
     expect((await messages.next()).value.body).toBe('b')
   })
 
-  it('throws the refusal of the cluster, and then ends', async () => {
+  it('throws the error of the cluster, and then ends', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.auto.control = false
     })
@@ -180,7 +180,7 @@ describe('iterating', () => {
     await expect(messages.closed).rejects.toMatchObject({ code: 'LimitExceeded' })
   })
 
-  it('left by a break sends the acks that were called for, and then gives the rest back', async () => {
+  it('left by a break sends the pending acks, and then requeues the rest', async () => {
     const { node, clock, client } = await connected()
     const got: unknown[] = []
     const loop = (async () => {
@@ -213,7 +213,7 @@ describe('iterating', () => {
     expect(node.commands.at(-1)).toBe('cancel')
   })
 
-  it('hands out no more messages than concurrency allows', async () => {
+  it('dispatches no more messages than concurrency allows', async () => {
     const { node, clock, client } = await connected()
     const messages = iterating(client, { concurrency: 1 })
     const first = messages.next()

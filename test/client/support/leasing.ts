@@ -1,6 +1,6 @@
 /**
- * A small model of how a cluster handles the deliveries of one consumer as time passes. It keeps each delivery until
- * its time is over, and then delivers the message again. It reports at once which settles came too late.
+ * A small model of the leases of one consumer. It redelivers each message whose lease has expired, and reports late
+ * settles as stale.
  */
 import { FrameKind } from '../../../wire/frame.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
@@ -41,7 +41,7 @@ export class Leasing {
     node.auto.settle = false
   }
 
-  /** Deliveries that are neither settled nor given back. */
+  /** The number of deliveries that are neither settled nor requeued. */
   get open(): number {
     return this.#open.size
   }
@@ -77,7 +77,7 @@ export class Leasing {
           if (lease === undefined) stale.push([this.#consumer, number, 1])
           else if (outcome === SettleOutcome.extended) this.#extend(lease, ms)
           else if (outcome === SettleOutcome.accepted) this.#open.delete(number)
-          // The message was given back, and comes again at once.
+          // The message was released, and is redelivered at once.
           else lease.deadlineMs = 0
         }
       }

@@ -1,4 +1,4 @@
-/** Time, turns and randomness that a test controls. */
+/** Time, deferred callbacks and randomness under the control of a test. */
 import type { Clock } from '../../../client/index.ts'
 
 interface Timer {
@@ -46,7 +46,7 @@ export class ManualClock implements Clock {
     this.#nowMs += ms
   }
 
-  /** Lets promises and turns run until nothing is left to do without time passing. */
+  /** Runs promises and deferred callbacks until nothing is left to do without time passing. */
   async settle(): Promise<void> {
     for (let quiet = 0; quiet < 2; quiet++) {
       await new Promise((resolve) => setImmediate(resolve))

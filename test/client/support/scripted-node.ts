@@ -1,6 +1,6 @@
 /**
- * A node behind the client's socket port that speaks the protocol and decides nothing. It records the frames that
- * arrive, and answers as the test tells it. If a frame does not matter to the test, it answers like a healthy node.
+ * A fake node behind the client's socket interface. It records the frames that arrive, and responds as the test
+ * directs. To frames that do not matter to the test it responds like a healthy node.
  */
 import type { OpenSocket, SocketHandlers } from '../../../client/index.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
@@ -54,13 +54,13 @@ export interface ReceivedControl extends LogStamp {
   readonly command: ControlCommand
 }
 
-/** One socket, as the node sees it. */
+/** The node's end of one socket. */
 export class ScriptedSocket {
   readonly url: string
   readonly #handlers: SocketHandlers
   readonly #node: ScriptedNode
   isOpen = false
-  /** True once the client was told of the socket's end. */
+  /** True once the client's `onClose` was called. */
   isOver = false
   /** The test raises it to show that a part of a large frame has arrived. */
   bytesRead = 0
@@ -93,7 +93,7 @@ export class ScriptedSocket {
     this.give(encodeSessionFrame(kind, value))
   }
 
-  /** Says that the node is about to stop. */
+  /** Announces that the node is about to stop. */
   goodbye(graceMs = 5_000): void {
     this.say(FrameKind.goodbye, { graceMs })
   }
@@ -175,7 +175,7 @@ export class ScriptedNode {
   epoch = 0
   /** The names of the kinds of all frames, in the order of their arrival. */
   readonly order: string[] = []
-  /** What the node answers without the test's doing. */
+  /** The events that the node triggers automatically. */
   auto = { open: true, welcome: true, confirm: false, control: true, settle: true, part: true }
   #minted = 100
 
@@ -200,7 +200,7 @@ export class ScriptedNode {
     return this.sockets.at(-1)!
   }
 
-  /** The consumer or listener that was made last. */
+  /** The id of the consumer or listener that was created last. */
   get minted(): number {
     return this.#minted
   }

@@ -145,7 +145,7 @@ it('leaves messages as they are while no SDK is registered', async () => {
   expect(exporter.getFinishedSpans()).toEqual([])
 })
 
-it('refuses a value of the option that is no telemetry', async () => {
+it('rejects a value of the option that is no telemetry', async () => {
   const connecting = mesh.connect({ telemetry: 'otel' as never })
   await expect(connecting).rejects.toMatchObject({ code: 'Validation', message: expect.stringContaining('telemetry') })
 })

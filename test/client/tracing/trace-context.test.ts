@@ -33,7 +33,7 @@ describe('the trace of a message', () => {
     expect(sent).toEqual([trace, { ...trace, other: 'x' }, trace])
   })
 
-  it('gives way to the headers of the sender', async () => {
+  it('is overridden by the headers of the sender', async () => {
     const sent = await handled(headers, (client) => {
       void client.publish('a', 1, { headers: { traceparent: 'own' } })
       void client.publish('a', 1, { headers: { tracestate: 'own' } })
@@ -49,7 +49,7 @@ describe('the trace of a message', () => {
   it('ends with the handler', async () => {
     let later = () => {}
     const { node, clock, client } = await connected()
-    // The handler of message 2 is still at work when that of message 1 has ended.
+    // The handler of message 2 is still running when that of message 1 has ended.
     const handler = ({ body }: Message) => {
       if (body === 2) return new Promise(() => {})
       return void setImmediate(() => later())

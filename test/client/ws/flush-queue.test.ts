@@ -7,7 +7,7 @@ function diary() {
   return { events, note: (event: string) => () => void events.push(event) }
 }
 
-it('a turn ends with its callbacks in their order, those of callbacks and of an inner turn included', () => {
+it('runAndFlush calls the queued callbacks in order, including those of callbacks and of a nested run', () => {
   const { events, note } = diary()
   runAndFlush(() => {
     atTurnEnd(() => atTurnEnd(note('c')))
@@ -21,7 +21,7 @@ it('a turn ends with its callbacks in their order, those of callbacks and of an 
 })
 
 it.each([atTurnEnd, soon])(
-  'outside of a turn, %o calls back after the running code and before the next event',
+  'outside runAndFlush, %o calls back after the running code and before the next event',
   async (later) => {
     const { events, note } = diary()
     setImmediate(note('next event'))
@@ -32,7 +32,7 @@ it.each([atTurnEnd, soon])(
   },
 )
 
-it('a callback of `soon` runs in a turn, so its frames need no tick', async () => {
+it('a callback of `soon` runs within runAndFlush, so its frames need no tick', async () => {
   const { events, note } = diary()
   soon(() => {
     queueMicrotask(note('microtask'))

@@ -19,8 +19,8 @@ async function opened(isAccepted: boolean) {
 }
 
 describe.each([
-  ['has accepted', true],
-  ['has dialed', false],
+  ['is the server', true],
+  ['is the client', false],
 ])('the writer of the end that %s', (_, isAccepted) => {
   it('delivers small and large frames in order, and leaves their bytes as they were', async () => {
     const { writer, received } = await opened(isAccepted)
@@ -39,7 +39,7 @@ describe.each([
     )
   })
 
-  it('writes nothing before the turn ends, and counts all but 4 KiB as buffered', async () => {
+  it('writes nothing before the flush, and counts all but 4 KiB as buffered', async () => {
     const { writer, own, received } = await opened(isAccepted)
     for (let i = 0; i < 100; i++) writer.send(new Uint8Array(1_000))
     expect(own.socket.bufferedAmount).toBeGreaterThan(100_000 - 4_096)
@@ -47,7 +47,7 @@ describe.each([
     await eventually(() => received.length === 100)
   })
 
-  it('sends the frames of the turn before its close, and none after it', async () => {
+  it('sends the batched frames before its close, and none after it', async () => {
     const { writer, other, received } = await opened(isAccepted)
     writer.send(Uint8Array.of(1))
     writer.close(1008, 'why')
@@ -56,7 +56,7 @@ describe.each([
     expect([received, code, String(reason)]).toEqual([['01'], 1008, 'why'])
   })
 
-  it('writes no frame behind its answer to a close', async () => {
+  it('writes no frame after its response to a close', async () => {
     const { writer, own, other } = await opened(isAccepted)
     const errors: unknown[] = []
     own.net.on('error', (error) => errors.push(error))
@@ -71,7 +71,7 @@ describe.each([
   })
 })
 
-it('each frame of the end that has dialed has a new key for its mask', async () => {
+it('each frame of the client end has a new masking key', async () => {
   const { writer, other, received } = await opened(false)
   const chunks: Buffer[] = []
   other.net.prependListener('data', (bytes) => chunks.push(Buffer.from(bytes)))

@@ -69,8 +69,8 @@ async function eventsOf(chunks: readonly Buffer[], isAccepted: boolean, prepare:
 const withReader = ({ socket, net, isAccepted }: WebSocketEnd) => readSmallFrames(socket, net, isAccepted)
 
 describe.each([
-  ['has accepted', true],
-  ['has dialed', false],
+  ['is the server', true],
+  ['is the client', false],
 ])('the end that %s', (_, isAccepted) => {
   const small = frame(FINAL | BINARY, Buffer.of(1, 2), isAccepted)
   const close = frame(FINAL | CLOSE, Buffer.of(3, 232), isAccepted)

@@ -1,7 +1,7 @@
 /**
  * A small model of how a cluster handles sequenced publishes. It applies each session's sequences once and in order,
- * keeps refusals until they are seen, and forgets nothing when sockets break. It refuses every body that is divisible
- * by seven.
+ * keeps rejections until they are acknowledged, and keeps its state when sockets break. It rejects every body that is
+ * divisible by seven.
  */
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ReceivedPublish, ScriptedNode } from './scripted-node.ts'
@@ -43,7 +43,7 @@ export class Judge {
     }
   }
 
-  /** Tells the client what was applied since the last call. */
+  /** Sends the client the outcomes since the last call. */
   tell(): void {
     const book = this.#books.get(this.#session)
     if (book === undefined || !this.#node.socket.isOpen) return
@@ -59,7 +59,7 @@ export class Judge {
     if (!this.#node.socket.isOver) this.#node.socket.break('ECONNRESET')
   }
 
-  /** Lets the client in, if it is connecting. `isLost`: its session is no longer known. */
+  /** Completes the handshake, if the client is connecting. `isLost` rejects its session as lost. */
   greet(isLost: boolean): void {
     const { socket } = this.#node
     if (socket.isOver || socket.isOpen) return
