@@ -16,10 +16,7 @@ export * from './public-api.ts'
 export function connect(target?: Connectable, options?: Partial<ConnectOptions>): Promise<Client> {
   const socketsWith = (tls?: ClientTlsOptions): OpenSocket => {
     if (tls === undefined) return openBrowserSocket
-    throw new MeshError(
-      'Validation',
-      'a browser has no option tls: it trusts the authorities that its user has installed',
-    )
+    throw new MeshError('Validation', 'a browser has no option tls: it uses its own trust store')
   }
   return connectByUrl(socketsWith, target, options, localServers)
 }

@@ -275,10 +275,7 @@ export class Session implements ConnectionCallbacks {
   }
 
   sessionLost(): void {
-    const error = new MeshError(
-      'SessionLost',
-      'the session was lost, and with it the outcome of everything that was under way',
-    )
+    const error = new MeshError('SessionLost', 'the session was lost, and with it the outcome of every pending call')
     this.#settings.logger.warn(error.message, { session: this.#identity.session })
     this.#identity.forget()
     this.machineVersion.forget()
@@ -404,7 +401,7 @@ export class Session implements ConnectionCallbacks {
   #compareConsumers(alive: ReadonlySet<number>): void {
     for (const [incarnation, consumer] of [...this.#consumers]) {
       if (alive.has(incarnation)) consumer.attached()
-      else this.#cancelled(incarnation, 'the consumer was ended while the client was away')
+      else this.#cancelled(incarnation, 'the consumer was ended while the client was disconnected')
     }
     for (const consumer of alive) {
       if (this.#consumers.has(consumer)) continue

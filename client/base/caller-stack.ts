@@ -14,7 +14,7 @@ const CALLER_FRAME = /^\s+at (?!.*node:internal)/
 /** The stacks that errors had before a caller was added. */
 const originalStacks = new WeakMap<MeshError, string>()
 
-/** Throws the error with the awaiting functions in its stack. Pass it to `catch` of the promise that the caller gets. */
+/** Throws the error with the awaiting functions in its stack. Pass it to `catch` of the caller's promise. */
 export function throwWithCaller(error: unknown): never {
   if (!(error instanceof MeshError)) throw error
   const captured = { stack: '' }

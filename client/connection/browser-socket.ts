@@ -19,7 +19,7 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
   socket.onmessage = ({ data }) => {
     if (!over) handlers.onFrame(new Uint8Array(data as ArrayBuffer))
   }
-  // `close` always follows. Some WebSockets outside browsers throw the error if nobody listens for it.
+  // `close` always follows. Some WebSockets outside browsers throw the error if it has no listener.
   socket.onerror = () => {}
   socket.onclose = ({ code, reason }) => end(reason || (wasOpen ? `closed with code ${code}` : neverOpened()))
   return {

@@ -398,7 +398,7 @@ export class Connection {
     this.#callbacks.gaveUp(error)
   }
 
-  /** Picks the first of `count` servers at random, so that clients that start or move together spread over the servers. */
+  /** Picks the first of `count` servers at random, so that clients which connect together spread over them. */
   #anyOf(count: number): number {
     return this.#settings.serverOrder === 'listed' ? 0 : Math.floor(this.#clock.random() * count)
   }

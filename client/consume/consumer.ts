@@ -370,15 +370,15 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /** Whether any other subscriber is handling a message that this consumer delivered. */
-  isUsedByOthers(taker: DeliveryOwner): boolean {
-    for (const { owner: each } of this.#open.values()) if (each !== undefined && each !== taker) return true
+  isUsedByOthers(owner: DeliveryOwner): boolean {
+    for (const { owner: each } of this.#open.values()) if (each !== undefined && each !== owner) return true
     return false
   }
 
   /** Requeues the messages of a closed subscriber. */
-  requeueAllOf(taker: DeliveryOwner, error: MeshError): void {
+  requeueAllOf(owner: DeliveryOwner, error: MeshError): void {
     for (const delivery of this.#open.values()) {
-      if (delivery.owner !== taker) continue
+      if (delivery.owner !== owner) continue
       const requeue = () => {
         if (!delivery.isOpen) return
         this.#settles.add(this.#settleOf(delivery, givenBack))

@@ -17,6 +17,7 @@ const ERROR_CHARS_MAX = 1_000
  * Throw this from a handler when a retry cannot succeed. The message is rejected, and becomes a dead letter at once.
  */
 export class PermanentError extends Error {
+  /** Always `PermanentError`. */
   override readonly name = 'PermanentError'
 }
 
@@ -25,6 +26,7 @@ export class PermanentError extends Error {
  * redelivered after `ms`, and the attempt does not count as a failure.
  */
 export class RetryAfterError extends Error {
+  /** Always `RetryAfterError`. */
   override readonly name = 'RetryAfterError'
   /** The delay before the redelivery, in milliseconds. */
   readonly ms: number

@@ -296,7 +296,8 @@ export class Publisher {
         const leftMs = deadlineMs - this.#clock.now()
         if (this.#closed !== undefined) return this.#closed
         if (signal?.aborted) return aborted(signal, 'not-applied')
-        if (leftMs <= 0) return new MeshError('Overloaded', `no room in the buffer; ${this.#context.problem().message}`)
+        if (leftMs <= 0)
+          return new MeshError('Overloaded', `the publish buffer is full; ${this.#context.problem().message}`)
         await within(this.#clock, leftMs, Promise.race([this.sequencer.progress(), abortion]))
       }
       return undefined

@@ -51,7 +51,10 @@ export function transact(
     const returned: unknown = collect(collected)
     if (isThenable(returned)) {
       returned.then(undefined, () => {})
-      throw new MeshError('Validation', 'the function of a transaction must not be async: it only says what to do')
+      throw new MeshError(
+        'Validation',
+        'the function of a transaction must not be async: it only collects the operations',
+      )
     }
     return collected.commit(options)
   } catch (error) {

@@ -25,20 +25,20 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   #loop: Loop | undefined
   #waiting: Waiting[] = []
   /** Undefined while the subscription is open. */
-  #ending: { error: MeshError | undefined } | undefined
+  #result: { error: MeshError | undefined } | undefined
   #cancelWarning: (() => void) | undefined
 
   constructor(settings: SubscribeSettings, context: SubscriptionContext) {
     super(settings, context)
     this.ready = this.begin()
     this.ready.catch((error: unknown) => {
-      if (this.#ending === undefined) this.fail(error as MeshError)
+      if (this.#result === undefined) this.fail(error as MeshError)
     })
   }
 
   next(): Promise<IteratorResult<Message>> {
     this.#loop?.onNext()
-    if (this.#ending !== undefined) return this.#afterEnd(this.#ending)
+    if (this.#result !== undefined) return this.#afterEnd(this.#result)
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
       this.dispatch()
@@ -102,24 +102,24 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   protected ended(error: MeshError | undefined): void {
     this.#cancelWarning?.()
     this.#cancelWarning = undefined
-    if (this.#ending !== undefined) return
-    this.#ending = { error }
+    if (this.#result !== undefined) return
+    this.#result = { error }
     const waiting = this.#waiting
     this.#waiting = []
-    for (const { resolve, reject } of waiting) this.#afterEnd(this.#ending).then(resolve, reject)
+    for (const { resolve, reject } of waiting) this.#afterEnd(this.#result).then(resolve, reject)
   }
 
   /** Rejects with the error once. Later calls report the end of the iteration. */
-  #afterEnd(ending: { error: MeshError | undefined }): Promise<IteratorResult<Message>> {
+  #afterEnd(result: { error: MeshError | undefined }): Promise<IteratorResult<Message>> {
     this.#loop?.end()
-    const { error } = ending
-    ending.error = undefined
+    const { error } = result
+    result.error = undefined
     return error === undefined ? Promise.resolve({ done: true, value: undefined }) : Promise.reject(error)
   }
 
   /** Warns about a loop that does not settle its messages. It would otherwise stall without any sign of the cause. */
   #watchAcks(): void {
-    if (this.#waiting.length === 0 || !this.isFull || this.#ending !== undefined) return
+    if (this.#waiting.length === 0 || !this.isFull || this.#result !== undefined) return
     this.#cancelWarning ??= this.context.clock.setTimer(WARN_AFTER_MS, () => this.#warn())
   }
 

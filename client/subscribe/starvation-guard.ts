@@ -27,9 +27,9 @@ export class StarvationGuard {
   }
 
   /** Starts periodic checks, which continue while messages are buffered or being requeued. */
-  watch(takers: readonly Subscriber[]): void {
-    this.#subscribers = takers
-    if (takers.length < 2 || this.#cancelTimer !== undefined || !this.#isWaiting()) return
+  watch(subscribers: readonly Subscriber[]): void {
+    this.#subscribers = subscribers
+    if (subscribers.length < 2 || this.#cancelTimer !== undefined || !this.#isWaiting()) return
     for (const buffer of this.#buffers) buffer.dispatchedBefore = buffer.dispatched
     this.#cancelTimer = this.#context.clock.setTimer(CHECK_MS, () => this.#check())
   }

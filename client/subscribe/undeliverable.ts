@@ -99,7 +99,7 @@ export class Undeliverable {
 
   /**
    * Requeues messages whose handlers make no progress. A message in backoff blocks its key, so the backoff starts only
-   * after other clients have had their chance.
+   * after other clients have had a chance to get it.
    */
   requeueStuck(buffer: PatternBuffer): void {
     const immediate = this.#hasOthers ? IMMEDIATE_ATTEMPTS : 0

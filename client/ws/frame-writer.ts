@@ -1,5 +1,5 @@
 /**
- * Writes the binary frames of one turn of the event loop to a WebSocket in one system call. Small frames are copied into
+ * Writes the binary frames of one event-loop turn to a WebSocket in one system call. Small frames are copied into
  * one buffer, without ws (docs/internals/adr/0015). ws writes the large ones.
  */
 import { randomFillSync } from 'node:crypto'

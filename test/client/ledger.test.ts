@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import { type Client, connectWith, type MeshError } from '../../client/index.ts'
 import { fc, runs } from '../support/property.ts'
-import { Judge } from './support/sequence-model.ts'
 import { ManualClock } from './support/manual-clock.ts'
 import { watched } from './support/scene.ts'
 import { ScriptedNode } from './support/scripted-node.ts'
+import { SequenceModel } from './support/sequence-model.ts'
 
 type Step =
   | { readonly do: 'publish'; readonly count: number; readonly timeoutMs: number }
@@ -35,7 +35,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 class Run {
   readonly clock = new ManualClock()
   readonly node = new ScriptedNode()
-  readonly judge = new Judge(this.node)
+  readonly model = new SequenceModel(this.node)
   readonly published: { readonly body: number; readonly state: ReturnType<typeof watched<{ id: string }>> }[] = []
   client!: Client
 
@@ -46,17 +46,17 @@ class Run {
       this.clock,
     )
     await this.clock.settle()
-    this.judge.greet(false)
+    this.model.handshake(false)
     await this.clock.settle()
     this.client = await connecting
   }
 
   async take(step: Step): Promise<void> {
     if (step.do === 'publish') this.#publish(step.count, step.timeoutMs)
-    else if (step.do === 'apply') this.judge.apply(step.frames)
-    else if (step.do === 'report') this.judge.tell()
-    else if (step.do === 'drop') this.judge.drop(step.survivors)
-    else if (step.do === 'handshake') this.judge.greet(false)
+    else if (step.do === 'apply') this.model.apply(step.frames)
+    else if (step.do === 'report') this.model.report()
+    else if (step.do === 'drop') this.model.drop(step.survivors)
+    else if (step.do === 'handshake') this.model.handshake(false)
     else if (step.do === 'loseSession') await this.#loseSession()
     else await this.clock.advance(step.ms)
     await this.clock.settle()
@@ -66,21 +66,21 @@ class Run {
   async heal(): Promise<void> {
     for (let i = 0; i < 200; i++) {
       await this.clock.advance(5)
-      this.judge.greet(false)
+      this.model.handshake(false)
       await this.clock.settle()
-      this.judge.apply(1_000)
-      this.judge.tell()
+      this.model.apply(1_000)
+      this.model.report()
       await this.clock.settle()
       if (i > 5 && this.published.every(({ state }) => state.isSettled)) break
     }
     await this.clock.settle()
-    this.judge.apply(1_000)
+    this.model.apply(1_000)
   }
 
   async #loseSession(): Promise<void> {
-    this.judge.drop(0)
+    this.model.drop(0)
     await this.clock.advance(3)
-    this.judge.greet(true)
+    this.model.handshake(true)
   }
 
   #publish(count: number, timeoutMs: number): void {
@@ -102,7 +102,7 @@ it('whatever breaks, confirmed messages were applied once and in order, "not app
         await run.start(maxInFlight)
         for (const each of steps) await run.take(each)
         await run.heal()
-        const applied = byBody(run.judge.applied)
+        const applied = byBody(run.model.applied)
         for (const { body, state } of run.published) {
           const times = applied.get(body) ?? []
           const error = state.error as MeshError | undefined
@@ -122,7 +122,7 @@ it('whatever breaks, confirmed messages were applied once and in order, "not app
             expect(times.length).toBeLessThanOrEqual(1)
           }
         }
-        const order = run.judge.applied.map(({ body }) => body)
+        const order = run.model.applied.map(({ body }) => body)
         expect(order).toEqual([...order].sort((a, b) => a - b))
         await Promise.all([run.client.close(), run.clock.advance(3_000)])
         expect(run.clock.timers).toBe(0)

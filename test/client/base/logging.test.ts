@@ -3,7 +3,7 @@ import { shownServer } from '../../../client/connection/server-url.ts'
 import { connected, lose, reopen } from '../support/scene.ts'
 
 /** The lines that were written to the console. */
-function heard(): string[] {
+function consoleLines(): string[] {
   const lines: string[] = []
   for (const level of ['warn', 'error'] as const) {
     vi.spyOn(console, level).mockImplementation((text: string) => void lines.push(`${level} ${text}`))
@@ -15,7 +15,7 @@ afterEach(() => vi.restoreAllMocks())
 
 describe('a client without a logger', () => {
   it('writes the error of a failing handler to the console, and counts repeated ones', async () => {
-    const lines = heard()
+    const lines = consoleLines()
     const { node, clock, client } = await connected({ logger: undefined })
     const subscribing = client.subscribe(
       'orders.*',
@@ -35,7 +35,7 @@ describe('a client without a logger', () => {
   })
 
   it('writes nothing when the logger is false', async () => {
-    const lines = heard()
+    const lines = consoleLines()
     const scene = await connected({ logger: false })
     await lose(scene)
     expect(lines).toEqual([])

@@ -20,12 +20,12 @@ function connecting(
 }
 
 /** Collects the client's status events in the background. */
-function gather(statuses: AsyncIterable<Status>): Status[] {
-  const told: Status[] = []
+function collect(statuses: AsyncIterable<Status>): Status[] {
+  const events: Status[] = []
   void (async () => {
-    for await (const status of statuses) told.push(status)
+    for await (const status of statuses) events.push(status)
   })()
-  return told
+  return events
 }
 
 /** Breaks the socket before it is open, on so many servers one after the other. */
@@ -192,25 +192,25 @@ describe('connect', () => {
 describe('a connection that is lost', () => {
   it('is replaced by one to the next server, for the same session under a higher number', async () => {
     const { node, clock, client } = await connected()
-    const told = gather(client.status())
+    const events = collect(client.status())
     const first = node.socket.url
     node.socket.break('ECONNRESET')
     await clock.advance(100)
     expect(node.hellos[1]).toMatchObject({ version: 1, connection: 2, session: 4096 })
     expect(node.socket.url).not.toBe(first)
-    expect(told.map(({ type }) => type)).toEqual(['disconnected', 'reconnecting', 'connected'])
-    expect(told[0]).toMatchObject({ server: first, error: { code: 'Connection' } })
+    expect(events.map(({ type }) => type)).toEqual(['disconnected', 'reconnecting', 'connected'])
+    expect(events[0]).toMatchObject({ server: first, error: { code: 'Connection' } })
   })
 
   it('closes the client if reconnect is off, and every call says why', async () => {
     const { node, clock, client } = await connected({ reconnect: false })
-    const told = gather(client.status())
+    const events = collect(client.status())
     const publishing = watched(client.publish('a', 1))
     await clock.settle()
     node.socket.break('ECONNRESET')
     await clock.settle()
     expect(publishing.error).toMatchObject({ code: 'Connection' })
-    expect(told.map(({ type }) => type)).toEqual(['disconnected', 'closed'])
+    expect(events.map(({ type }) => type)).toEqual(['disconnected', 'closed'])
     await expect(client.publish('a', 1)).rejects.toMatchObject({ code: 'Connection' })
     expect(clock.timers).toBe(0)
   })
@@ -238,7 +238,7 @@ describe('a connection that is lost', () => {
 
   it('may be one whose node sent an unreadable frame, and the client then goes on elsewhere', async () => {
     const { node, clock, client } = await connected()
-    const told = gather(client.status())
+    const events = collect(client.status())
     const garbage = [
       [],
       [7],
@@ -256,8 +256,8 @@ describe('a connection that is lost', () => {
       await clock.advance(5_000)
       expect(node.socket.isOpen).toBe(true)
     }
-    expect(told.filter(({ type }) => type === 'disconnected')).toHaveLength(garbage.length)
-    for (const status of told) if (status.type === 'disconnected') expect(status.error.code).toBe('Protocol')
+    expect(events.filter(({ type }) => type === 'disconnected')).toHaveLength(garbage.length)
+    for (const status of events) if (status.type === 'disconnected') expect(status.error.code).toBe('Protocol')
     expect(node.sockets[0]!.ended).toBe('terminated')
   })
 

@@ -11,12 +11,12 @@ import { ScriptedNode, type ScriptedSocket } from '../support/scripted-node.ts'
 const { accepted, extended } = SettleOutcome
 const bytesOf = (body: unknown) => encodeMessage(body, undefined)
 
-function gather(statuses: AsyncIterable<Status>): Status[] {
-  const told: Status[] = []
+function collect(statuses: AsyncIterable<Status>): Status[] {
+  const events: Status[] = []
   void (async () => {
-    for await (const status of statuses) told.push(status)
+    for await (const status of statuses) events.push(status)
   })()
-  return told
+  return events
 }
 
 /** Makes the node send `goodbye`, and returns its socket. The test drives all further steps. */
@@ -42,13 +42,13 @@ async function welcomes({ node, clock }: Pick<Scene, 'node' | 'clock'>, consumer
 describe('a client whose node sends goodbye', () => {
   it('attaches elsewhere under the next number while the old socket serves, and reports no disconnection', async () => {
     const { node, clock, client } = await connected()
-    const told = gather(client.status())
+    const events = collect(client.status())
     const old = node.socket
     old.goodbye()
     await clock.settle()
     expect(node.hellos[1]).toMatchObject({ version: 1, connection: 2, session: 4096 })
     expect(node.socket.url).not.toBe(old.url)
-    expect(told).toMatchObject([{ type: 'connected', server: node.socket.url }])
+    expect(events).toMatchObject([{ type: 'connected', server: node.socket.url }])
     // Closing the old socket is left to the node, which may still have frames to send.
     expect(old.ended).toBeUndefined()
     await clock.advance(10_000)

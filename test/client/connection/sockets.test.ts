@@ -28,13 +28,13 @@ afterEach(async () => {
 
 /** The events of a socket, in order. */
 function opened(openSocket: OpenSocket, address: string) {
-  const told: string[] = []
+  const events: string[] = []
   const socket: Socket = openSocket(address, {
-    onOpen: () => told.push('open'),
-    onFrame: (frame) => told.push(`frame ${Buffer.from(frame).toString('hex')}`),
-    onClose: (reason) => told.push(`close ${reason}`),
+    onOpen: () => events.push('open'),
+    onFrame: (frame) => events.push(`frame ${Buffer.from(frame).toString('hex')}`),
+    onClose: (reason) => events.push(`close ${reason}`),
   })
-  return { told, socket }
+  return { events, socket }
 }
 
 const adapters: [string, OpenSocket, () => void][] = [
@@ -49,19 +49,22 @@ const adapters: [string, OpenSocket, () => void][] = [
   ],
 ]
 
-it.each([1, 2_000])('the socket of ws writes a frame of %i bytes at a flush, before the event-loop turn ends', async (bytes) => {
-  const accepted = once(server, 'connection')
-  const { told, socket } = opened(openWebSocket, url)
-  const [peer] = (await accepted) as [WebSocket]
-  await eventually(() => told.includes('open'))
-  const received: number[] = []
-  peer.on('message', ({ length }: Buffer) => received.push(length))
-  socket.send(new Uint8Array(bytes))
-  socket.flush!()
-  socket.terminate()
-  await once(peer, 'close')
-  expect(received).toEqual([bytes])
-})
+it.each([1, 2_000])(
+  'the socket of ws writes a frame of %i bytes at a flush, before the event-loop turn ends',
+  async (bytes) => {
+    const accepted = once(server, 'connection')
+    const { events, socket } = opened(openWebSocket, url)
+    const [peer] = (await accepted) as [WebSocket]
+    await eventually(() => events.includes('open'))
+    const received: number[] = []
+    peer.on('message', ({ length }: Buffer) => received.push(length))
+    socket.send(new Uint8Array(bytes))
+    socket.flush!()
+    socket.terminate()
+    await once(peer, 'close')
+    expect(received).toEqual([bytes])
+  },
+)
 
 it('the socket of ws calls back soon after a frame, before any tick', async () => {
   server.on('connection', (peer) => peer.once('message', (data) => peer.send(data)))
@@ -83,55 +86,55 @@ describe.each(adapters)('the socket of %s', (_, openSocket, prepare) => {
 
   it('opens on the clients’ path, carries frames both ways in order, and reports the close once', async () => {
     const accepted = once(server, 'connection')
-    const { told, socket } = opened(openSocket, url)
-    expect(told).toEqual([])
+    const { events, socket } = opened(openSocket, url)
+    expect(events).toEqual([])
     const [peer, request] = (await accepted) as [WebSocket, { url: string }]
     expect(request.url).toBe('/client')
     const received: string[] = []
     peer.on('message', (data: Buffer, isBinary: boolean) => received.push(`${data.toString('hex')} ${isBinary}`))
-    await eventually(() => told.includes('open'))
+    await eventually(() => events.includes('open'))
     for (let i = 0; i < 5; i++) socket.send(Uint8Array.of(i))
     for (let i = 0; i < 3; i++) peer.send(Uint8Array.of(0xa0 + i))
-    await eventually(() => received.length === 5 && told.length === 4)
+    await eventually(() => received.length === 5 && events.length === 4)
     expect(received).toEqual(['00 true', '01 true', '02 true', '03 true', '04 true'])
     peer.close(1008, 'moved away')
-    await eventually(() => told.length === 5)
+    await eventually(() => events.length === 5)
     socket.send(Uint8Array.of(9))
-    expect(told).toEqual(['open', 'frame a0', 'frame a1', 'frame a2', 'close moved away'])
+    expect(events).toEqual(['open', 'frame a0', 'frame a1', 'frame a2', 'close moved away'])
   })
 
   it('writes all pending frames before a graceful close', async () => {
     const accepted = once(server, 'connection')
-    const { told, socket } = opened(openSocket, `${url}/other`)
+    const { events, socket } = opened(openSocket, `${url}/other`)
     const [peer, request] = (await accepted) as [WebSocket, { url: string }]
     expect(request.url).toBe('/other')
     const received: number[] = []
     peer.on('message', (data: Buffer) => received.push(data[0]!))
     const gone = once(peer, 'close')
-    await eventually(() => told.includes('open'))
+    await eventually(() => events.includes('open'))
     socket.send(Uint8Array.of(7))
     socket.close()
     expect((await gone)[0]).toBe(1000)
     expect(received).toEqual([7])
-    await eventually(() => told.length === 2)
+    await eventually(() => events.length === 2)
   })
 
   it('reports the close if it never opened', async () => {
-    const { told } = opened(openSocket, 'ws://127.0.0.1:1')
-    await eventually(() => told.length > 0)
-    expect(told).toHaveLength(1)
-    expect(told[0]).toMatch(/^close ./)
+    const { events } = opened(openSocket, 'ws://127.0.0.1:1')
+    await eventually(() => events.length > 0)
+    expect(events).toHaveLength(1)
+    expect(events[0]).toMatch(/^close ./)
   })
 
   it('ends soon after it was terminated, whatever the other end does', async () => {
     const accepted = once(server, 'connection')
-    const { told, socket } = opened(openSocket, url)
+    const { events, socket } = opened(openSocket, url)
     const [peer] = (await accepted) as [WebSocket]
-    await eventually(() => told.includes('open'))
+    await eventually(() => events.includes('open'))
     peer.pause()
     socket.terminate()
-    await eventually(() => told.length === 2)
-    expect(told[1]).toMatch(/^close/)
+    await eventually(() => events.length === 2)
+    expect(events[1]).toMatch(/^close/)
   })
 
   it('rejects an address that is not one of a WebSocket', () => {

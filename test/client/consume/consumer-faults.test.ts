@@ -20,8 +20,8 @@ describe('a consumer that the cluster ended', () => {
     held.finish(0)
     await clock.settle()
     expect(node.settles).toEqual([])
-    const told = [(await statuses.next()).value, (await statuses.next()).value]
-    expect(told).toMatchObject([{ type: 'leaseLost' }, { type: 'subscriptionEnded', pattern: 'orders.*' }])
+    const events = [(await statuses.next()).value, (await statuses.next()).value]
+    expect(events).toMatchObject([{ type: 'leaseLost' }, { type: 'subscriptionEnded', pattern: 'orders.*' }])
   })
 
   it('makes an iterator throw Cancelled, once', async () => {
@@ -248,9 +248,9 @@ describe('a lost session', () => {
   it('does not report the end of a subscription that the application closed during its new setup', async () => {
     const scene = await consuming()
     const { node, clock, client, subscription } = scene
-    const told: unknown[] = []
+    const events: unknown[] = []
     void (async () => {
-      for await (const { type } of client.status()) told.push(type)
+      for await (const { type } of client.status()) events.push(type)
     })()
     await lose(scene)
     await reopen(scene)
@@ -261,8 +261,8 @@ describe('a lost session', () => {
     node.socket.outcome({ sequence: 1, code: 'Precondition' })
     await clock.settle()
     await expect(subscription.closed).resolves.toBeUndefined()
-    expect(told).toContain('sessionLost')
-    expect(told).not.toContain('subscriptionEnded')
+    expect(events).toContain('sessionLost')
+    expect(events).not.toContain('subscriptionEnded')
   })
 
   it('ends a subscription whose new setup the cluster rejects', async () => {

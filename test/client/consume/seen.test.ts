@@ -13,23 +13,23 @@ describe('outcomes that the cluster keeps for a client', () => {
     const deleted = Array.from({ length: count }, (_, i) => watched(scene.client.queue(`q${i}`).delete()))
     await scene.clock.settle()
     expect(scene.node.controls).toHaveLength(count)
-    const told = () => scene.node.settles.map(({ seen, items }) => [seen, items.length])
-    const tell = async (from: number, to: number) => {
+    const acknowledged = () => scene.node.settles.map(({ seen, items }) => [seen, items.length])
+    const sendOutcomes = async (from: number, to: number) => {
       for (const notice of absents(from, to)) scene.node.socket.outcome(notice)
       await scene.clock.settle()
     }
-    return { ...scene, deleted, told, tell }
+    return { ...scene, deleted, acknowledged, sendOutcomes }
   }
 
   it('are acknowledged by a frame of their own if nothing else goes out, before the cluster keeps too many', async () => {
-    const { deleted, told, tell } = await deleting(5000)
-    await tell(1, 1023)
-    expect(told()).toEqual([])
-    await tell(1024, 1024)
-    expect(told()).toEqual([[1024, 0]])
-    await tell(1025, 4096)
-    await tell(4097, 5000)
-    expect(told()).toEqual([
+    const { deleted, acknowledged, sendOutcomes } = await deleting(5000)
+    await sendOutcomes(1, 1023)
+    expect(acknowledged()).toEqual([])
+    await sendOutcomes(1024, 1024)
+    expect(acknowledged()).toEqual([[1024, 0]])
+    await sendOutcomes(1025, 4096)
+    await sendOutcomes(4097, 5000)
+    expect(acknowledged()).toEqual([
       [1024, 0],
       [4096, 0],
     ])
@@ -38,25 +38,25 @@ describe('outcomes that the cluster keeps for a client', () => {
 
   it('are acknowledged again on a new attachment that still keeps them', async () => {
     const scene = await deleting(2000)
-    await scene.tell(1, 2000)
-    expect(scene.told()).toEqual([[2000, 0]])
+    await scene.sendOutcomes(1, 2000)
+    expect(scene.acknowledged()).toEqual([[2000, 0]])
     await lose(scene)
     await reopen(scene)
     scene.node.socket.welcome({ lastSequence: 2000, outcomes: absents(1, 2000) })
     await scene.clock.settle()
-    expect(scene.told()).toEqual([
+    expect(scene.acknowledged()).toEqual([
       [2000, 0],
       [2000, 0],
     ])
   })
 
   it('need no frame of their own while others go out', async () => {
-    const { client, node, told, tell } = await deleting(2000)
-    await tell(1, 1000)
+    const { client, node, acknowledged, sendOutcomes } = await deleting(2000)
+    await sendOutcomes(1, 1000)
     void client.publish('a.b', 1)
-    await tell(1001, 2000)
+    await sendOutcomes(1001, 2000)
     expect(node.publishes).toMatchObject([{ sequence: 2001, seen: 2000 }])
-    expect(told()).toEqual([])
+    expect(acknowledged()).toEqual([])
   })
 
   it('are acknowledged up to the middle of a frame whose rest has no outcome yet', async () => {

@@ -23,7 +23,7 @@ const changes: readonly [string, Call][] = [
   ['subscribe to a queue of its own', (client, signal) => client.subscribe('a', () => {}, { signal })],
   ['consume', (client, signal) => client.queue('q').consume(() => {}, { signal })],
 ]
-const questions: readonly [string, Call][] = [
+const queries: readonly [string, Call][] = [
   ['stats', (client, signal) => client.queue('q').stats({ signal })],
   ['admin.queues', (client, signal) => client.admin.queues({ signal })],
   ['admin.queueOverrides', (client, signal) => client.admin.queueOverrides({ signal })],
@@ -38,7 +38,7 @@ const silent = () =>
   })
 
 describe('an aborted signal', () => {
-  it.each([...changes, ...questions])('ends %s before it begins', async (_name, call) => {
+  it.each([...changes, ...queries])('ends %s before it begins', async (_name, call) => {
     const { node, clock, client } = await silent()
     const called = watched(call(client, AbortSignal.abort('over')))
     await clock.settle()
@@ -58,7 +58,7 @@ describe('an aborted signal', () => {
     expect(called.error).toMatchObject({ code: 'Aborted', outcome: 'unknown' })
   })
 
-  it.each(questions)('ends %s while it waits, and says that nothing has changed', async (_name, call) => {
+  it.each(queries)('ends %s while it waits, and says that nothing has changed', async (_name, call) => {
     const { clock, client } = await silent()
     const controller = new AbortController()
     const called = watched(call(client, controller.signal))
@@ -68,7 +68,7 @@ describe('an aborted signal', () => {
     expect(called.error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })
   })
 
-  it.each([...changes, ...questions])('withdraws %s that was not sent yet', async (_name, call) => {
+  it.each([...changes, ...queries])('withdraws %s that was not sent yet', async (_name, call) => {
     const scene = await silent()
     await lose(scene)
     const controller = new AbortController()

@@ -4,10 +4,10 @@ import { FrameKind } from '../../../wire/frame.ts'
 import { type ConsumerScene, consuming } from '../support/consuming.ts'
 
 /** Lets half a minute pass, and responds to the client's queries about its queue. */
-async function look({ node, clock }: ConsumerScene, ready: number): Promise<void> {
-  const asked = node.queries.length
+async function check({ node, clock }: ConsumerScene, ready: number): Promise<void> {
+  const queried = node.queries.length
   await clock.advance(30_000)
-  for (const { id, name } of node.queries.slice(asked)) {
+  for (const { id, name } of node.queries.slice(queried)) {
     expect(name).toBe('q')
     node.socket.say(FrameKind.answer, { id, value: { ready } })
   }
@@ -15,21 +15,21 @@ async function look({ node, clock }: ConsumerScene, ready: number): Promise<void
 }
 
 async function statusesOf({ client }: ConsumerScene): Promise<Status['type'][]> {
-  const told: Status['type'][] = []
+  const events: Status['type'][] = []
   void (async () => {
-    for await (const { type } of client.status()) told.push(type)
+    for await (const { type } of client.status()) events.push(type)
   })()
-  return told
+  return events
 }
 
 it('a consumer that is stalled in two consecutive checks causes a reconnect and a status event', async () => {
   const scene = await consuming()
-  const told = await statusesOf(scene)
-  await look(scene, 5)
-  await look(scene, 5)
-  expect(told).toEqual([])
-  await look(scene, 5)
-  expect(told.slice(0, 2)).toEqual(['stalled', 'disconnected'])
+  const events = await statusesOf(scene)
+  await check(scene, 5)
+  await check(scene, 5)
+  expect(events).toEqual([])
+  await check(scene, 5)
+  expect(events.slice(0, 2)).toEqual(['stalled', 'disconnected'])
   expect(scene.node.sockets[0]!.ended).toBe('terminated')
   scene.node.auto.welcome = false
   await scene.clock.advance(100)
@@ -39,25 +39,25 @@ it('a consumer that is stalled in two consecutive checks causes a reconnect and 
 it('a consumer is not stalled while its queue is empty, while it gets messages, or while it has open deliveries', async () => {
   const scene = await consuming()
   const { node, held, consumer, clock } = scene
-  for (const ready of [0, 0, 5, 0, 5, 0]) await look(scene, ready)
+  for (const ready of [0, 0, 5, 0, 5, 0]) await check(scene, ready)
   for (let i = 1; i <= 4; i++) {
     node.socket.deliver(consumer, i, ['x'])
     await clock.settle()
     held.finish(i - 1)
-    await look(scene, 5)
+    await check(scene, 5)
   }
   node.socket.deliver(consumer, 5, ['x'])
-  const asked = node.queries.length
-  for (let i = 0; i < 4; i++) await look(scene, 5)
-  expect(node.queries).toHaveLength(asked)
+  const queried = node.queries.length
+  for (let i = 0; i < 4; i++) await check(scene, 5)
+  expect(node.queries).toHaveLength(queried)
   expect(node.socket.ended).toBeUndefined()
 })
 
 it('a delivery that arrives before the response resets the check', async () => {
   const scene = await consuming()
   const { node, clock, held, consumer } = scene
-  await look(scene, 5)
-  await look(scene, 5)
+  await check(scene, 5)
+  await check(scene, 5)
   await clock.advance(30_000)
   node.socket.deliver(consumer, 1, ['x'])
   await clock.settle()
@@ -77,7 +77,7 @@ it('no query is sent without consumers, and a failed query causes no reconnect',
   const closing = subscription.close()
   await clock.settle()
   await closing
-  const asked = node.queries.length
+  const queried = node.queries.length
   await clock.advance(200_000)
-  expect(node.queries).toHaveLength(asked)
+  expect(node.queries).toHaveLength(queried)
 })

@@ -79,8 +79,8 @@ it('An application settles messages explicitly, with or without a failure and it
   void f!.reject()
   await clock.settle()
   const items = node.settles.flatMap((settle) => settle.items)
-  const told = Object.fromEntries(items.map(({ firstDelivery, ...item }) => [firstDelivery, item]))
-  expect(told).toEqual({
+  const settles = Object.fromEntries(items.map(({ firstDelivery, ...item }) => [firstDelivery, item]))
+  expect(settles).toEqual({
     1: { consumer, count: 1, outcome: failed, ms: 100 },
     2: { consumer, count: 1, outcome: released, ms: 70, error: 'later' },
     3: { consumer, count: 1, outcome: postponed, ms: 100 },

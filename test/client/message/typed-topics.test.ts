@@ -12,7 +12,7 @@ const { accepted, failed, postponed } = SettleOutcome
 const Order = z.object({ items: z.array(z.object({ sku: z.number() })) })
 const good = { items: [{ sku: 7 }] }
 const bad = { items: [{ sku: 7 }, { sku: 'x' }] } as never
-const place = /body\.items\[1\]\.sku: .*expected number/
+const path = /body\.items\[1\]\.sku: .*expected number/
 const orderCreated = topic('orders.created', Order)
 /** The same topic with a validator that answers later. */
 const slowly = topic(
@@ -47,7 +47,7 @@ describe('a topic with a schema', () => {
     const sent = watched(client.publish(orders, good))
     await clock.settle()
     for (const { error } of calls) {
-      expect(error).toMatchObject({ code: 'Validation', outcome: 'not-applied', message: expect.stringMatching(place) })
+      expect(error).toMatchObject({ code: 'Validation', outcome: 'not-applied', message: expect.stringMatching(path) })
     }
     expect(sent.value).toEqual({ id: '0-4096-1' })
     expect(node.publishes).toMatchObject([{ topics: ['orders.created'], bodies: [good] }])
@@ -74,7 +74,7 @@ describe('a topic with a schema', () => {
       [accepted, 2, 1],
     ])
     const line = lines.find(({ message }) => message === 'a message does not fit its schema and goes back to its queue')
-    expect(line?.error?.message).toMatch(place)
+    expect(line?.error?.message).toMatch(path)
   })
 
   it.each([
@@ -131,7 +131,7 @@ describe('a topic with a schema', () => {
       ])
       await clock.settle()
       const replies = Object.fromEntries(node.replies.splice(0).map(([token, ...reply]) => [token, reply]))
-      expect(replies.a).toEqual([null, expect.stringMatching(place), expect.objectContaining({ code: 'Validation' })])
+      expect(replies.a).toEqual([null, expect.stringMatching(path), expect.objectContaining({ code: 'Validation' })])
       expect(replies.b![0]).toBeInstanceOf(Uint8Array)
       const closing = responder.close()
       await clock.settle()
@@ -146,9 +146,9 @@ describe('a topic with a schema', () => {
     node.socket.deliver(node.minted, 1, [bad, good])
     node.socket.say(FrameKind.received, { consumer: node.minted, count: 2 })
     await clock.settle()
-    const [misfit, fitting] = receiving.value!
-    expect(() => misfit!.body).toThrow(place)
-    expect(fitting!.body).toEqual(good)
+    const [invalid, valid] = receiving.value!
+    expect(() => invalid!.body).toThrow(path)
+    expect(valid!.body).toEqual(good)
   })
 
   it('sends a body as it was given, and delivers the schema’s output', async () => {

@@ -11,7 +11,7 @@ import { connected, watched } from '../support/scene.ts'
 
 const { accepted, released } = SettleOutcome
 /** A string that is cut short, and properties that are not an object. */
-const spoiled = [Uint8Array.of(0, 0xd9), Uint8Array.of(1, 1, 0, 0, 0, 5, 1)]
+const corrupt = [Uint8Array.of(0, 0xd9), Uint8Array.of(1, 1, 0, 0, 0, 5, 1)]
 
 async function logging() {
   const lines: unknown[] = []
@@ -27,9 +27,9 @@ describe('a message that cannot be decoded', () => {
     const subscribing = client.subscribe('orders.*', handler, { queue: 'q', concurrency: 1, retry: { initialMs: 0 } })
     await clock.settle()
     await subscribing
-    node.socket.deliver(node.minted, 1, ['x'], { message: spoiled[0]! })
-    node.socket.deliver(node.minted, 2, ['x'], { message: spoiled[1]!, attempt: 4 })
-    node.socket.deliver(node.minted, 3, ['x'], { message: spoiled[0]!, attempt: 900 })
+    node.socket.deliver(node.minted, 1, ['x'], { message: corrupt[0]! })
+    node.socket.deliver(node.minted, 2, ['x'], { message: corrupt[1]!, attempt: 4 })
+    node.socket.deliver(node.minted, 3, ['x'], { message: corrupt[0]!, attempt: 900 })
     node.socket.deliver(node.minted, 4, ['good'])
     await clock.settle()
     expect(bodies).toEqual(['good'])
@@ -54,7 +54,7 @@ describe('a message that cannot be decoded', () => {
     const subscription = client.subscribe('orders.*', { queue: 'q', concurrency: 1 })
     const next = watched(subscription.next())
     await clock.settle()
-    for (let i = 1; i <= 50; i++) node.socket.deliver(node.minted, i, ['x'], { message: spoiled[i % 2]! })
+    for (let i = 1; i <= 50; i++) node.socket.deliver(node.minted, i, ['x'], { message: corrupt[i % 2]! })
     node.socket.deliver(node.minted, 51, ['good'])
     await clock.settle()
     expect(next.value?.value.body).toBe('good')
@@ -65,7 +65,7 @@ describe('a message that cannot be decoded', () => {
     const { node, clock, client } = await connected()
     const receiving = watched(client.queue('q').receive())
     await clock.settle()
-    node.socket.deliver(node.minted, 1, ['x'], { message: spoiled[0]! })
+    node.socket.deliver(node.minted, 1, ['x'], { message: corrupt[0]! })
     node.socket.say(FrameKind.received, { consumer: node.minted, count: 1 })
     await clock.settle()
     const [message] = receiving.value!
@@ -82,12 +82,12 @@ describe('a message that cannot be decoded', () => {
     const responding = client.respond('t', () => ++calls)
     await clock.settle()
     await responding
-    node.socket.say(FrameKind.requested, [['token', 't', spoiled[0]!]])
+    node.socket.say(FrameKind.requested, [['token', 't', corrupt[0]!]])
     const asked = watched(client.request('t', 1))
     await clock.settle()
     expect(node.replies).toEqual([['token', null, 'the request cannot be decoded: the value is cut short']])
     expect(calls).toBe(0)
-    node.socket.say(FrameKind.replied, [[node.requests[0]![0], spoiled[0]!]])
+    node.socket.say(FrameKind.replied, [[node.requests[0]![0], corrupt[0]!]])
     await clock.settle()
     expect(asked.error).toMatchObject({ code: 'Protocol', outcome: 'applied' })
   })

@@ -5,7 +5,7 @@ import { TestMesh } from '../../../node/testing/index.ts'
 let mesh: TestMesh
 let client: Client
 /** Ends the validation of a body. */
-let verdicts: Map<unknown, (isValid: boolean) => void>
+let validators: Map<unknown, (isValid: boolean) => void>
 
 const schema: StandardSchema = {
   '~standard': {
@@ -13,7 +13,7 @@ const schema: StandardSchema = {
     vendor: 'test',
     validate: (value) =>
       new Promise((resolve) => {
-        verdicts.set(value, (isValid) => resolve(isValid ? { value } : { issues: [{ message: 'invalid' }] }))
+        validators.set(value, (isValid) => resolve(isValid ? { value } : { issues: [{ message: 'invalid' }] }))
       }),
   },
 }
@@ -21,7 +21,7 @@ const checked = topic('jobs', schema)
 const key = 'account'
 
 beforeEach(async () => {
-  verdicts = new Map()
+  validators = new Map()
   mesh = await TestMesh.start()
   client = await mesh.connect({ logger: false })
   await client.queue('jobs').declare()
@@ -53,7 +53,7 @@ const withoutSchema = {
 it.each(Object.entries(withSchema))('no call overtakes a %s of its key that is being validated', async (_, first) => {
   const all = [first, ...Object.values(withoutSchema), ...Object.values(withSchema)]
   const calls = all.map((call, body) => call(body))
-  for (const decide of [...verdicts.values()].reverse()) {
+  for (const decide of [...validators.values()].reverse()) {
     expect(await stored()).toEqual([])
     decide(true)
   }
@@ -65,7 +65,7 @@ it('does not hold back other keys, or messages without a key', async () => {
   const slow = withSchema.send(1)
   await client.publish('jobs', 2, { key: 'other' })
   await client.publish('jobs', 3)
-  verdicts.get(1)!(true)
+  validators.get(1)!(true)
   await slow
   expect(await stored()).toEqual([2, 3, 1])
 })
@@ -79,11 +79,11 @@ it('keeps the order around calls that are invalid, aborted or late', async () =>
     client.publish('jobs', 4, { key, timeoutMs: 100 }),
     withoutSchema.send(5),
   ])
-  verdicts.get(2)!(false)
+  validators.get(2)!(false)
   controller.abort()
   await mesh.advance(100)
   expect(await stored()).toEqual([])
-  verdicts.get(1)!(true)
+  validators.get(1)!(true)
   const codes = (await calls).map((call) => (call.status === 'rejected' ? call.reason.code : 'stored'))
   expect(codes).toEqual(['stored', 'Validation', 'Aborted', 'Timeout', 'stored'])
   expect(await stored()).toEqual([1, 5])
@@ -99,7 +99,7 @@ it('lets a transaction that waits for one key hold back its other keys', async (
     client.publish('jobs', 4, { key: 'other' }),
   ]
   expect(await stored()).toEqual([])
-  verdicts.get(1)!(true)
+  validators.get(1)!(true)
   await Promise.all(calls)
   expect(await stored()).toEqual([1, 2, 3, 4])
 })

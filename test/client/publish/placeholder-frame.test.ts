@@ -10,7 +10,7 @@ import type { ScriptedSocket } from '../support/scripted-node.ts'
 class Strict {
   readonly #scene: Scene
   readonly stored: unknown[] = []
-  #judged = 0
+  #lastSequence = 0
   #publishes = 0
   #controls = 0
   faults = 0
@@ -26,19 +26,19 @@ class Strict {
     for (let i = 0; i < 200; i++) {
       await this.#scene.clock.advance(20)
       const { node } = this.#scene
-      if (node.socket.isOpen && node.hellos.length > this.#greeted) this.#greet(node.socket)
-      this.#judge(node.socket)
+      if (node.socket.isOpen && node.hellos.length > this.#handshakes) this.#handshake(node.socket)
+      this.#process(node.socket)
     }
   }
 
-  #greeted = 1
+  #handshakes = 1
 
-  #greet(socket: ScriptedSocket): void {
-    this.#greeted = this.#scene.node.hellos.length
-    socket.welcome({ lastSequence: this.#judged })
+  #handshake(socket: ScriptedSocket): void {
+    this.#handshakes = this.#scene.node.hellos.length
+    socket.welcome({ lastSequence: this.#lastSequence })
   }
 
-  #judge(socket: ScriptedSocket): void {
+  #process(socket: ScriptedSocket): void {
     const { node } = this.#scene
     const frames = [
       ...node.publishes.slice(this.#publishes).map((publish) => ({ ...publish, command: undefined })),
@@ -47,13 +47,13 @@ class Strict {
     this.#publishes = node.publishes.length
     this.#controls = node.controls.length
     for (const { sequence, topics, bodies, command } of frames) {
-      if (sequence !== this.#judged + 1 || !socket.isOpen) continue
+      if (sequence !== this.#lastSequence + 1 || !socket.isOpen) continue
       if (bodies.includes('poison') || isPoison(command)) {
         this.faults++
         socket.fault('Protocol', 'a frame that does not decode')
         return
       }
-      this.#judged += Math.max(1, bodies.length)
+      this.#lastSequence += Math.max(1, bodies.length)
       if (command !== undefined) socket.outcome({ sequence })
       else {
         for (const [i, topic] of topics.entries()) {
@@ -61,7 +61,7 @@ class Strict {
             socket.outcome({ sequence: sequence + i, code: 'Validation', message: 'the topic is empty' })
           else this.stored.push(bodies[i])
         }
-        socket.confirm(this.#judged)
+        socket.confirm(this.#lastSequence)
       }
     }
   }

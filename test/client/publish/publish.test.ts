@@ -118,16 +118,16 @@ describe('publishing', () => {
     const late = watched(client.publish('a', new Uint8Array(2_000_000), { timeoutMs: 400 }))
     const sent = watched(client.publish('a', new Uint8Array(2_000_000)))
     await clock.settle()
-    const tell = (machine: object) => {
+    const respond = (machine: object) => {
       for (const { id } of node.queries.splice(0)) node.socket.say(FrameKind.answer, { id, value: { machine } })
     }
-    tell({ version: 3, waitsFor: ['n3 runs release dd7a707'] })
+    respond({ version: 3, waitsFor: ['n3 runs release dd7a707'] })
     await clock.settle()
     expect(late.error).toMatchObject({ code: 'PayloadTooLarge', outcome: 'not-applied' })
     expect(String(late.error)).toContain('above the limit of 1048576: the cluster has no larger messages yet: n3 runs')
     await clock.advance(500)
     expect(node.publishes).toHaveLength(0)
-    tell({ version: 4 })
+    respond({ version: 4 })
     await clock.settle()
     expect(node.publishes).toHaveLength(1)
     expect(sent.isSettled).toBe(false)

@@ -13,7 +13,7 @@ async function connectedTo(machineVersion: number | undefined): Promise<Scene> {
 }
 
 /** Responds to all pending cluster queries. */
-function tellVersion({ node }: Scene, version: number): void {
+function reportVersion({ node }: Scene, version: number): void {
   for (const { id } of node.queries.splice(0))
     node.socket.say(FrameKind.answer, { id, value: { machine: { version } } })
 }
@@ -39,12 +39,12 @@ describe('send', () => {
     const sent = watched(client.queue('jobs').send(body))
     body.n = 2
     await clock.settle()
-    tellVersion(scene, 3)
+    reportVersion(scene, 3)
     await clock.advance(250)
     const next = watched(client.queue('jobs').send(body))
     await clock.settle()
     expect(node.publishes).toEqual([])
-    tellVersion(scene, 4)
+    reportVersion(scene, 4)
     await clock.settle()
     expect(node.publishes.flatMap(({ bodies }) => bodies)).toEqual([{ n: 1 }, { n: 2 }])
     expect([sent.isSettled, next.isSettled]).toEqual([true, true])
@@ -55,7 +55,7 @@ describe('send', () => {
     const sent = watched(scene.client.queue('jobs').send(1))
     const closed = scene.client.close()
     await scene.clock.settle()
-    tellVersion(scene, 4)
+    reportVersion(scene, 4)
     await scene.clock.settle()
     await closed
     expect(sent.value).toEqual({ id: '0-4096-1' })
@@ -71,7 +71,7 @@ describe('send', () => {
     await clock.settle()
     expect(early.error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })
     abort.abort()
-    tellVersion(scene, 3)
+    reportVersion(scene, 3)
     await clock.advance(400)
     expect(late.error).toMatchObject({ code: 'Unsupported', outcome: 'not-applied' })
     expect(aborted.error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })

@@ -28,19 +28,19 @@ async function redriving(options: { signal?: AbortSignal } = {}) {
   node.socket.outcome({ sequence: 1, result: { redrive: 7 } })
   node.auto.control = true
   await clock.settle()
-  const tell = (...redrives: object[]) => answer(scene, { queue: 'dead', redrives })
-  return { ...scene, filter, progress, redriving, tell }
+  const reportProgress = (...redrives: object[]) => answer(scene, { queue: 'dead', redrives })
+  return { ...scene, filter, progress, redriving, reportProgress }
 }
 
 it('A redrive reports its progress, and resolves with the number of moved messages when the cluster is done', async () => {
-  const { node, clock, filter, progress, redriving: call, tell } = await redriving()
+  const { node, clock, filter, progress, redriving: call, reportProgress } = await redriving()
   expect(node.controls[0]!.command).toEqual({ type: 'redrive', queue: 'dead', ...filter, mayStop: true })
-  await tell({ redrive: 6, moved: 99, isDone: true }, { redrive: 7, moved: 3, isDone: false })
+  await reportProgress({ redrive: 6, moved: 99, isDone: true }, { redrive: 7, moved: 3, isDone: false })
   await clock.advance(1_000)
-  await tell({ redrive: 7, moved: 3, isDone: false })
+  await reportProgress({ redrive: 7, moved: 3, isDone: false })
   await clock.advance(1_000)
   expect(call.isSettled).toBe(false)
-  await tell({ redrive: 7, moved: 8, isDone: true })
+  await reportProgress({ redrive: 7, moved: 8, isDone: true })
   expect(progress).toEqual([3, 8])
   expect(call.value).toBe(8)
 })
@@ -69,17 +69,17 @@ it('A move of messages is followed in the same way', async () => {
 })
 
 it('Polling a redrive survives failed queries', async () => {
-  const { node, clock, redriving: call, tell } = await redriving()
+  const { node, clock, redriving: call, reportProgress } = await redriving()
   node.socket.say(FrameKind.answer, { id: node.queries.at(-1)!.id, code: 'NoQuorum', message: 'no majority' })
   await clock.advance(1_000)
-  await tell({ redrive: 7, moved: 8, isDone: true })
+  await reportProgress({ redrive: 7, moved: 8, isDone: true })
   expect(call.value).toBe(8)
 })
 
 it('An aborted redrive is ended in the cluster', async () => {
   const ending = new AbortController()
-  const { node, clock, redriving: call, tell } = await redriving({ signal: ending.signal })
-  await tell({ redrive: 7, moved: 3, isDone: false })
+  const { node, clock, redriving: call, reportProgress } = await redriving({ signal: ending.signal })
+  await reportProgress({ redrive: 7, moved: 3, isDone: false })
   ending.abort()
   await clock.settle()
   expect(node.controls.at(-1)!.command).toEqual({ type: 'endRedrive', queue: 'dead', redrive: 7 })

@@ -27,34 +27,34 @@ async function connected() {
   const connecting = connectWith(openSocket, { servers: 'ws://a:1', logger: false }, clock)
   await clock.settle()
   const client = await connecting
-  const ask = (count: number) => {
+  const sendRequests = (count: number) => {
     for (let i = 0; i < count; i++) client.request('a', i).catch(() => {})
   }
-  return { node, clock, client, sent, ask }
+  return { node, clock, client, sent, sendRequests }
 }
 
 describe('a burst of requests', () => {
   it('is sent in frames of 16, 32, 64 and so on while it is made, and the next burst begins with 16 again', async () => {
-    const { clock, sent, ask } = await connected()
-    ask(120)
+    const { clock, sent, sendRequests } = await connected()
+    sendRequests(120)
     expect(sent.splice(0)).toEqual([16, 'flush', 32, 'flush', 64, 'flush'])
     await clock.settle()
     expect(sent.splice(0)).toEqual([8])
-    ask(16)
+    sendRequests(16)
     expect(sent).toEqual([16, 'flush'])
   })
 
   it('does not overtake a publish that was made before it', async () => {
-    const { node, client, ask } = await connected()
+    const { node, client, sendRequests } = await connected()
     client.publish('a', 1).catch(() => {})
-    ask(16)
+    sendRequests(16)
     expect(node.order.slice(-2)).toEqual(['publish', 'request'])
   })
 
   it('waits while there is no connection, and is then sent once', async () => {
-    const { node, clock, ask } = await connected()
+    const { node, clock, sendRequests } = await connected()
     await lose({ node, clock })
-    ask(100)
+    sendRequests(100)
     await reopen({ node, clock })
     expect(node.requests).toEqual([])
     node.socket.welcome()
@@ -65,9 +65,9 @@ describe('a burst of requests', () => {
 
 describe('a request', () => {
   it('does not wait for other events if no call is pending, and is otherwise batched with theirs', async () => {
-    const { clock, sent, ask } = await connected()
+    const { clock, sent, sendRequests } = await connected()
     for (let event = 0; event < 3; event++) {
-      ask(2)
+      sendRequests(2)
       await Promise.resolve()
     }
     expect(sent).toEqual([2])

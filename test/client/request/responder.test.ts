@@ -80,7 +80,7 @@ describe('a responder', () => {
       'without a text',
       {},
     ],
-  ])('that throws %s reports what it can, and goes on', async (_, thrown, text, facts) => {
+  ])('that throws %s reports what it can, and goes on', async (_, thrown, text, info) => {
     const { node, clock, client } = await connected({ logger: { ...console, error: refuse } })
     const responding = client.respond('*', ({ topic }) => {
       if (topic === 'bad') throw thrown
@@ -94,7 +94,7 @@ describe('a responder', () => {
     ])
     await clock.settle()
     expect(node.replies[0]![2]).toContain(text)
-    expect(node.replies[0]![3]).toEqual(facts)
+    expect(node.replies[0]![3]).toEqual(info)
     expect(read(node.replies[1]!)).toEqual(['t2', 'good'])
   })
 

@@ -38,9 +38,9 @@ function listening() {
 }
 
 /** Responds to the latest query about the queue. */
-function tellFacts({ node }: Scene, facts: { ready?: number; consumers?: number; bindings?: string[] }): void {
+function reportStats({ node }: Scene, stats: { ready?: number; consumers?: number; bindings?: string[] }): void {
   const { id } = node.queries.at(-1)!
-  const value = { queue: 'shop', durable: true, exclusive: false, ready: 0, consumers: 1, bindings: [], ...facts }
+  const value = { queue: 'shop', durable: true, exclusive: false, ready: 0, consumers: 1, bindings: [], ...stats }
   node.socket.say(FrameKind.answer, { id, value })
 }
 
@@ -161,7 +161,7 @@ describe('a message that matches no subscription of the client', () => {
       // Another client may be there to take it.
       [released, 1_500],
     ])
-    tellFacts(scene, { bindings: ['shop.created', 'shop.c*', 'shop.cancelled', '*.cancelled'] })
+    reportStats(scene, { bindings: ['shop.created', 'shop.c*', 'shop.cancelled', '*.cancelled'] })
     await scene.clock.settle()
     deliver(scene, consumer, 30, 'shop.cancelled', { attempt: 20 })
     await scene.clock.settle()
@@ -176,22 +176,22 @@ describe('a message that matches no subscription of the client', () => {
     const scene = await sharing([['shop.created']])
     const [{ consumer }] = scene.subscribed as [(typeof scene.subscribed)[0]]
     await scene.clock.advance(2_000)
-    const pauseOf = async (attempt: number, ...rolls: number[]) => {
+    const backoffOf = async (attempt: number, ...rolls: number[]) => {
       scene.clock.rolls.push(...rolls)
       deliver(scene, consumer, attempt, 'shop.cancelled', { attempt })
       await scene.clock.settle()
       return scene.node.settles.at(-1)!.items[0]!.ms
     }
-    expect(await pauseOf(2, 0.4)).toBe(0)
-    expect(await pauseOf(3, 0.6)).toBe(150)
-    expect(await pauseOf(4, 0.4)).toBe(0)
-    tellFacts(scene, { bindings: ['shop.cancelled'], consumers: 1 })
+    expect(await backoffOf(2, 0.4)).toBe(0)
+    expect(await backoffOf(3, 0.6)).toBe(150)
+    expect(await backoffOf(4, 0.4)).toBe(0)
+    reportStats(scene, { bindings: ['shop.cancelled'], consumers: 1 })
     await scene.clock.settle()
-    expect(await pauseOf(6)).toBe(1_200)
-    expect(await pauseOf(20)).toBe(7_500)
+    expect(await backoffOf(6)).toBe(1_200)
+    expect(await backoffOf(20)).toBe(7_500)
     // Another client may have come back since.
     await scene.clock.advance(2_000)
-    expect(await pauseOf(21)).toBe(1_500)
+    expect(await backoffOf(21)).toBe(1_500)
   })
 
   it('goes to the client’s subscription if the client itself bound the queue to it, and a warning names that binding', async () => {
@@ -230,7 +230,7 @@ describe('a subscription that makes no progress', () => {
     deliver(scene, created!.consumer, 1, 'shop.created')
     deliver(scene, cancelled!.consumer, 1, 'shop.created')
     await scene.clock.advance(3_000)
-    tellFacts(scene, { ready: 7 })
+    reportStats(scene, { ready: 7 })
     await scene.clock.settle()
     expect(settlesOf(scene.node)).toContainEqual([released, 1, 1])
     deliver(scene, cancelled!.consumer, 2, 'shop.created')
@@ -244,7 +244,7 @@ describe('a subscription that makes no progress', () => {
     const scene = await sharing([['shop.created', { concurrency: 1 }], ['shop.cancelled']])
     for (let i = 1; i <= 2; i++) deliver(scene, scene.subscribed[1]!.consumer, i, 'shop.created')
     await scene.clock.advance(3_000)
-    tellFacts(scene, { ready: 0 })
+    reportStats(scene, { ready: 0 })
     await scene.clock.settle()
     expect(settlesOf(scene.node).filter(([outcome]) => outcome === released)).toEqual([])
   })

@@ -120,9 +120,9 @@ describe('subscribing', () => {
     ['billing', 'subscribe takes'],
   ])('rejects the options %j and names what is wrong', async (options, problem) => {
     const { client } = await connected()
-    const refusal = { code: 'Validation', message: expect.stringContaining(problem) }
-    await expect(client.subscribe('a', () => {}, options as SubscribeOptions)).rejects.toMatchObject(refusal)
-    expect(() => client.subscribe('a', options as SubscribeOptions)).toThrow(expect.objectContaining(refusal))
+    const rejection = { code: 'Validation', message: expect.stringContaining(problem) }
+    await expect(client.subscribe('a', () => {}, options as SubscribeOptions)).rejects.toMatchObject(rejection)
+    expect(() => client.subscribe('a', options as SubscribeOptions)).toThrow(expect.objectContaining(rejection))
   })
 
   it('rejects options before the handler, which would never be called', async () => {

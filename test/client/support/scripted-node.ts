@@ -177,7 +177,7 @@ export class ScriptedNode {
   readonly order: string[] = []
   /** The events that the node triggers automatically. */
   auto = { open: true, welcome: true, confirm: false, control: true, settle: true, part: true }
-  #minted = 100
+  #lastId = 100
 
   readonly openSocket: OpenSocket = (url, handlers) => {
     const socket = new ScriptedSocket(url, handlers, this)
@@ -202,7 +202,7 @@ export class ScriptedNode {
 
   /** The id of the consumer or listener that was created last. */
   get minted(): number {
-    return this.#minted
+    return this.#lastId
   }
 
   get commands(): string[] {
@@ -283,8 +283,8 @@ export class ScriptedNode {
     if (!this.auto.control) return
     const { sequence } = stamp
     if (command.type === 'consume' || command.type === 'receive')
-      socket.outcome({ sequence, result: { consumer: ++this.#minted } })
-    else if (command.type === 'listen') socket.outcome({ sequence, result: { listener: ++this.#minted } })
+      socket.outcome({ sequence, result: { consumer: ++this.#lastId } })
+    else if (command.type === 'listen') socket.outcome({ sequence, result: { listener: ++this.#lastId } })
     else socket.outcome({ sequence })
   }
 

@@ -6,16 +6,16 @@
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ReceivedPublish, ScriptedNode } from './scripted-node.ts'
 
-interface SessionBook {
+interface SessionState {
   lastSequence: number
   readonly applied: { readonly sequence: number; readonly body: number }[]
   outcomes: OutcomeNotice[]
-  told: number
+  reported: number
 }
 
-export class Judge {
+export class SequenceModel {
   readonly #node: ScriptedNode
-  readonly #books = new Map<number, SessionBook>()
+  readonly #sessions = new Map<number, SessionState>()
   #session = 0
   #epoch = 0
   /** How many of the node's frames were handled. */
@@ -28,7 +28,7 @@ export class Judge {
 
   /** Every body that was applied, with the id that its publisher must get. */
   get applied(): { readonly id: string; readonly body: number }[] {
-    return [...this.#books].flatMap(([session, { applied }]) =>
+    return [...this.#sessions].flatMap(([session, { applied }]) =>
       applied.map(({ sequence, body }) => ({ id: `0-${session}-${sequence}`, body })),
     )
   }
@@ -44,12 +44,12 @@ export class Judge {
   }
 
   /** Sends the client the outcomes since the last call. */
-  tell(): void {
-    const book = this.#books.get(this.#session)
-    if (book === undefined || !this.#node.socket.isOpen) return
-    for (const outcome of book.outcomes) if (outcome.sequence > book.told) this.#node.socket.outcome(outcome)
-    if (book.lastSequence > book.told) this.#node.socket.confirm(book.lastSequence)
-    book.told = book.lastSequence
+  report(): void {
+    const state = this.#sessions.get(this.#session)
+    if (state === undefined || !this.#node.socket.isOpen) return
+    for (const outcome of state.outcomes) if (outcome.sequence > state.reported) this.#node.socket.outcome(outcome)
+    if (state.lastSequence > state.reported) this.#node.socket.confirm(state.lastSequence)
+    state.reported = state.lastSequence
   }
 
   /** Breaks the socket. Up to `survivors` of the frames that had arrived are applied nevertheless. */
@@ -60,35 +60,35 @@ export class Judge {
   }
 
   /** Completes the handshake, if the client is connecting. `isLost` rejects its session as lost. */
-  greet(isLost: boolean): void {
+  handshake(isLost: boolean): void {
     const { socket } = this.#node
     if (socket.isOver || socket.isOpen) return
     socket.open()
     const { session } = this.#node.hellos.at(-1)!
     if (session !== undefined && isLost) return socket.fault('SessionLost')
     this.#session = session ?? this.#session + 4096
-    let book = this.#books.get(this.#session)
-    if (book === undefined) {
-      book = { lastSequence: 0, applied: [], outcomes: [], told: 0 }
-      this.#books.set(this.#session, book)
+    let state = this.#sessions.get(this.#session)
+    if (state === undefined) {
+      state = { lastSequence: 0, applied: [], outcomes: [], reported: 0 }
+      this.#sessions.set(this.#session, state)
     }
-    book.told = book.lastSequence
-    const { lastSequence, outcomes } = book
+    state.reported = state.lastSequence
+    const { lastSequence, outcomes } = state
     this.#epoch = this.#node.epoch + 1
     socket.welcome({ session: this.#session, lastSequence, outcomes })
   }
 
   #applyFrame({ session, sequence, seen, bodies }: ReceivedPublish): void {
-    const book = this.#books.get(session)
-    if (book === undefined || session !== this.#session) throw new Error(`a frame for session ${session}`)
-    if (sequence > book.lastSequence + 1) throw new Error(`a gap: ${sequence} after ${book.lastSequence}`)
-    if (seen > book.told) throw new Error(`seen ${seen}, told ${book.told}`)
-    book.outcomes = book.outcomes.filter((outcome) => outcome.sequence > seen)
+    const state = this.#sessions.get(session)
+    if (state === undefined || session !== this.#session) throw new Error(`a frame for session ${session}`)
+    if (sequence > state.lastSequence + 1) throw new Error(`a gap: ${sequence} after ${state.lastSequence}`)
+    if (seen > state.reported) throw new Error(`seen ${seen}, told ${state.reported}`)
+    state.outcomes = state.outcomes.filter((outcome) => outcome.sequence > seen)
     bodies.forEach((body, i) => {
-      if (sequence + i <= book.lastSequence) return
-      book.lastSequence = sequence + i
-      if ((body as number) % 7 === 0) book.outcomes.push({ sequence: sequence + i, code: 'LimitExceeded' })
-      else book.applied.push({ sequence: sequence + i, body: body as number })
+      if (sequence + i <= state.lastSequence) return
+      state.lastSequence = sequence + i
+      if ((body as number) % 7 === 0) state.outcomes.push({ sequence: sequence + i, code: 'LimitExceeded' })
+      else state.applied.push({ sequence: sequence + i, body: body as number })
     })
   }
 }

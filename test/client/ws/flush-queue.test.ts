@@ -2,13 +2,13 @@ import { setImmediate as nextEvent } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { atTurnEnd, runAndFlush, soon } from '../../../client/ws/flush-queue.ts'
 
-function diary() {
+function recorder() {
   const events: string[] = []
   return { events, note: (event: string) => () => void events.push(event) }
 }
 
 it('runAndFlush calls the queued callbacks in order, including those of callbacks and of a nested run', () => {
-  const { events, note } = diary()
+  const { events, note } = recorder()
   runAndFlush(() => {
     atTurnEnd(() => atTurnEnd(note('c')))
     runAndFlush(() => atTurnEnd(note('a')))
@@ -23,7 +23,7 @@ it('runAndFlush calls the queued callbacks in order, including those of callback
 it.each([atTurnEnd, soon])(
   'outside runAndFlush, %o calls back after the running code and before the next event',
   async (later) => {
-    const { events, note } = diary()
+    const { events, note } = recorder()
     setImmediate(note('next event'))
     later(note('callback'))
     events.push('running code')
@@ -33,7 +33,7 @@ it.each([atTurnEnd, soon])(
 )
 
 it('a callback of `soon` runs within runAndFlush, so its frames need no tick', async () => {
-  const { events, note } = diary()
+  const { events, note } = recorder()
   soon(() => {
     queueMicrotask(note('microtask'))
     atTurnEnd(note('write'))
@@ -45,7 +45,7 @@ it('a callback of `soon` runs within runAndFlush, so its frames need no tick', a
 it.each(['work', 'callback'])(
   'an error of the %s reaches the caller, and each callback still runs once',
   async (failing) => {
-    const { events, note } = diary()
+    const { events, note } = recorder()
     const happen = (event: string) => {
       events.push(event)
       if (event === failing) throw new Error('it broke')
