@@ -97,7 +97,10 @@ function report({ name, runs, notes = [], problems }: Row): void {
   for (const problem of problems) process.stderr.write(`  ! ${problem}\n`)
 }
 
-/** Prints a table for each workload, and adds its rows to `rows`. If the benchmark is stopped, those are the rows so far. */
+/**
+ * Prints a table for each workload, and adds its rows to `rows`. If the benchmark is stopped, those are the rows so
+ * far.
+ */
 async function measureMeshmq(options: BenchOptions, stopped: AbortSignal, rows: Row[]): Promise<void> {
   for (const workload of options.workloads) {
     const own: Row[] = []

@@ -191,7 +191,8 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     throw new Error(`${unknown} ${problem}: choose from ${known.join(', ')}`)
   }
   const features = nonEmptyList('with', values.with).map(featureName)
-  // Only the SDK sends the options of messages and queues. The others would run plain messages under the feature's name.
+  // Only the SDK sends the options of messages and queues. The others would run plain messages under the feature's
+  // name.
   if (compares && features.some((name) => name !== 'plain'))
     throw new Error('--with is for the SDK of meshmq: leave out --peers and --amqp')
   return {

@@ -25,7 +25,7 @@ import type { RunResult, Verdict } from './run/result.ts'
 import { ownBin } from './run/versions.ts'
 import { workloads } from './workloads/index.ts'
 
-interface Typed {
+interface CliOptions {
   readonly workload: string
   readonly nemesis: string
   readonly seconds: number
@@ -50,8 +50,8 @@ const REASONS_SHOWN = 10
 /** Resolves with the exit code and never rejects. Only a second Ctrl-C ends the process from here. */
 export async function runCli(args: readonly string[], name: string): Promise<number> {
   let exitCode = 0
-  const program = programOf(name).action(async (typed: Typed) => {
-    exitCode = typed.list === true ? await list(typed.network) : await runAll(typed)
+  const program = programOf(name).action(async (cliOptions: CliOptions) => {
+    exitCode = cliOptions.list === true ? await list(cliOptions.network) : await runAll(cliOptions)
   })
   try {
     await program.parseAsync(args, { from: 'user' })
@@ -71,7 +71,7 @@ function programOf(name: string): Command {
     .exitOverride()
     .configureOutput({ outputError: () => {} })
     .showSuggestionAfterError(false)
-    .option('--workload <name>', 'what the clients do', defaults.workload)
+    .option('--workload <name>', "the clients' operations and their checker", defaults.workload)
     .option(
       '--nemesis <names>',
       'faults, separated by commas; or all, none, or mix (a few, chosen by the seed)',
@@ -115,7 +115,7 @@ function wholeFrom(least: number): (value: string) => number {
   }
 }
 
-/** Lists everything there is. Whether a nemesis is available depends on the chosen network. */
+/** Lists all workloads, nemeses and networks. Whether a nemesis is available depends on the chosen network. */
 async function list(network: string): Promise<number> {
   const chosen = networkNamed(network)
   const lines = ['workloads']
@@ -135,20 +135,31 @@ function lineOf({ name, about }: { readonly name: string; readonly about: string
 }
 
 /** Returns the worst of the verdicts as exit code. */
-async function runAll(typed: Typed): Promise<number> {
-  const first = typed.seed ?? randomInt(SEED_MAX)
+async function runAll(cliOptions: CliOptions): Promise<number> {
+  const first = cliOptions.seed ?? randomInt(SEED_MAX)
   let worst = 0
-  for (let i = 0; i < typed.repeat && worst !== 1; i++) {
-    const options = await runOptionsOf(givenBy(typed, first + i), { workloads, nemeses })
-    const { valid } = (await runOne(options, typed)).verdict
+  for (let i = 0; i < cliOptions.repeat && worst !== 1; i++) {
+    const options = await runOptionsOf(givenBy(cliOptions, first + i), { workloads, nemeses })
+    const { valid } = (await runOne(options, cliOptions)).verdict
     if (valid === false) worst = 1
     else if (valid === 'unknown') worst = UNKNOWN
   }
   return worst
 }
 
-function givenBy(typed: Typed, seed: number): GivenOptions {
-  const { workload, nemesis, seconds, nodes, concurrency, rate, bin = ownBin(), network, config, nodeOptions } = typed
+function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
+  const {
+    workload,
+    nemesis,
+    seconds,
+    nodes,
+    concurrency,
+    rate,
+    bin = ownBin(),
+    network,
+    config,
+    nodeOptions,
+  } = cliOptions
   const file = config === undefined ? {} : parseObject(config, readFileSync(config, 'utf8'))
   const inline = nodeOptions === undefined ? {} : parseObject('--node-options', nodeOptions)
   return {
@@ -175,7 +186,7 @@ function parseObject(where: string, text: string): Record<string, unknown> {
   throw new UsageError(`${where} must hold a JSON object`)
 }
 
-async function runOne(options: RunOptions, { results, keepData }: Typed): Promise<RunResult> {
+async function runOne(options: RunOptions, { results, keepData }: CliOptions): Promise<RunResult> {
   const { workload, nemeses: names, seed, seconds, nodes } = options.settings
   const stamp = new Date().toISOString().replace(/[-:]|\..*/g, '')
   const folder = path.resolve(results, `${stamp}-${workload}-${seed}`)
@@ -195,7 +206,7 @@ async function runOne(options: RunOptions, { results, keepData }: Typed): Promis
 }
 
 /**
- * The first Ctrl-C ends a run early but in order: faults are healed, queues drained, the history checked. The second
+ * The first Ctrl-C ends a run early but gracefully: faults are healed, queues drained, the history checked. The second
  * one ends the process.
  */
 function onInterrupt(): { readonly stopped: AbortSignal; readonly forget: () => void } {
@@ -212,13 +223,13 @@ function verdictText({ valid, reasons, counts, bite }: Verdict): string {
   const lines = [valid === true ? 'VALID' : valid === false ? 'INVALID' : 'UNKNOWN']
   for (const reason of reasons.slice(0, REASONS_SHOWN)) lines.push(`  ${reason}`)
   if (reasons.length > REASONS_SHOWN) lines.push(`  and ${reasons.length - REASONS_SHOWN} more`)
-  for (const { nemesis, faults, done } of bite) lines.push(`  ${nemesis}: ${faults} faults, ${figuresOf(done)}`)
-  lines.push(`  ${figuresOf(counts)}`)
+  for (const { nemesis, faults, done } of bite) lines.push(`  ${nemesis}: ${faults} faults, ${formatCounts(done)}`)
+  lines.push(`  ${formatCounts(counts)}`)
   return lines.join('\n')
 }
 
-function figuresOf(figures: Readonly<Record<string, number>>): string {
-  return Object.entries(figures)
+function formatCounts(counts: Readonly<Record<string, number>>): string {
+  return Object.entries(counts)
     .map(([name, value]) => `${name} ${value}`)
     .join(', ')
 }

@@ -1,10 +1,10 @@
 /**
  * The history of a run: every operation as its client saw it, and every fault, in order of time. The terms are
- * Jepsen's: an operation is *invoked*, and completes as *ok* (it happened), *fail* (it did not happen) or *info*
- * (unknown).
+ * Jepsen's: an operation is *invoked*, and completes as :ok (it happened), :fail (it did not happen) or :info
+ * (indeterminate).
  *
- * Invariants: a process has one open operation at a time. A process whose operation ended as info is retired, and a
- * process with a new number takes its place. A timeout is info, never fail.
+ * Invariants: a process has one open operation at a time. A process whose operation ended as :info is retired, and a
+ * process with a new number replaces it. A timeout is :info, never :fail.
  */
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json }
@@ -47,7 +47,7 @@ export interface Operation {
   readonly value: Json
 }
 
-/** The end of an operation. */
+/** The completion of an operation. */
 export interface Completion {
   readonly type: 'ok' | 'fail' | 'info'
   /** The result, if the operation has one. It replaces the invocation's value. */

@@ -1,7 +1,7 @@
 /**
- * Defines a nemesis: one file that draws faults. The seed alone decides about each fault, before the run begins. Facts
- * that only the run can tell, such as who leads, are looked up when the fault begins. To add a nemesis, write its file
- * and add a line to nemeses/index.ts.
+ * Defines a nemesis: one file that generates faults. The seed alone determines each fault, before the run begins.
+ * Runtime state, such as the leader, is looked up when the fault begins. To add a nemesis, write its file and add a
+ * line to nemeses/index.ts.
  */
 import type { Json } from './history.ts'
 import type { Random } from './random.ts'
@@ -21,7 +21,7 @@ export interface Nemesis {
    * Gets the summed effects of the nemesis's faults in a run. Returns why they had no real effect; undefined if they
    * had one.
    */
-  bite(done: Totals): string | undefined
+  checkEffect(done: Totals): string | undefined
 }
 
 export interface LaunchNeeds {
@@ -35,18 +35,18 @@ export interface LaunchNeeds {
   readonly nodeOptions?: Readonly<Record<string, Json>>
 }
 
-/** The effects of faults, by the name of the figure: `kills`, `bytesDropped`, `rolledBackBytes`, … */
+/** The effects of faults, by counter name: `kills`, `bytesDropped`, `rolledBackBytes`, … */
 export type Totals = Readonly<Record<string, number>>
 
 export interface Fault {
   /**
-   * The name in the history, the progress and the report, for example `partition leader | n1,n2`. It says what is known
-   * before the fault begins.
+   * The name in the history, the progress and the report, for example `partition leader | n1,n2`. It can use only
+   * information that is known before the fault begins.
    */
   readonly name: string
   /** How long the fault lasts, in milliseconds. 0: it is over as soon as it has begun. */
   readonly holdMs: number
-  /** Resolves with the effects, in words for the history and as figures. */
+  /** Resolves with the effects, as a description for the history and as counters. */
   begin(target: FaultTarget): Promise<FaultReport>
   /** Undoes the fault. Called once, even if `begin` failed half-way. */
   end(target: FaultTarget): Promise<FaultReport>
@@ -58,8 +58,8 @@ export interface FaultReport {
 }
 
 /**
- * The cluster as a fault sees it. Faults of several nemeses overlap, so each call is safe in any state, and reports its
- * effect.
+ * The operations on the cluster that faults use. Faults of several nemeses overlap, so each call is safe in any state,
+ * and reports its effect.
  */
 export interface FaultTarget {
   /** All nodes that were ever started, members or not, sorted by name. */
@@ -73,19 +73,19 @@ export interface FaultTarget {
   kill(node: string): Promise<boolean>
   /**
    * Simulates a power failure: kills the node and rolls back its unsynced data (files/roll-back.ts), also that of
-   * earlier processes. This works on a node that is down, too. Resolves with the figures when the files are rolled
+   * earlier processes. This works on a node that is down, too. Resolves with the counters when the files are rolled
    * back; with undefined if the node has no shim.
    */
   cutPower(node: string): Promise<Totals | undefined>
   /** Kills the node if it runs, then works on its files. A start by another fault waits until the work is done. */
   whileDown<T>(node: string, work: () => Promise<T>): Promise<T>
   /**
-   * Until `over` is called, the node may end by itself in one of these ways, even if it was started again meanwhile.
-   * Any other end is an anomaly.
+   * Allows the node to exit in one of these ways until `over` is called, also after a restart. Any other exit is an
+   * anomaly.
    */
   expectEnd(node: string, endings: OwnEndings): ExpectedEnd
   /**
-   * A write or a sync of the log has failed in the node's present process, so the node must end by itself, at once.
+   * A write or a sync of the log has failed in the node's present process, so the node must exit at once.
    * Resolves when it is gone. A node that keeps running is an anomaly of the run, and is killed. Time in which the node
    * is paused does not count.
    */
@@ -107,17 +107,17 @@ export interface FaultTarget {
    * Adds a node to the minority whose disks may be damaged. Returns false if that would leave less than a majority
    * undamaged; then the fault must do nothing. The node leaves the minority when it is ready again after `healed`.
    */
-  wound(node: string): boolean
+  markDamaged(node: string): boolean
   healed(node: string): void
   /**
    * Begins a fault of the node's files (files/shim-faults.ts). It lasts until it is ended or the node's process is
-   * gone. Faults of one node add up. A paused or blocked process gets the fault when it goes on. If the node is down or
+   * gone. Faults of one node add up. A paused or blocked process gets the fault when it resumes. If the node is down or
    * has no shim, nothing happens.
    */
   breakFiles(node: string, fault: FileFault): Promise<EndFileFault>
-  /** One figure of the node's /metrics; undefined if the node does not answer or has no such figure. */
+  /** The value of a metric; undefined if the node does not respond or has no such metric. */
   metric(node: string, name: string): Promise<number | undefined>
-  /** The node's wall clock in milliseconds since 1970, exact to the second; undefined if the node does not answer. */
+  /** The node's wall clock in milliseconds since 1970, exact to the second; undefined if the node does not respond. */
   timeOf(node: string): Promise<number | undefined>
   /** Sets the offset (in milliseconds) and the rate of the node's fake clock. */
   clock(node: string, offsetMs: number, rate: number): Promise<void>
@@ -128,7 +128,7 @@ export interface FaultTarget {
   killWorker(random: number): Promise<number>
 }
 
-/** The ways in which a node may end by itself. */
+/** The ways in which a node may exit without being stopped or killed. */
 export interface OwnEndings {
   /** Exit code 1 after an error message with one of these codes (`meshmq: NoSpace: …`). */
   readonly codes: readonly string[]
@@ -142,7 +142,7 @@ export interface ExpectedEnd {
   /** From now on such an end is an anomaly again. */
   over(): void
   /** The same, but only for processes that start from now on. The fault may still end the present one later. */
-  overWithItsLife(): void
+  overAfterThisProcess(): void
 }
 
 /** A fault of the files that the shim handles: the log's files and the `boot` file. */
@@ -155,11 +155,10 @@ export type FileFault =
    */
   | { readonly type: 'fail'; readonly on: 'write' | 'sync'; readonly times: 'once' | 'always' }
   /**
-   * The disk has this many bytes left. Files that would need more get ENOSPC, and the node sees this value when it
-   * asks.
+   * The disk has this many bytes left. Files that would need more get ENOSPC, and statfs reports this value.
    */
-  | { readonly type: 'full'; readonly roomBytes: number }
-  /** No fault: only counts the writes and syncs that the system itself refuses. */
+  | { readonly type: 'full'; readonly freeBytes: number }
+  /** No fault: only counts the writes and syncs that fail in the operating system itself. */
   | { readonly type: 'watch' }
 
 /**
@@ -173,8 +172,8 @@ export interface Links {
   /** The name of the clients' side. All other names are node names. */
   readonly clients: 'clients'
   /**
-   * Impairs the way from → to: all bytes that flow in this direction, whoever opened the socket. Impairments of one way
-   * add up. Once the impairment is active, returns a function that ends it and reports its own effect.
+   * Impairs all bytes that flow from → to, on sockets opened by either side. Impairments of one direction add up. Once
+   * the impairment is active, returns a function that ends it and reports its own effect.
    */
   impair(from: string, to: string, impairment: Impairment): EndImpairment | Promise<EndImpairment>
   /** Bytes that impairments have dropped or reset since the run began. */
@@ -187,8 +186,8 @@ export interface Links {
 export type EndImpairment = () => ImpairmentEffect | Promise<ImpairmentEffect>
 
 /**
- * The effect of one impairment until its end. If several are active on a way, each counts the bytes that came while it
- * was active.
+ * The effect of one impairment until its end. If several are active in one direction, each counts the bytes that
+ * arrived while it was active.
  */
 export interface ImpairmentEffect {
   readonly bytesDropped: number

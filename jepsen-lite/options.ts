@@ -44,7 +44,7 @@ export interface RunOptions {
   readonly nemeses: readonly Nemesis[]
 }
 
-/** A mix has so few nemeses that each gets several turns in a minute. */
+/** A mix has few nemeses, so that each injects several faults in a minute. */
 const MIX_MIN = 2
 const MIX_MAX = 4
 

@@ -1,8 +1,8 @@
 /**
- * Defines a workload: one file with its operations (`plan`), the code by which a client does them (`open`), and the
- * check of the history (`check`). To add a workload, write its file and add a line to workloads/index.ts.
+ * Defines a workload: one file with its generator (`generator`), its client (`open`), and its checker (`check`), as in
+ * Jepsen. To add a workload, write its file and add a line to workloads/index.ts.
  *
- * `plan` and `check` run in the runner. `open` runs in a worker process, which a fault may kill.
+ * `generator` and `check` run in the runner. `open` runs in a worker process, which a fault may kill.
  */
 import type { Client, ConnectOptions } from '../client/index.ts'
 import type { Completion, Event, Json, Operation } from './history.ts'
@@ -17,22 +17,22 @@ export interface Workload {
   /** Operations per second of all processes together if `--rate` is not given; 0: as fast as possible. */
   readonly rate: number
   /**
-   * The least number of successes per minute, by operation or consumer event, during the faults. A run with fewer
-   * proves nothing. The numbers are far below normal ones, even if there is no leader half of the time.
+   * The minimum number of successes per minute, by operation or consumer event, during the faults. A run with fewer is
+   * inconclusive. The numbers are far below normal ones, even if there is no leader half of the time.
    */
-  readonly floors: Readonly<Record<string, number>>
+  readonly minSuccesses: Readonly<Record<string, number>>
   /**
-   * An operation that succeeds only if the cluster works. It must succeed at least once in each quiet time between
+   * An operation that succeeds only if the cluster works. It must succeed at least once in each quiet period between
    * faults that is long enough.
    */
-  readonly pulse: string
+  readonly livenessOperation: string
   /** Nemeses that cannot have any effect on this workload. A mix does not include them. */
   readonly immuneTo?: readonly string[]
   /** Node settings that the workload needs. The user's settings override them. */
   readonly nodeOptions?: Readonly<Record<string, Json>>
   /** Creates queues and bindings before the first fault. */
   setup(context: SetupContext): Promise<void>
-  plan(context: PlanContext): Plan
+  generator(context: GeneratorContext): OperationGenerator
   open(context: ClientContext): Promise<WorkloadClient>
   check(history: readonly Event[], context: CheckContext): CheckResult
 }
@@ -43,13 +43,13 @@ export interface SetupContext {
   readonly concurrency: number
 }
 
-export interface PlanContext {
+export interface GeneratorContext {
   readonly random: Random
   readonly concurrency: number
 }
 
-/** Draws the operations. Only `random` decides, so that the same seed gives each slot the same operations. */
-export interface Plan {
+/** Generates the operations. Only `random` decides, so that the same seed gives each slot the same operations. */
+export interface OperationGenerator {
   /**
    * The next operation of this slot; undefined if there is none now. Slots count from 0, and a slot keeps its number
    * when its process retires.
@@ -82,7 +82,7 @@ export interface ClientContext {
 }
 
 export interface WorkloadClient {
-  /** Never rejects because of an answer of the cluster: see `completionOf` (completion.ts). */
+  /** Never rejects because of an error from the cluster: see `completionOf` (workers/completion.ts). */
   invoke(operation: Operation): Promise<Completion>
   close(): Promise<void>
 }
@@ -103,7 +103,7 @@ export interface Anomaly {
 }
 
 export interface CheckResult {
-  /** `unknown` if the checker could not decide: it ran out of time, or there was nothing to judge. */
+  /** `unknown` if the checker could not decide: it ran out of time, or there was nothing to check. */
   readonly valid: true | false | 'unknown'
   readonly anomalies: readonly Anomaly[]
   /** Counts for results.json and the report. */

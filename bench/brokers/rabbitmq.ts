@@ -79,7 +79,8 @@ class RabbitmqBroker extends AmqpBroker {
     writeFileSync(path.join(this.directory, '.erlang.cookie'), 'MESHMQBENCH', { mode: 0o400 })
     writeFileSync(path.join(this.directory, 'plugins'), '[].\n')
     for (const i of NODES) {
-      // A node waits until at least two of those on its list run. So each one lists itself and those that start before it.
+      // A node waits until at least two of those on its list run. So each one lists itself and those that start before
+      // it.
       const members = NODES.slice(0, i + 1).map(
         (k) => `cluster_formation.classic_config.nodes.${k + 1} = ${nodeName(k)}`,
       )

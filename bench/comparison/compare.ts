@@ -11,8 +11,8 @@ import { runInterleaved } from './interleave.ts'
 import { type Comparison, formatComparison } from './table.ts'
 
 /**
- * Prints the table of all workloads, and adds a row for each workload and broker to `rows`. If the benchmark is stopped,
- * they show the runs so far.
+ * Prints the table of all workloads, and adds a row for each workload and broker to `rows`. If the benchmark is
+ * stopped, they show the runs so far.
  */
 export async function compareBrokers(options: BenchOptions, stopped: AbortSignal, rows: Row[]): Promise<void> {
   const contenders = [

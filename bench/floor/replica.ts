@@ -35,7 +35,9 @@ function openZeroed(path: string): number {
   return openSync(path, constants.O_RDWR | constants.O_DSYNC)
 }
 
-/** Group commit: writes one block for all messages that arrived during the last write. A lagging process writes less. */
+/**
+ * Group commit: writes one block for all messages that arrived during the last write. A lagging process writes less.
+ */
 function writeNext(): void {
   const received = Math.floor(receivedBytes / size)
   if (isWriting || received === written[0]) return

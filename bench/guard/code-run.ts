@@ -1,6 +1,6 @@
 /**
- * Counts how much code runs: each character of the source, as often as V8 ran its block. Unlike time, the count is the same
- * on each machine, and unlike memory it does not depend on what V8 has compiled.
+ * Counts how much code runs: each character of the source, as often as V8 ran its block. Unlike time, the count is the
+ * same on each machine, and unlike memory it does not depend on what V8 has compiled.
  */
 import { readFileSync } from 'node:fs'
 import { Session } from 'node:inspector/promises'
@@ -18,7 +18,9 @@ export interface FunctionRun {
 export class CodeRun {
   readonly #session = new Session()
 
-  /** Has to be called before the code is loaded, since V8 counts blocks only in functions that it compiles afterwards. */
+  /**
+   * Has to be called before the code is loaded, since V8 counts blocks only in functions that it compiles afterwards.
+   */
   async start(): Promise<void> {
     this.#session.connect()
     await this.#session.post('Profiler.enable')

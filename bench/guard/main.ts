@@ -72,7 +72,10 @@ function count(names: readonly string[]): Promise<Figures['workloads']> {
   })
 }
 
-/** Lists in which functions the code runs. The list is the same in each run, so that `diff` shows the effect of a change. */
+/**
+ * Lists in which functions the code runs. The list is the same in each run, so that `diff` shows the effect of a
+ * change.
+ */
 function listFunctions(names: readonly string[]): Promise<string> {
   return withWorkers({}, async (run) => {
     const lines: string[] = []

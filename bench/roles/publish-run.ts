@@ -1,4 +1,6 @@
-/** Publishes, or sends requests, with a limited number in flight, and measures the time of each confirmation or reply. */
+/**
+ * Publishes, or sends requests, with a limited number in flight, and measures the time of each confirmation or reply.
+ */
 import { Latencies, type LatencySummary, wallMs } from '../stats/figures.ts'
 
 export interface PublishPlan {

@@ -16,8 +16,8 @@ const NOISE_TIMES = 2
 const LEVEL_SHARE = 0.1
 
 /**
- * Only the second half of the values counts, since caches and heaps fill up at first. The figure grows if it rises there
- * by more than twice its noise, and by more than a tenth of its level. Undefined if there are too few values.
+ * Only the second half of the values counts, since caches and heaps fill up at first. The figure grows if it rises
+ * there by more than twice its noise, and by more than a tenth of its level. Undefined if there are too few values.
  */
 export function trendOf(values: readonly number[]): Trend | undefined {
   const half = values.slice(Math.floor(values.length / 2))

@@ -38,8 +38,8 @@ export function consumeWorkload(
 }
 
 /**
- * Warms a cluster up, and returns its rate. A cold run is slow, so the run that is planned from its rate ends too early.
- * Runs are therefore repeated until one takes most of the planned time.
+ * Warms a cluster up, and returns its rate. A cold run is slow, so the run that is planned from its rate ends too
+ * early. Runs are therefore repeated until one takes most of the planned time.
  */
 export async function warmRate(rateOf: (messages: number) => Promise<number>, seconds: number): Promise<number> {
   let rate = await rateOf(CALIBRATION_MESSAGES)

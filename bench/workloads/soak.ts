@@ -1,6 +1,7 @@
 /**
  * `soak`: a publisher and a consumer at a steady rate for an hour, while the nodes are killed and restarted one by one.
- * Shows whether memory, open files, disk and delays stay flat, and checks that each confirmed message was consumed once.
+ * Shows whether memory, open files, disk and delays stay flat, and checks that each confirmed message was consumed
+ * once.
  */
 import path from 'node:path'
 import { nodeId } from '../brokers/cluster.ts'

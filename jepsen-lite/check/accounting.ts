@@ -1,24 +1,32 @@
 /**
- * Accounts for every message of one queue, after Jepsen's total-queue: each acknowledged message must come out, each
- * message that comes out must have been published, and it must come out once. Jepsen counts duplicates. Here a message
- * that is *stored* twice is a failure, while another attempt at the same message is normal under at-least-once
- * delivery.
+ * Accounts for every message of one queue, like Jepsen's total-queue checker: each confirmed message must be delivered,
+ * and each delivered message must have been published, once. Jepsen only counts duplicates. Here a message that is
+ * *stored* twice is an anomaly, while a redelivery is normal under at-least-once delivery.
  *
  * Anomalies: lost, dropped, corrupt, unexpected, misnamed, duplicated, repeated, resurrected, early, prefetch.
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { anomaliesOf, type Delivery, deliveriesOf, drops, groupBy, losses } from './deliveries.ts'
-import { countOf, type Done, drainedFrom, eventsOf, fields, isDrained, operationsOf, resultOf } from './operations.ts'
+import {
+  countOf,
+  drainedFrom,
+  eventsOf,
+  fields,
+  isDrained,
+  type OperationRecord,
+  operationsOf,
+  resultOf,
+} from './operations.ts'
 
 export interface AccountingOptions {
-  /** How many slots must have drained their queues to empty before a message can be called lost. */
+  /** How many slots must have completed their drain before a message can be reported as lost. */
   readonly concurrency: number
 }
 
 /**
  * Publishes are operations `publish` with `{ id }`, completed with `{ id, message }`. Receives have `{ max }` and are
- * completed with `{ messages }`. workloads/taker.ts records the deliveries.
+ * completed with `{ messages }`. workloads/recording-consumer.ts records the deliveries.
  */
 export function checkAccounting(history: readonly Event[], { concurrency }: AccountingOptions): CheckResult {
   const operations = operationsOf(history)
@@ -60,8 +68,8 @@ const KINDS = [
   'prefetch',
 ]
 
-/** `prefetch`: a receive got more messages than it asked for. */
-function excesses(operations: readonly Done[]): Anomaly[] {
+/** `prefetch`: a receive returned more messages than its `max`. */
+function excesses(operations: readonly OperationRecord[]): Anomaly[] {
   return operations.flatMap((done) => {
     const { messages } = fields(done.end?.value ?? null)
     const { max } = fields(done.invoke.value)
@@ -75,8 +83,11 @@ function idOf({ value }: Event): Json {
   return fields(value).id ?? null
 }
 
-/** `unexpected`: a message was delivered that nobody had published, or whose publish had failed for certain. */
-function unexpected(known: ReadonlyMap<Json, Done>, byId: ReadonlyMap<Json, readonly Delivery[]>): Anomaly[] {
+/** `unexpected`: a delivered message was never published, or its publish definitely failed (:fail). */
+function unexpected(
+  known: ReadonlyMap<Json, OperationRecord>,
+  byId: ReadonlyMap<Json, readonly Delivery[]>,
+): Anomaly[] {
   const anomalies: Anomaly[] = []
   for (const [id, deliveries] of byId) {
     const publish = known.get(id)
@@ -92,7 +103,7 @@ function unexpected(known: ReadonlyMap<Json, Done>, byId: ReadonlyMap<Json, read
  * `misnamed`: a message was acknowledged with one id and delivered with another. Either two messages were stored, or
  * the acknowledgement belonged to another publish.
  */
-function misnamed(publishes: readonly Done[], byId: ReadonlyMap<Json, readonly Delivery[]>): Anomaly[] {
+function misnamed(publishes: readonly OperationRecord[], byId: ReadonlyMap<Json, readonly Delivery[]>): Anomaly[] {
   const anomalies: Anomaly[] = []
   for (const publish of publishes) {
     if (publish.type !== 'ok') continue

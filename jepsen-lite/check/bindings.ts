@@ -1,9 +1,8 @@
 /**
- * Tells from the binds and unbinds in the history whether a queue was bound to a topic at some time: yes, no or
- * unknown. Between the invocation of a bind or unbind and its confirmation the state is unknown. After one that ended
- * as info, the state stays unknown until the end.
+ * Derives from the history whether a queue was bound to a topic at a given time: yes, no or unknown. The state is
+ * unknown between the invocation of a bind or unbind and its confirmation, and for good after one that ended as :info.
  */
-import { type Done, fields } from './operations.ts'
+import { fields, type OperationRecord } from './operations.ts'
 import { matches } from './topics.ts'
 
 export type Bound = 'yes' | 'no' | 'unknown'
@@ -18,7 +17,7 @@ export class Bindings {
   readonly #changes = new Map<string, Change[]>()
 
   /** `operations`: the binds and unbinds of one queue, by one process. */
-  constructor(operations: readonly Done[]) {
+  constructor(operations: readonly OperationRecord[]) {
     for (const { f, invoke, end, type } of operations) {
       const pattern = String(fields(invoke.value).pattern)
       const changes = this.#changes.get(pattern) ?? [{ at: -1, state: 'no' as Bound }]

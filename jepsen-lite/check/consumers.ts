@@ -1,11 +1,11 @@
 /**
- * Judges the deliveries to consumers. These rules come on top of those for all deliveries (deliveries.ts):
+ * Checks the deliveries to consumers. These rules add to those for all deliveries (deliveries.ts):
  *
- * - `prefetch`: a consumer holds more messages than it asked for.
- * - `reordered`: first attempts must reach each consumer in the order of the queue. If a queue has one consumer that
- *   takes one message at a time, the same holds for all attempts: a returned message goes back to its place, before
- *   every message published later (more in returns.ts).
- * - `skipped`: attempt numbers must rise by one, unless a delivery may have been lost on the way to the only consumer.
+ * - `prefetch`: a consumer holds more messages than its prefetch.
+ * - `reordered`: first attempts must reach each consumer in queue order. If a queue has one consumer with a prefetch of
+ *   1, the same holds for all attempts: a requeued message returns to its position, before every message published
+ *   later (more in returns.ts).
+ * - `skipped`: attempt numbers must rise by one, unless a delivery to the only consumer may have been lost in transit.
  * - `lost`, `dropped`: an acknowledged message is never delivered, or is gone though no consumer acked or rejected it.
  * - `shared`, `vanished`: an exclusive queue has two owners, or its owner loses it.
  */
@@ -23,7 +23,7 @@ import {
   reorderings,
   unexpectedDeliveries,
 } from './deliveries.ts'
-import { countOf, type Done, drainedFrom, fields, isDrained, operationsOf, resultOf } from './operations.ts'
+import { countOf, drainedFrom, fields, isDrained, type OperationRecord, operationsOf, resultOf } from './operations.ts'
 import { checkOwners } from './owners.ts'
 import { checkPrefetch } from './prefetch.ts'
 import { checkReturns } from './returns.ts'
@@ -34,15 +34,15 @@ export interface ConsumersOptions {
   readonly soloOf: (process: number) => string
   /** The topic that a publish `to` this destination goes to, when this process makes it. */
   readonly topicOf: (process: number, to: string) => string
-  /** Queues whose messages are sometimes given back with a delay, and so lose their places for a while. */
+  /** Queues whose messages are sometimes nacked with a delay, and so leave their position for a while. */
   readonly isDelayed: (queue: string) => boolean
 }
 
 /**
- * In nanoseconds. A client reports a change of its connection a moment after the messages that came through the
- * connection.
+ * In nanoseconds. A client reports a change of its connection slightly later than the messages that it received
+ * through that connection.
  */
-const STATUS_LATE = 100e6
+const STATUS_DELAY_NS = 100e6
 
 export function checkConsumers(
   history: readonly Event[],
@@ -82,8 +82,8 @@ export function checkConsumers(
     history.filter(({ process, f }) => typeof process === 'string' && f === 'close'),
     ({ value }) => fields(value).queue,
   )
-  // What a closed consumer had not handed to anybody comes to another one as a first attempt, perhaps behind younger
-  // messages.
+  // Messages that a closed consumer had buffered but not passed to its handler are delivered to another consumer as
+  // first attempts, possibly after newer messages.
   const mayHaveReturned = ({ queue, consumer, event, id }: Delivery) => {
     const from = publishes.get(id)?.from ?? 0
     return closings
@@ -113,30 +113,30 @@ export function checkConsumers(
   return resultOf(anomalies, counts, drained)
 }
 
-/** The taker's name, without the number of its subscription. */
-function takerOf(consumer: string): string {
+/** The consumer's name, without the number of its subscription. */
+function consumerNameOf(consumer: string): string {
   return consumer.slice(0, consumer.lastIndexOf('#'))
 }
 
-/** The deliveries before another taker came. Another taker empties the queue when the process that owned it is gone. */
+/** The deliveries to the queue's first consumer. Another consumer drains the queue if the owning process is gone. */
 function ofOnlyConsumer(deliveries: readonly Delivery[]): Delivery[] {
-  const first = takerOf(deliveries[0]!.consumer)
-  const end = deliveries.findIndex(({ consumer }) => takerOf(consumer) !== first)
+  const first = consumerNameOf(deliveries[0]!.consumer)
+  const end = deliveries.findIndex(({ consumer }) => consumerNameOf(consumer) !== first)
   return end < 0 ? [...deliveries] : deliveries.slice(0, end)
 }
 
-/** Events of a taker around which deliveries to it may be lost on the way. */
+/** Events of a consumer around which deliveries to it may be lost in transit. */
 function interruptions(history: readonly Event[], deliveries: readonly Delivery[]): Event[] {
-  const taker = takerOf(deliveries[0]!.consumer)
+  const consumer = consumerNameOf(deliveries[0]!.consumer)
   const kinds = ['subscribe', 'connected', 'disconnected', 'sessionLost', 'lost']
   return history.filter(
-    ({ process, f }) => typeof process === 'string' && kinds.includes(f) && takerOf(process) === taker,
+    ({ process, f }) => typeof process === 'string' && kinds.includes(f) && consumerNameOf(process) === consumer,
   )
 }
 
 function skips(
   deliveries: readonly Delivery[],
-  publishes: ReadonlyMap<unknown, Done>,
+  publishes: ReadonlyMap<unknown, OperationRecord>,
   interruptions: readonly Event[],
 ): Anomaly[] {
   const anomalies: Anomaly[] = []
@@ -146,10 +146,10 @@ function skips(
     let before = { attempt: 0, event: publish.invoke }
     for (const { attempt, event, message } of group) {
       const isDisturbed = interruptions.some(
-        ({ time }) => time >= before.event.time - STATUS_LATE && time <= event.time + STATUS_LATE,
+        ({ time }) => time >= before.event.time - STATUS_DELAY_NS && time <= event.time + STATUS_DELAY_NS,
       )
       if (attempt !== before.attempt + 1 && !isDisturbed) {
-        const what = `${message} came as attempt ${attempt} after attempt ${before.attempt}, to its queue's only consumer`
+        const what = `${message} was delivered as attempt ${attempt} after attempt ${before.attempt}, to its queue's only consumer`
         anomalies.push({ type: 'skipped', message: what, events: [before.event.index, event.index] })
       }
       before = { attempt, event }

@@ -1,5 +1,5 @@
 /**
- * Accounts for messages that go round: from their queue to the dead letters, and back (rounds.ts).
+ * Accounts for messages that cycle from their queue to the dead-letter queue and back (rounds.ts).
  *
  * Anomalies: lost, dropped, revived, corrupt, unexpected, duplicated, repeated, resurrected, early.
  */
@@ -10,7 +10,7 @@ import { countOf, fields, isDrained, operationsOf, resultOf } from './operations
 import { droppedRounds, revivals, roundOf } from './rounds.ts'
 
 export interface DeadLettersOptions {
-  /** How many slots must have found the queues empty before a message can be called lost. */
+  /** How many slots must have completed their drain before a message can be reported as lost. */
   readonly concurrency: number
 }
 

@@ -1,11 +1,11 @@
 /**
- * The deliveries to consumers and how they were settled, as workloads/taker.ts records them. Also the rules that hold
- * for every workload: no delivery is seen twice, no message comes again after a confirmed ack, none disappears without
- * an ack or reject, and none is stored twice.
+ * The deliveries to consumers and their settlements, as workloads/recording-consumer.ts records them. Also the rules
+ * that hold for every workload: no delivery is seen twice, no message is redelivered after a confirmed ack, none
+ * disappears without an ack or reject, and none is stored twice.
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly } from '../workload.ts'
-import { type Done, eventsOf, fields, timeOf } from './operations.ts'
+import { eventsOf, fields, type OperationRecord, timeOf } from './operations.ts'
 
 /** One attempt at one message of a queue. */
 export interface Delivery {
@@ -90,7 +90,7 @@ function corruptions(deliveries: readonly Delivery[]): Anomaly[] {
     .filter(({ corrupt }) => corrupt)
     .map(({ id, queue, event }) => ({
       type: 'corrupt',
-      message: `${JSON.stringify(id)} came out of ${queue} with another body than it was published with`,
+      message: `${JSON.stringify(id)} was delivered from ${queue} with a different body than it was published with`,
       events: [event.index],
     }))
 }
@@ -115,8 +115,8 @@ export function repeatedAttempts(deliveries: readonly Delivery[]): Anomaly[] {
 }
 
 /**
- * `resurrected`: a message came again after the cluster had confirmed its ack or reject. The place in the history does
- * not matter: attempt numbers rise, so a higher attempt was made after the one that ended the message.
+ * `resurrected`: a message was redelivered after the cluster had confirmed its ack or reject. The order in the history
+ * does not matter: attempt numbers rise, so a higher attempt was made after the one that settled the message.
  */
 export function resurrections(deliveries: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
@@ -126,7 +126,7 @@ export function resurrections(deliveries: readonly Delivery[]): Anomaly[] {
     for (const late of group) {
       if (late.attempt <= ended.attempt) continue
       const { queue, message, attempt, settle } = ended
-      const what = `${message} of ${queue} came as attempt ${late.attempt} after attempt ${attempt} had a confirmed ${settle!.as}`
+      const what = `${message} of ${queue} was delivered as attempt ${late.attempt} after attempt ${attempt} had a confirmed ${settle!.as}`
       const events = [ended.event.index, settle!.event.index, ended.settled!.index, late.event.index]
       anomalies.push({ type: 'resurrected', message: what, events: events.sort((a, b) => a - b) })
     }
@@ -135,8 +135,8 @@ export function resurrections(deliveries: readonly Delivery[]): Anomaly[] {
 }
 
 /**
- * `early`: a message came to a second consumer while the first one still held it. The first consumer gave the message
- * back only later, and the cluster confirmed that nack, so the message was still the first consumer's. The times
+ * `early`: a message was delivered to a second consumer while the first one still held it. The first consumer nacked
+ * the message only later, and the cluster confirmed that nack, so the first delivery was still valid. The times
  * compared are those at which the consumers reported the events.
  */
 export function earlyAttempts(deliveries: readonly Delivery[]): Anomaly[] {
@@ -146,7 +146,7 @@ export function earlyAttempts(deliveries: readonly Delivery[]): Anomaly[] {
       if (settle?.as !== 'nack' || settled === undefined) continue
       for (const late of group) {
         if (late.attempt <= attempt || timeOf(late.event) >= timeOf(settle.event)) continue
-        const what = `${late.message} of ${late.queue} came to ${late.consumer} as attempt ${late.attempt} while ${consumer} held attempt ${attempt}`
+        const what = `${late.message} of ${late.queue} was delivered to ${late.consumer} as attempt ${late.attempt} while ${consumer} held attempt ${attempt}`
         const events = [event.index, late.event.index, settle.event.index, settled.index]
         anomalies.push({ type: 'early', message: what, events: events.sort((a, b) => a - b) })
       }
@@ -155,7 +155,7 @@ export function earlyAttempts(deliveries: readonly Delivery[]): Anomaly[] {
   return anomalies
 }
 
-/** Whether the message was acked or rejected, so that it can never come again. */
+/** Whether the message was acked or rejected, so that it must never be redelivered. */
 function isEnded({ settle, settled }: Delivery): boolean {
   return settled !== undefined && settle !== undefined && settle.as !== 'nack'
 }
@@ -169,9 +169,9 @@ export interface Drained {
 
 /**
  * `dropped`: a message is gone from its queue, though no consumer has begun to ack or reject its highest attempt seen.
- * A settle of an earlier attempt is no excuse, since a late settle never ends a redelivery. The rule applies only to
- * queues that were found empty, and only to messages that were surely in them before. A message whose publish has an
- * unknown result may be stored after the last look, and the run may end before its delivery is settled.
+ * A settlement of an earlier attempt does not explain this, since a late settlement never ends a redelivery. The rule
+ * applies only to drained queues, and only to messages that were certainly in them before. A message whose publish is
+ * indeterminate may be stored after the last poll, and the run may end before its delivery is settled.
  */
 export function drops(deliveries: readonly Delivery[], { from, isAcknowledged }: Drained): Anomaly[] {
   const anomalies: Anomaly[] = []
@@ -181,7 +181,7 @@ export function drops(deliveries: readonly Delivery[], { from, isAcknowledged }:
     const highest = group.reduce((max, { attempt }) => Math.max(max, attempt), 0)
     const last = group.filter(({ attempt }) => attempt === highest)
     if (last.some(({ settle }) => settle !== undefined && settle.as !== 'nack')) continue
-    const what = `${message} of ${queue} is gone after attempt ${highest}, though nobody acked or rejected that attempt`
+    const what = `${message} of ${queue} is gone after attempt ${highest}, though no consumer acked or rejected that attempt`
     anomalies.push({ type: 'dropped', message: what, events: indexes(group) })
   }
   return anomalies
@@ -204,7 +204,7 @@ export function duplicates(deliveries: readonly Delivery[]): Anomaly[] {
  * `lost`: a message was acknowledged and never delivered, though all queues were emptied. `publishes` maps ids to
  * publishes.
  */
-export function losses(deliveries: readonly Delivery[], publishes: ReadonlyMap<unknown, Done>): Anomaly[] {
+export function losses(deliveries: readonly Delivery[], publishes: ReadonlyMap<unknown, OperationRecord>): Anomaly[] {
   const delivered = new Set<unknown>(deliveries.map(({ id }) => id))
   return [...publishes]
     .filter(([id, { type }]) => type === 'ok' && !delivered.has(id))
@@ -221,7 +221,7 @@ export function losses(deliveries: readonly Delivery[], publishes: ReadonlyMap<u
  */
 export function unexpectedDeliveries(
   deliveries: readonly Delivery[],
-  publishes: ReadonlyMap<unknown, Done>,
+  publishes: ReadonlyMap<unknown, OperationRecord>,
 ): Anomaly[] {
   const anomalies: Anomaly[] = []
   for (const { id, queue, event } of deliveries) {
@@ -250,8 +250,8 @@ export function misrouted(deliveries: readonly Delivery[], topicOf: (id: Json) =
 }
 
 /**
- * The place of a message in publish order. It surely comes before another one if its publish ended before the other's
- * was invoked, or if both belong to one operation and it stands first there.
+ * The position of a message in publish order. It certainly precedes another one if its publish completed before the
+ * other's was invoked, or if both belong to one operation and it is listed first.
  */
 export interface Placed {
   readonly from: number
@@ -260,7 +260,7 @@ export interface Placed {
 }
 
 /**
- * `reordered`: a consumer got a message after another one that was surely published later. `rows` is in the order of
+ * `reordered`: a consumer got a message after one that was certainly published later. `rows` is in the order of
  * delivery.
  */
 export function reorderings(rows: readonly { readonly delivery: Delivery; readonly placed: Placed }[]): Anomaly[] {

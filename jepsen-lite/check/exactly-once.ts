@@ -1,24 +1,33 @@
 /**
- * Judges publishes that were sent repeatedly. Each acknowledged message must be stored once, under the id that its
- * publisher got. A refused message must not be stored. A message whose result is unknown is stored at most once. The
- * messages of one publisher must be stored in the order of its calls.
+ * Checks publishes that were resent. Each confirmed message must be stored once, under the id that its publisher got.
+ * A rejected message must not be stored. An indeterminate one is stored at most once. The messages of one publisher
+ * must be stored in the order of its calls.
  *
  * Anomalies: lost, dropped, corrupt, duplicated, misnamed, unexpected, reordered, repeated, resurrected, early.
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { anomaliesOf, type Delivery, deliveriesOf, drops, groupBy, type Placed, reorderings } from './deliveries.ts'
-import { countOf, type Done, drainedFrom, eventsOf, fields, isDrained, operationsOf, resultOf } from './operations.ts'
+import {
+  countOf,
+  drainedFrom,
+  eventsOf,
+  fields,
+  isDrained,
+  type OperationRecord,
+  operationsOf,
+  resultOf,
+} from './operations.ts'
 
 /** One message of an operation that publishes several. */
 interface Publish {
   readonly id: Json
-  readonly operation: Done
+  readonly operation: OperationRecord
   readonly placed: Placed
-  readonly type: Done['type']
+  readonly type: OperationRecord['type']
   /** The message id that the publisher got with the acknowledgement. */
   readonly message: Json | undefined
-  readonly there: readonly Delivery[]
+  readonly delivered: readonly Delivery[]
 }
 
 export function checkExactlyOnce(
@@ -48,7 +57,7 @@ export function checkExactlyOnce(
     messagesOk: are('ok').length,
     messagesInfo: are('info').length,
     messagesFail: are('fail').length,
-    recovered: are('info').filter(({ there }) => there.length > 0).length,
+    recovered: are('info').filter(({ delivered }) => delivered.length > 0).length,
     cuts: eventsNamed('cut'),
     sessionsLost: history.filter(({ process, f }) => String(process).endsWith(' relay') && f === 'sessionLost').length,
     deliveries: deliveries.length,
@@ -56,25 +65,25 @@ export function checkExactlyOnce(
   return resultOf(anomalies, counts, drained)
 }
 
-function publishesOf(operation: Done, byId: ReadonlyMap<Json, readonly Delivery[]>): Publish[] {
+function publishesOf(operation: OperationRecord, byId: ReadonlyMap<Json, readonly Delivery[]>): Publish[] {
   const { invoke, end } = operation
-  const told = fields(end?.value ?? null).messages
+  const results = fields(end?.value ?? null).messages
   return (fields(invoke.value).ids as readonly Json[]).map((id, place) => {
     // If the worker was killed, the end holds the value of the invocation, or there is no end.
-    const { type = 'info', message } = fields(Array.isArray(told) ? told[place] : null)
+    const { type = 'info', message } = fields(Array.isArray(results) ? results[place] : null)
     const to = type === 'ok' ? end!.index : Number.POSITIVE_INFINITY
     const placed = { from: invoke.index, to, place }
-    return { id, operation, placed, type: type as Done['type'], message, there: byId.get(id) ?? [] }
+    return { id, operation, placed, type: type as OperationRecord['type'], message, delivered: byId.get(id) ?? [] }
   })
 }
 
-function lost({ id, type, there, operation }: Publish): Anomaly[] {
-  if (type !== 'ok' || there.length > 0) return []
+function lost({ id, type, delivered, operation }: Publish): Anomaly[] {
+  if (type !== 'ok' || delivered.length > 0) return []
   return [{ type: 'lost', message: `${id} was acknowledged and never delivered`, events: eventsOf(operation) }]
 }
 
-function misnamed({ id, message, there, operation }: Publish): Anomaly[] {
-  const other = message === undefined ? undefined : there.find((delivery) => delivery.message !== message)
+function misnamed({ id, message, delivered, operation }: Publish): Anomaly[] {
+  const other = message === undefined ? undefined : delivered.find((delivery) => delivery.message !== message)
   if (other === undefined) return []
   const what = `${id} was acknowledged as ${message} and delivered as ${other.message}`
   return [{ type: 'misnamed', message: what, events: [...eventsOf(operation), other.event.index] }]

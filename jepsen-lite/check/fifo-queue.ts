@@ -1,30 +1,30 @@
 /**
  * Linearizability of queues. Linearizability is local (Herlihy and Wing 1990), so the operations of each queue form a
- * history of their own, which is judged against a FIFO queue.
+ * history of their own, which is checked against the model of a FIFO queue.
  *
- * A *receive* stands for the message that it got and acknowledged, or for nothing. The model must allow for
- * at-least-once delivery: a message that a client took and did not keep is out of sight meanwhile, and comes back to
- * its place as another attempt. So a message whose last attempt was not its first may have been out of sight at any
- * time. All others never were, since each absence costs an attempt. check/returns.ts judges the order among redelivered
+ * A *receive* stands for the message that it got and acknowledged, or for an empty queue. The model must allow for
+ * at-least-once delivery: a message that is in flight and later requeued is *hidden* meanwhile, and returns to its
+ * position with a higher attempt number. So a message whose last attempt was not its first may have been hidden at any
+ * time. The others never were, since each requeue adds an attempt. check/returns.ts checks the order among redelivered
  * messages.
  *
- * If nobody knows which message a receive got, it may have kept at most one. It excuses one message that never came,
- * and then every message that never came may have been out of sight too. If the message is known but the result of its
- * ack is not, the receive excuses only that message, and only if it did not come again. In both cases the message was
- * the next in the queue when it was taken.
+ * An indeterminate receive whose message is unknown may have consumed at most one. It accounts for one message that was
+ * never delivered, and then every undelivered message may have been hidden too. If the message is known but its ack is
+ * indeterminate, the receive accounts only for that message, and only if it was not redelivered. In both cases the
+ * message was at the head of the queue when it was received.
  */
 import type { Event } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { groupBy } from './deliveries.ts'
 import { Budget, type Interval, type Linearization, linearize, type Model } from './linearizable.ts'
-import { countOf, type Done, fields, operationsOf, resultOf } from './operations.ts'
-import { checkTakings, type Taking, takingsOf } from './takings.ts'
+import { countOf, fields, type OperationRecord, operationsOf, resultOf } from './operations.ts'
+import { checkReceived, type Received, receivedOf } from './received.ts'
 
 type QueueOperation =
   | { readonly f: 'publish'; readonly id: number }
   /** Null: the queue was empty. */
   | { readonly f: 'receive'; readonly id: number | null }
-  /** A message was taken, but nobody knows whether its ack took effect. */
+  /** A message was received, but its ack is indeterminate. */
   | { readonly f: 'taken'; readonly id: number }
   | { readonly f: 'length'; readonly length: number }
   /** The run is over, and the queue was found empty. */
@@ -36,35 +36,35 @@ interface Receipt {
   readonly attempt: number
 }
 
-/** What a queue's history shows beside the operations, and what it leaves open. */
-interface Circumstances {
-  /** Messages that may have been out of sight. */
+/** The knowledge about a queue's messages that the model needs besides the operations. */
+interface Uncertainty {
+  /** Messages that may have been hidden: in flight, and requeued later. */
   readonly hidden: ReadonlySet<number>
   /** When each message was received, for all that were. */
   readonly receipts: ReadonlyMap<number, Receipt>
   /**
-   * The number of messages that may have been in the queue unseen: nobody knows whether they were published or
+   * The number of messages that may have been in the queue unobserved: it is unknown whether they were published or
    * received.
    */
-  readonly ghosts: number
-  /** How many messages may have been taken for good by receives with an unknown result. */
+  readonly unobserved: number
+  /** How many messages may have been consumed by indeterminate receives. */
   readonly kept: number
-  /** Messages that were received, but whose acks have an unknown result; with the index by which they were taken. */
-  readonly doubtful: ReadonlyMap<number, number>
+  /** Messages with an indeterminate ack, each with the index by which it was received. */
+  readonly indeterminate: ReadonlyMap<number, number>
 }
 
 /** The model of a queue: its messages in order. The order among hidden messages makes no difference. */
-function fifoQueue(circumstances: Circumstances): Model<readonly number[], QueueOperation> {
-  const { hidden, receipts, ghosts, kept, doubtful } = circumstances
+function fifoQueue(uncertainty: Uncertainty): Model<readonly number[], QueueOperation> {
+  const { hidden, receipts, unobserved, kept, indeterminate } = uncertainty
   const seen = (items: readonly number[]) => items.reduce((count, id) => count + (hidden.has(id) ? 0 : 1), 0)
-  /** The place of a message if it is next, so that no visible message is before it; else undefined. */
+  /** The position of a message if no visible message precedes it; else undefined. */
   const placeOf = (items: readonly number[], id: number) => {
     const place = items.indexOf(id)
     return place < 0 || seen(items.slice(0, place)) > 0 ? undefined : place
   }
   /**
-   * Whether the message can ever come out behind these ones: the visible ones must be received before it. The check is
-   * made at the publish. Otherwise the search would try each order of the messages in a long queue until one comes out.
+   * Whether the message can ever be received after these ones: the visible ones must be received before it. Checking
+   * this at the publish prunes the search, which would otherwise try every order of the messages in a long queue.
    */
   const canFollow = (items: readonly number[], id: number) => {
     const { to } = receipts.get(id) ?? { to: Number.POSITIVE_INFINITY }
@@ -82,14 +82,14 @@ function fifoQueue(circumstances: Circumstances): Model<readonly number[], Queue
           return place === undefined ? undefined : items.toSpliced(place, 1)
         }
         case 'taken':
-          // The message may come back, and is out of sight until then.
+          // The message may be requeued, and is hidden until then.
           return placeOf(items, operation.id) === undefined ? undefined : items
         case 'length': {
           const { length } = operation
-          return length >= seen(items) && length <= items.length + ghosts ? items : undefined
+          return length >= seen(items) && length <= items.length + unobserved ? items : undefined
         }
         case 'end':
-          return items.filter((id) => !doubtful.has(id)).length <= kept ? items : undefined
+          return items.filter((id) => !indeterminate.has(id)).length <= kept ? items : undefined
       }
     },
     key: (items) => keyOf(items, hidden),
@@ -116,31 +116,31 @@ function keyOf(items: readonly number[], hidden: ReadonlySet<number>): string {
 
 /** An operation of the queue model, and the operation of the history that it comes from. */
 interface Part extends Interval<QueueOperation> {
-  readonly done: Done
+  readonly done: OperationRecord
 }
 
-/** The messages that were surely received, and how many others may have been. */
+/** The messages that were certainly received, and how many others may have been. */
 class Receipts {
   readonly parts: Part[] = []
   readonly byId = new Map<number, Receipt>()
-  /** Messages whose acks have an unknown result, and when the first of their receives ended. */
-  readonly doubtful = new Map<number, number>()
+  /** Messages with an indeterminate ack, and when the first of their receives ended. */
+  readonly indeterminate = new Map<number, number>()
   kept = 0
 
-  take({ done, id, attempt, isAcked }: Taking): void {
+  take({ done, id, attempt, isAcked }: Received): void {
     // A value that is not an id belongs to no message.
     if (Number.isNaN(id)) return
     const { from } = done
     const to = this.#place(done, { f: isAcked ? 'receive' : 'taken', id })
     // If a message is acked twice, the search fails anyway, so the first receipt is enough.
     if (isAcked && !this.byId.has(id)) this.byId.set(id, { from, to, attempt })
-    if (!isAcked) this.doubtful.set(id, Math.min(to, this.doubtful.get(id) ?? to))
+    if (!isAcked) this.indeterminate.set(id, Math.min(to, this.indeterminate.get(id) ?? to))
   }
 
   /** Reads the receives and drains of one queue, and the messages that they took. */
-  static of(operations: readonly Done[], takings: readonly Taking[]): Receipts {
+  static of(operations: readonly OperationRecord[], received: readonly Received[]): Receipts {
     const receipts = new Receipts()
-    for (const taking of takings) receipts.take(taking)
+    for (const taking of received) receipts.take(taking)
     for (const done of operations) {
       const { f, type, end } = done
       const { attempt, got } = fields(end?.value ?? null)
@@ -153,7 +153,7 @@ class Receipts {
     return receipts
   }
 
-  #place(done: Done, operation: QueueOperation): number {
+  #place(done: OperationRecord, operation: QueueOperation): number {
     const to = done.end!.index
     this.parts.push({ done, from: done.from, to, operation })
     return to
@@ -167,20 +167,20 @@ class Receipts {
  * is `ok` if it found the queue empty at last.
  */
 function partsOf(
-  operations: readonly Done[],
-  takings: readonly Taking[],
+  operations: readonly OperationRecord[],
+  received: readonly Received[],
 ): {
   parts: Part[]
-  circumstances: Circumstances
+  uncertainty: Uncertainty
   isDrained: boolean
 } {
   const last = operations.at(-1)
   const isDrained = last?.f === 'drain' && last.type === 'ok'
-  const { parts, byId, doubtful, kept } = Receipts.of(operations, takings)
-  // If the queue was not drained, a message that never came may also have been handed to a client that asked again.
-  const isAnyUnseen = kept > 0 || (!isDrained && doubtful.size > 0)
+  const { parts, byId, indeterminate, kept } = Receipts.of(operations, received)
+  // If the queue was not drained, an undelivered message may also have been sent to a client that retried its receive.
+  const isAnyUnseen = kept > 0 || (!isDrained && indeterminate.size > 0)
   const hidden = new Set([...byId].filter(([, { attempt }]) => attempt > 1).map(([id]) => id))
-  let ghosts = 0
+  let unobserved = 0
   for (const done of operations) {
     const { f, type, from, to } = done
     const value = fields(done.end?.value ?? done.invoke.value)
@@ -188,23 +188,23 @@ function partsOf(
     if (f !== 'publish' || type === 'fail') continue
     const id = Number(value.id)
     const receipt = byId.get(id)
-    // Any receive with an unknown result may have taken this message and given it back.
-    if (receipt === undefined && (isAnyUnseen || doubtful.has(id))) hidden.add(id)
+    // Any indeterminate receive may have received and requeued this message.
+    if (receipt === undefined && (isAnyUnseen || indeterminate.has(id))) hidden.add(id)
     // A message that was received must have been published before.
-    const came = Math.min(receipt?.to ?? to, doubtful.get(id) ?? to)
+    const came = Math.min(receipt?.to ?? to, indeterminate.get(id) ?? to)
     const by = came <= from ? to : Math.min(to, came)
     if (by !== Number.POSITIVE_INFINITY) parts.push({ done, from, to: by, operation: { f, id } })
-    else if (kept > 0 || !isDrained) ghosts++
+    else if (kept > 0 || !isDrained) unobserved++
   }
   if (isDrained) {
     const from = Math.max(...operations.map(({ invoke, end }) => end?.index ?? invoke.index)) + 0.25
     parts.push({ done: last, from, to: from + 0.5, operation: { f: 'end' } })
   }
-  return { parts, circumstances: { hidden, receipts: byId, ghosts, kept, doubtful }, isDrained }
+  return { parts, uncertainty: { hidden, receipts: byId, unobserved, kept, indeterminate }, isDrained }
 }
 
 /**
- * Judges every queue by itself. One budget limits the cost of all searches. Queues that it does not cover are unknown.
+ * Checks each queue separately. One budget limits the cost of all searches. Queues that exceed it are unknown.
  */
 export function checkFifoQueues(history: readonly Event[], budget = new Budget()): CheckResult {
   const operations = operationsOf(history).filter(({ f }) => f in KINDS)
@@ -215,12 +215,12 @@ export function checkFifoQueues(history: readonly Event[], budget = new Budget()
   let nonlinearizable = 0
   let hidden = 0
   for (const [queue, ofQueue] of queues) {
-    const takings = takingsOf(ofQueue)
-    anomalies.push(...checkTakings(queue, takings))
-    const { parts, circumstances, isDrained } = partsOf(ofQueue, takings)
-    const verdict = linearize(fifoQueue(circumstances), parts, budget)
+    const received = receivedOf(ofQueue)
+    anomalies.push(...checkReceived(queue, received))
+    const { parts, uncertainty, isDrained } = partsOf(ofQueue, received)
+    const verdict = linearize(fifoQueue(uncertainty), parts, budget)
     if (!isDrained) undrained++
-    hidden += circumstances.hidden.size
+    hidden += uncertainty.hidden.size
     if (verdict.valid === 'unknown') undecided++
     else if (!verdict.valid) {
       anomalies.push(anomalyOf(queue, parts, verdict))
@@ -243,25 +243,25 @@ export function checkFifoQueues(history: readonly Event[], budget = new Budget()
 
 const KINDS = { publish: 0, receive: 0, length: 0, drain: 0 }
 /** An anomaly shows this many operations from the end of the longest order. */
-const TOLD = 12
+const PREFIX_SHOWN = 12
 
 function anomalyOf(queue: string, parts: readonly Part[], verdict: Linearization & { valid: false }): Anomaly {
   const stuck = parts[verdict.stuck]!
   const before = verdict.prefix.map((number) => parts[number]!)
-  const told = before.slice(-TOLD)
-  const events = [...told, stuck].flatMap(({ done }) => [
+  const shown = before.slice(-PREFIX_SHOWN)
+  const events = [...shown, stuck].flatMap(({ done }) => [
     done.invoke.index,
     ...(done.end === undefined ? [] : [done.end.index]),
   ])
-  const order = `${before.length > TOLD ? '… ' : ''}${told.map(wordsOf).join(', ')}`
+  const order = `${before.length > PREFIX_SHOWN ? '… ' : ''}${shown.map(describe).join(', ')}`
   return {
     type: 'nonlinearizable',
-    message: `${queue}: ${wordsOf(stuck)} has no place; the longest order is ${order || 'nothing'}`,
+    message: `${queue}: ${describe(stuck)} cannot be linearized; the longest valid prefix is ${order || 'nothing'}`,
     events: [...new Set(events)].sort((a, b) => a - b),
   }
 }
 
-function wordsOf({ operation, done }: Part): string {
+function describe({ operation, done }: Part): string {
   const { f } = operation
   if (f === 'end') return 'its end, found empty by the drain,'
   if (f === 'length') return `length ${operation.length} (process ${done.process})`

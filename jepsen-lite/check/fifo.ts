@@ -1,8 +1,8 @@
 /**
- * Checks the order in queues that have one consumer at a time. First attempts must come in the order of the publishes,
- * whoever made them. A publish that ended before another was invoked comes first; the messages of one operation keep
- * their order. Redelivered messages come whenever they return to the queue, so only first attempts are compared: those
- * of one consumer with each other, and with all that were delivered before the consumer began.
+ * Checks the order in queues that have one consumer at a time. First attempts must be delivered in publish order,
+ * across all publishers. A publish that completed before another was invoked comes first; the messages of one operation
+ * keep their order. A redelivery happens whenever its message is requeued, so only first attempts are compared: those
+ * of one consumer with each other, and with all that were delivered before the consumer started.
  *
  * Anomalies: reordered, lost, dropped, unexpected, and those of check/deliveries.ts.
  */
@@ -21,11 +21,11 @@ import {
 } from './deliveries.ts'
 import {
   countOf,
-  type Done,
   drainedFrom,
   eventsOf,
   fields,
   isDrained,
+  type OperationRecord,
   operationsOf,
   resultOf,
   timeOf,
@@ -36,7 +36,7 @@ interface Message {
   readonly id: Json
   readonly place: number
   /** The publish operation, with the result of this one message. */
-  readonly publish: Done
+  readonly publish: OperationRecord
 }
 
 /**
@@ -72,12 +72,13 @@ export function checkFifo(history: readonly Event[], concurrency: number): Check
   return resultOf(anomalies, counts, drained)
 }
 
-function messagesOf(operation: Done): Message[] {
+function messagesOf(operation: OperationRecord): Message[] {
   const { ids } = fields(operation.invoke.value)
-  const told = fields(operation.end?.value ?? null).messages
+  const results = fields(operation.end?.value ?? null).messages
   return (Array.isArray(ids) ? ids : []).map((id, place) => {
     // If the worker was killed, the end holds the value of the invocation, or there is no end.
-    const type = (fields(Array.isArray(told) ? (told[place] ?? null) : null).type ?? operation.type) as Done['type']
+    const type = (fields(Array.isArray(results) ? (results[place] ?? null) : null).type ??
+      operation.type) as OperationRecord['type']
     const to = type === 'ok' ? operation.end!.index : Number.POSITIVE_INFINITY
     return { id, place, publish: { ...operation, type, to } }
   })

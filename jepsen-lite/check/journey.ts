@@ -1,7 +1,7 @@
 /**
- * Accounts for messages that travel from a first queue to a second one, each time by a transaction, with rounds through
- * the dead letters on the way (rounds.ts). Every message must reach the second queue once and end there. Messages with
- * the same key must come one after the other, in order.
+ * Accounts for messages that a transaction moves from a first queue to a second one, with rounds through the
+ * dead-letter queue in between (rounds.ts). Every message must reach the second queue once and be acked there. Messages
+ * with the same key must be delivered one at a time, in order.
  *
  * Anomalies: lost, dropped, halved, revived, hasty, overlapping, reordered, corrupt, unexpected, duplicated, repeated,
  * resurrected, early.
@@ -9,11 +9,20 @@
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { anomaliesOf, type Delivery, deliveriesOf, groupBy, losses, unexpectedDeliveries } from './deliveries.ts'
-import { countOf, type Done, eventsOf, fields, isDrained, operationsOf, resultOf, timeOf } from './operations.ts'
-import { droppedRounds, placeOf, revivals, roundOf } from './rounds.ts'
+import {
+  countOf,
+  eventsOf,
+  fields,
+  isDrained,
+  type OperationRecord,
+  operationsOf,
+  resultOf,
+  timeOf,
+} from './operations.ts'
+import { droppedRounds, queueOf, revivals, roundOf } from './rounds.ts'
 
 export interface JourneyOptions {
-  /** How many slots must have found the queues empty before a message can be called lost. */
+  /** How many slots must have completed their drain before a message can be reported as lost. */
   readonly concurrency: number
   readonly first: string
   readonly second: string
@@ -25,12 +34,12 @@ export function checkJourney(history: readonly Event[], { concurrency, first, se
   const operations = operationsOf(history)
   const drained = isDrained(operations, concurrency)
   const deliveries = deliveriesOf(history)
-  const publishes = new Map<Json, Done>()
+  const publishes = new Map<Json, OperationRecord>()
   for (const operation of operations) {
     if (operation.f === 'publish') publishes.set(fields(operation.invoke.value).id ?? null, operation)
   }
-  const inFirst = deliveries.filter((delivery) => placeOf(delivery) === first)
-  const inSecond = deliveries.filter((delivery) => placeOf(delivery) === second)
+  const inFirst = deliveries.filter((delivery) => queueOf(delivery) === first)
+  const inSecond = deliveries.filter((delivery) => queueOf(delivery) === second)
   const anomalies = [
     ...(drained
       ? [...losses(deliveries, publishes), ...droppedRounds(deliveries, FINISH), ...missing(inFirst, inSecond)]
@@ -69,8 +78,8 @@ function missing(inFirst: readonly Delivery[], inSecond: readonly Delivery[]): A
 }
 
 /**
- * `halved`: the second queue got a message from a transaction that was refused, or whose message came again in the first
- * queue. `from` in a body names the round and the attempt whose transaction sent it.
+ * `halved`: the second queue got a message from a transaction that was rejected, or whose message was redelivered from
+ * the first queue. `from` in a body names the round and the attempt whose transaction sent it.
  */
 function leftBehind(inFirst: readonly Delivery[], inSecond: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
@@ -94,8 +103,8 @@ function leftBehind(inFirst: readonly Delivery[], inSecond: readonly Delivery[])
   return anomalies
 }
 
-/** `hasty`: a message expired long before its time. Half of the time allows for what is not measured exactly. */
-function hasty(deliveries: readonly Delivery[], publishes: ReadonlyMap<Json, Done>): Anomaly[] {
+/** `hasty`: a message expired before half of its TTL. The other half allows for measurement error. */
+function hasty(deliveries: readonly Delivery[], publishes: ReadonlyMap<Json, OperationRecord>): Anomaly[] {
   return deliveries.flatMap(({ id, event }) => {
     const publish = publishes.get(id)
     if (publish === undefined || fields(event.value).expired !== true) return []
@@ -107,13 +116,13 @@ function hasty(deliveries: readonly Delivery[], publishes: ReadonlyMap<Json, Don
   })
 }
 
-/** The deliveries of each key that surely belonged to their consumers, since the cluster has confirmed the settle. */
+/** For each key, the deliveries that were certainly still valid, since the cluster confirmed their settlement. */
 function heldByKey(deliveries: readonly Delivery[]): Delivery[][] {
   const held = deliveries.filter(({ settled, event }) => settled !== undefined && fields(event.value).key !== null)
   return [...groupBy(held, ({ event }) => fields(event.value).key).values()]
 }
 
-/** `overlapping`: two messages of one queue with the same key were in hand at the same time. */
+/** `overlapping`: two messages of one queue with the same key were in flight at the same time. */
 function overlaps(deliveries: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
   for (const group of heldByKey(deliveries)) {
@@ -122,7 +131,7 @@ function overlaps(deliveries: readonly Delivery[]): Anomaly[] {
     for (const next of group.slice(1)) {
       if (timeOf(next.event) < timeOf(longest.settle!.event)) {
         const { key } = fields(next.event.value)
-        const what = `${next.message} came to ${next.consumer} while ${longest.consumer} had ${longest.message}, and both have the key ${key}`
+        const what = `${next.message} was delivered to ${next.consumer} while ${longest.consumer} had ${longest.message}, and both have the key ${key}`
         const events = [longest.event.index, next.event.index, longest.settle!.event.index]
         anomalies.push({ type: 'overlapping', message: what, events: events.sort((a, b) => a - b) })
       }
@@ -132,19 +141,19 @@ function overlaps(deliveries: readonly Delivery[]): Anomaly[] {
   return anomalies
 }
 
-/** When a message joined its queue: surely not before `from`, and surely by `to`. */
+/** When a message was enqueued: not before `from`, and not after `to`. */
 interface Span {
   readonly from: number
   readonly to: number
 }
 
-/** Messages with a delay join their queue later, so nothing is known of their order. */
-function publishSpan(publish: Done | undefined): Span | undefined {
+/** Delayed messages are enqueued later, so their order is unknown. */
+function publishSpan(publish: OperationRecord | undefined): Span | undefined {
   if (publish === undefined || fields(publish.invoke.value).delayMs !== 0) return undefined
   return { from: publish.invoke.time, to: publish.type === 'ok' ? publish.end!.time : Number.POSITIVE_INFINITY }
 }
 
-/** A message joined the second queue while its transaction was under way. */
+/** A message was enqueued in the second queue between the start and the confirmation of its transaction. */
 function spansOfMoves(inFirst: readonly Delivery[]): (delivery: Delivery) => Span | undefined {
   const moves = new Map(
     inFirst.map((delivery) => [`${delivery.message} ${delivery.queue} ${delivery.attempt}`, delivery]),
@@ -159,8 +168,8 @@ function spansOfMoves(inFirst: readonly Delivery[]): (delivery: Delivery) => Spa
 }
 
 /**
- * `reordered`: a message came after another one with the same key that surely joined the queue later. Only the first round
- * counts, since dead letters that are sent back join the end of the queue.
+ * `reordered`: a message was delivered after one with the same key that was certainly enqueued later. Only the first
+ * round counts, since a redrive appends dead letters to the end of the queue.
  */
 function reorderings(deliveries: readonly Delivery[], spanOf: (delivery: Delivery) => Span | undefined): Anomaly[] {
   const anomalies: Anomaly[] = []
@@ -171,7 +180,7 @@ function reorderings(deliveries: readonly Delivery[], spanOf: (delivery: Deliver
       if (span === undefined) continue
       if (latest !== undefined && span.to < latest.span.from) {
         const { key } = fields(delivery.event.value)
-        const what = `${delivery.message} came after ${latest.delivery.message}, which joined ${placeOf(delivery)} later; both have the key ${key}`
+        const what = `${delivery.message} was delivered after ${latest.delivery.message}, which entered ${queueOf(delivery)} later; both have the key ${key}`
         const events = [latest.delivery.event.index, delivery.event.index]
         anomalies.push({ type: 'reordered', message: what, events })
       }

@@ -15,7 +15,7 @@ export interface Model<S, O> {
   readonly init: S
   /** The state after the operation; undefined if the operation cannot have this result in this state. */
   step(state: S, operation: O): S | undefined
-  /** A text that is equal for equal states only. */
+  /** A string that is equal for equal states only. */
   key(state: S): string
 }
 
@@ -30,7 +30,7 @@ export interface Interval<O> {
   readonly to: number
 }
 
-/** The steps and remembered states that a search may still use. Several searches may share one budget. */
+/** The steps and memoised states that a search may still use. Several searches may share one budget. */
 export class Budget {
   #steps: number
   readonly #rememberedMax: number
@@ -124,7 +124,7 @@ class Placed {
     this.#words[number >>> 5]! ^= 1 << (number & 31)
   }
 
-  /** The set as a text, as if this operation were placed too. */
+  /** The set as a string, as if this operation were placed too. */
   with(number: number): string {
     this.flip(number)
     const text = this.#words.join()

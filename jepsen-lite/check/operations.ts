@@ -1,13 +1,13 @@
 /**
- * Reads a history for the checkers: each invocation with its end, and the events of consumers. An operation without an
- * end counts as info, since its result is unknown.
+ * Reads a history for the checkers: each invocation with its completion, and the events of consumers. An operation
+ * without a completion counts as :info, since it is indeterminate.
  *
  * Operations are ordered by real time alone: one that ended before another was invoked took effect first.
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 
-export interface Done {
+export interface OperationRecord {
   readonly f: string
   readonly process: number
   readonly invoke: Event
@@ -21,9 +21,9 @@ export interface Done {
 }
 
 /** All operations in the order of their invocations. */
-export function operationsOf(history: readonly Event[]): Done[] {
+export function operationsOf(history: readonly Event[]): OperationRecord[] {
   const ends = new Map<number | string, Event>()
-  const done: Done[] = []
+  const done: OperationRecord[] = []
   // Goes backwards, so that each invocation finds its end.
   for (let i = history.length - 1; i >= 0; i--) {
     const event = history[i]!
@@ -35,7 +35,7 @@ export function operationsOf(history: readonly Event[]): Done[] {
     }
     const end = ends.get(process)
     ends.delete(process)
-    const how = end === undefined ? 'info' : (end.type as Done['type'])
+    const how = end === undefined ? 'info' : (end.type as OperationRecord['type'])
     const to = how === 'ok' ? end!.index : Number.POSITIVE_INFINITY
     done.push({ f: event.f, process, invoke: event, end, type: how, from: event.index, to })
   }
@@ -52,7 +52,7 @@ export function timeOf({ at, time }: Event): number {
 }
 
 /** The events of an operation, for an anomaly. */
-export function eventsOf({ invoke, end }: Done): number[] {
+export function eventsOf({ invoke, end }: OperationRecord): number[] {
   return end === undefined ? [invoke.index] : [invoke.index, end.index]
 }
 
@@ -63,17 +63,17 @@ export function fields(value: Json): { readonly [key: string]: Json } {
     : {}
 }
 
-/** Whether every slot has found its queues empty at the end. Otherwise no message can be called lost. */
-export function isDrained(operations: readonly Done[], concurrency: number): boolean {
+/** Whether every slot has completed its drain. Otherwise no message can be reported as lost. */
+export function isDrained(operations: readonly OperationRecord[], concurrency: number): boolean {
   return operations.filter(({ f, type }) => f === 'drain' && type === 'ok').length >= concurrency
 }
 
 /** Index from which on the queues were emptied: the start of the first drain that found its queues empty. */
-export function drainedFrom(operations: readonly Done[]): number {
+export function drainedFrom(operations: readonly OperationRecord[]): number {
   return operations.find(({ f, type }) => f === 'drain' && type === 'ok')?.from ?? Number.NEGATIVE_INFINITY
 }
 
-export function countOf(operations: readonly Done[], f: string): Record<string, number> {
+export function countOf(operations: readonly OperationRecord[], f: string): Record<string, number> {
   const counts = { ok: 0, fail: 0, info: 0 }
   for (const operation of operations) if (operation.f === f) counts[operation.type]++
   return { [`${f}Ok`]: counts.ok, [`${f}Fail`]: counts.fail, [`${f}Info`]: counts.info }

@@ -1,35 +1,44 @@
 /**
- * Judges requests and replies.
+ * Checks requests and replies.
  *
  * - `crossed`: a request got the reply to another one.
  * - `forged`: a request got a reply that no responder gave.
- * - `corrupt`: the body of a request or of its reply was changed on the way.
+ * - `corrupt`: the body of a request or of its reply was changed in transit.
  * - `unheard`: a request failed with "no responders", though a process had subscribed to the topic before and was
- *   connected all the time. Only drains check this rule: requests are volatile, and while a fault is active nobody is
- *   promised that a responder can be reached.
- * - `served twice`: a request was handed to responders more than once.
- * - `denied`: a request was said to have reached nobody, and was served.
+ *   connected all the time. Only the drain checks this rule: requests are not stored, and there is no guarantee that a
+ *   responder is reachable during a fault.
+ * - `served twice`: a request was delivered to responders more than once.
+ * - `denied`: a request failed as not delivered, but was served.
  * - `miscoded`: a request to a topic without responders failed as if there were some, or with an error code that does
  *   not fit.
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { groupBy } from './deliveries.ts'
-import { countOf, type Done, eventsOf, fields, isDrained, operationsOf, resultOf, timeOf } from './operations.ts'
+import {
+  countOf,
+  eventsOf,
+  fields,
+  isDrained,
+  type OperationRecord,
+  operationsOf,
+  resultOf,
+  timeOf,
+} from './operations.ts'
 
 /** A topic without responders, for the whole run. */
-export const NOBODY = 'rr.nobody'
+export const NO_RESPONDER_TOPIC = 'rr.nobody'
 
 /**
- * The error codes that a request to a topic without responders may fail with. All but the first mean that nobody had
- * looked for a responder yet.
+ * The error codes that a request to a topic without responders may fail with. All but the first mean that the request
+ * failed before the lookup of a responder.
  */
-const NOBODY_CODES = ['NoResponders', 'Connection', 'NoQuorum', 'Overloaded', 'Draining']
+const NO_RESPONDER_CODES = ['NoResponders', 'Connection', 'NoQuorum', 'Overloaded', 'Draining']
 
 interface Request {
   readonly id: Json
   readonly topic: string
-  readonly operation: Done
+  readonly operation: OperationRecord
   /** How the request ended; `unknown` also if the operation never ended. */
   readonly as: 'replied' | 'thrown' | 'refused' | 'unknown'
   /** What the responder's handler returned or threw; undefined when no handler did. */
@@ -48,7 +57,7 @@ export function checkRequestReply(
   const serves = history.filter(({ process, f }) => typeof process === 'string' && f === 'serve')
   const byId = groupBy(serves, ({ value }) => fields(value).id ?? null)
   const requests = operations.filter(({ f }) => f === 'request').flatMap((each) => requestsOf(each, byId))
-  const anomalies = [...requests.flatMap(judge), ...strangers(requests, byId), ...operations.flatMap(unheard)]
+  const anomalies = [...requests.flatMap(checkRequest), ...unrequested(requests, byId), ...operations.flatMap(unheard)]
   const are = (as: string) => requests.filter((each) => each.as === as)
   const late = are('unknown').filter(({ served }) => served.length > 0)
   const counts = {
@@ -63,14 +72,14 @@ export function checkRequestReply(
   return resultOf(anomalies, counts, isDrained(operations, concurrency))
 }
 
-function requestsOf(operation: Done, byId: ReadonlyMap<Json, readonly Event[]>): Request[] {
+function requestsOf(operation: OperationRecord, byId: ReadonlyMap<Json, readonly Event[]>): Request[] {
   const { invoke, end } = operation
-  const told = fields(end?.value ?? null).requests
-  const asked = fields(invoke.value).requests as readonly Json[]
-  return asked.map((each, i) => {
+  const results = fields(end?.value ?? null).requests
+  const requested = fields(invoke.value).requests as readonly Json[]
+  return requested.map((each, i) => {
     const { id = null, topic } = fields(each)
     // If the worker was killed, the end holds the value of the invocation, or there is no end.
-    const { as = 'unknown', reply, error = '', corrupt } = fields(Array.isArray(told) ? told[i] : null)
+    const { as = 'unknown', reply, error = '', corrupt } = fields(Array.isArray(results) ? results[i] : null)
     return {
       id,
       topic: String(topic),
@@ -89,28 +98,28 @@ function codeOf({ error }: Request): string {
   return error.slice(0, error.indexOf(':'))
 }
 
-function judge(request: Request): Anomaly[] {
+function checkRequest(request: Request): Anomaly[] {
   const { id, topic, as, served, error, corrupt } = request
   const anomalies: Anomaly[] = []
-  const tell = (type: string, what: string) => {
+  const report = (type: string, what: string) => {
     const events = [...eventsOf(request.operation), ...served.map(({ index }) => index)].sort((a, b) => a - b)
     anomalies.push({ type, message: `request ${id} to ${topic} ${what}`, events })
   }
-  if (served.length > 1) tell('served twice', `was served ${served.length} times`)
-  const astray = served.find(({ value }) => fields(value).topic !== topic)
-  if (astray !== undefined) tell('crossed', `was served as a request to ${fields(astray.value).topic}`)
-  if (served.some(({ value }) => fields(value).corrupt === true)) tell('corrupt', 'was served with another body')
-  if (corrupt) tell('corrupt', 'got a reply with another body than the responder sent')
-  if (as === 'refused' && served.length > 0) tell('denied', `failed with '${error}' and was served`)
-  const isMiscoded = as === 'thrown' || (as === 'refused' && !NOBODY_CODES.includes(codeOf(request)))
-  if (topic === NOBODY && isMiscoded) tell('miscoded', `failed with '${error}'`)
+  if (served.length > 1) report('served twice', `was served ${served.length} times`)
+  const misrouted = served.find(({ value }) => fields(value).topic !== topic)
+  if (misrouted !== undefined) report('crossed', `was served as a request to ${fields(misrouted.value).topic}`)
+  if (served.some(({ value }) => fields(value).corrupt === true)) report('corrupt', 'was served with another body')
+  if (corrupt) report('corrupt', 'got a reply with another body than the responder sent')
+  if (as === 'refused' && served.length > 0) report('denied', `failed with '${error}' and was served`)
+  const isMiscoded = as === 'thrown' || (as === 'refused' && !NO_RESPONDER_CODES.includes(codeOf(request)))
+  if (topic === NO_RESPONDER_TOPIC && isMiscoded) report('miscoded', `failed with '${error}'`)
   const problem = replyProblem(request)
-  if (problem !== undefined) tell(...problem)
+  if (problem !== undefined) report(...problem)
   return anomalies
 }
 
 function replyProblem({ id, as, reply, operation, served }: Request): [type: string, what: string] | undefined {
-  // No handler gave this error: the responder was closed when the request came.
+  // The error is not from a handler: the responder was already closed when the request arrived.
   if (as !== 'replied' && (as !== 'thrown' || reply === undefined)) return undefined
   const { id: of, token } = fields(reply ?? null)
   const text = JSON.stringify(reply)
@@ -120,20 +129,20 @@ function replyProblem({ id, as, reply, operation, served }: Request): [type: str
   return isGenuine ? undefined : ['forged', `got the reply ${text}, which no responder had given`]
 }
 
-/** `unheard`: a drain reports only failures that are surely wrong. */
-function unheard(operation: Done): Anomaly[] {
+/** `unheard`: a drain reports only failures that are certainly wrong. */
+function unheard(operation: OperationRecord): Anomaly[] {
   const { f, type, end, process } = operation
-  const told = f === 'drain' && type === 'ok' ? fields(end!.value).unheard : undefined
-  if (!Array.isArray(told) || told.length === 0) return []
-  const message = `process ${process} responded, but requests to it failed with '${told[0]}' (${told.length} times) after all faults were healed`
+  const results = f === 'drain' && type === 'ok' ? fields(end!.value).unheard : undefined
+  if (!Array.isArray(results) || results.length === 0) return []
+  const message = `process ${process} responded, but requests to it failed with '${results[0]}' (${results.length} times) after all faults were healed`
   return [{ type: 'unheard', message, events: eventsOf(operation) }]
 }
 
-/** `forged`: a request was served that nobody had made. */
-function strangers(requests: readonly Request[], byId: ReadonlyMap<Json, readonly Event[]>): Anomaly[] {
-  const asked = new Set(requests.map(({ id }) => id))
+/** `forged`: a request was served that no client had sent. */
+function unrequested(requests: readonly Request[], byId: ReadonlyMap<Json, readonly Event[]>): Anomaly[] {
+  const requested = new Set(requests.map(({ id }) => id))
   return [...byId]
-    .filter(([id]) => !asked.has(id))
+    .filter(([id]) => !requested.has(id))
     .map(([id, served]) => ({
       type: 'forged',
       message: `request ${JSON.stringify(id)} was served and never made`,

@@ -1,11 +1,11 @@
 /**
- * `reordered`, for messages that came back: a message that was back in the queue when a consumer began reaches the
- * consumer after a younger message. Messages given back by several consumers arrive mixed, but each must return to its
- * own place.
+ * `reordered`, for requeued messages: a message that was back in the queue when a consumer started reaches that
+ * consumer after a newer message. Several consumers may requeue messages in any order, but each must return to its
+ * original position.
  *
- * A message was in the queue when the consumer began if its former attempt had ended by then. Either the nack was
- * confirmed, or the former holder, a consumer of the same client, was closed. The commands of one client take effect in
- * order, so the closed consumer gave its messages back first.
+ * A message was in the queue when the consumer started if its previous attempt had ended by then. Either the nack was
+ * confirmed, or the previous holder, a consumer of the same client, was closed. The commands of one client take effect
+ * in order, so the closed consumer released its messages first.
  */
 import type { Event } from '../history.ts'
 import type { Anomaly } from '../workload.ts'
@@ -46,7 +46,7 @@ export function checkReturns(
   return anomalies
 }
 
-/** The event that shows that an attempt had ended and its message was free again; undefined if unknown. */
+/** The event that shows that an attempt had ended and its message was ready again; undefined if unknown. */
 function freeFrom(former: Delivery, consumer: string, closed: ReadonlyMap<string, Event>): Event | undefined {
   const { settle, settled } = former
   if (settle !== undefined && settle.as !== 'nack') return undefined
@@ -54,7 +54,7 @@ function freeFrom(former: Delivery, consumer: string, closed: ReadonlyMap<string
   return clientOf(former.consumer) === clientOf(consumer) ? closed.get(former.consumer) : undefined
 }
 
-/** The process that a taker belongs to. A taker's name begins with it. */
+/** The process that a consumer belongs to: the first word of its name. */
 function clientOf(consumer: string): string | undefined {
   return consumer.split(' ')[0]
 }

@@ -1,7 +1,7 @@
 /**
- * Rules for messages that go round: from their queue to the dead letters, and back. Each time begins a new round, in which
- * attempts count from 1 again. Deliveries name their round behind the queue, as in `jobs 2`, so the rules for every
- * workload hold for each round by itself. The rules here hold across rounds.
+ * Rules for messages that cycle from their queue to the dead-letter queue and back. Each redrive begins a new *round*,
+ * in which attempts count from 1 again. Deliveries record their round after the queue, as in `jobs 2`, so the rules for
+ * every workload hold for each round separately. The rules here hold across rounds.
  */
 import type { Anomaly } from '../workload.ts'
 import { type Delivery, groupBy } from './deliveries.ts'
@@ -11,24 +11,24 @@ export function roundOf({ queue }: Delivery): number {
 }
 
 /** The queue without the round. */
-export function placeOf({ queue }: Delivery): string {
+export function queueOf({ queue }: Delivery): string {
   return queue.split(' ')[0]!
 }
 
-/** `dropped`: nobody has begun to finish the message in the last round that was seen, and yet all queues are empty. */
+/** `dropped`: all queues are empty, though no consumer began to ack or move the message in its last observed round. */
 export function droppedRounds(deliveries: readonly Delivery[], finish: readonly string[]): Anomaly[] {
   const anomalies: Anomaly[] = []
   for (const [message, group] of groupBy(deliveries, ({ message }) => message)) {
     const last = group.reduce((max, delivery) => Math.max(max, roundOf(delivery)), 0)
     const ofLast = group.filter((delivery) => roundOf(delivery) === last)
     if (ofLast.some(({ settle }) => settle !== undefined && finish.includes(settle.as))) continue
-    const what = `${message} is gone after round ${last}, though nobody accepted it`
+    const what = `${message} is gone after round ${last}, though no consumer accepted it`
     anomalies.push({ type: 'dropped', message: what, events: ofLast.map(({ event }) => event.index) })
   }
   return anomalies
 }
 
-/** `revived`: a message came back as a dead letter after the cluster had confirmed that it was finished. */
+/** `revived`: a message returned as a dead letter after the cluster had confirmed its ack or move. */
 export function revivals(deliveries: readonly Delivery[], finish: readonly string[]): Anomaly[] {
   const anomalies: Anomaly[] = []
   for (const [message, group] of groupBy(deliveries, ({ message }) => message)) {
@@ -36,7 +36,7 @@ export function revivals(deliveries: readonly Delivery[], finish: readonly strin
     if (done === undefined) continue
     const late = group.find((delivery) => roundOf(delivery) > roundOf(done))
     if (late === undefined) continue
-    const what = `${message} came in round ${roundOf(late)} after it was accepted in round ${roundOf(done)}`
+    const what = `${message} was delivered in round ${roundOf(late)} after it was accepted in round ${roundOf(done)}`
     anomalies.push({ type: 'revived', message: what, events: [done.event.index, late.event.index] })
   }
   return anomalies

@@ -1,6 +1,6 @@
 /**
  * Whether a pattern matches a topic, by the rules in docs/PROTOCOL.md: `*` is one word, `#` any number of words. The
- * code is not shared with the node, since a judge must not rely on the code that it tests.
+ * code is not shared with the node, since a checker must not rely on the code that it tests.
  */
 export function matches(pattern: string, topic: string): boolean {
   return matchesFrom(pattern.split('.'), 0, topic.split('.'), 0)

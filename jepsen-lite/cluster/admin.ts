@@ -1,6 +1,5 @@
 /**
- * Asks a node over HTTP, as an operator would. A node that does not answer in time is an expected case here, not an
- * error.
+ * Queries a node over HTTP, as an operator would. A timeout is an expected result here, not an error.
  */
 
 /** The fields of `/status` that the harness reads. */
@@ -36,7 +35,7 @@ export class Admin {
     return answer?.ok ? (JSON.parse(answer.text) as NodeStatus) : undefined
   }
 
-  /** One figure of /metrics, without labels. */
+  /** The value of one metric without labels. */
   async metric(name: string, withinMs: number): Promise<number | undefined> {
     const answer = await this.#get('/metrics', withinMs)
     const line = answer?.ok ? answer.text.split('\n').find((each) => each.startsWith(`${name} `)) : undefined
@@ -45,7 +44,7 @@ export class Admin {
 
   /**
    * The node's wall clock in milliseconds since 1970, exact to the second. It comes from the date header of an HTTP
-   * answer.
+   * response.
    */
   async time(withinMs: number): Promise<number | undefined> {
     const date = (await this.#get('/livez', withinMs))?.date

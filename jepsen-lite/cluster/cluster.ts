@@ -8,15 +8,15 @@ import type { Random } from '../random.ts'
 import { Admin } from './admin.ts'
 import { type Agreement, agreement } from './agreement.ts'
 import { type CommandResult, runCommand } from './command.ts'
-import { Wounds } from './damage-budget.ts'
+import { DamageBudget } from './damage-budget.ts'
 import { requireRealDisk } from './disk-check.ts'
 import { NodeLaunch } from './launch.ts'
 import { addressesFrom, type NodePlan, writeConfig } from './layout.ts'
 import { NamespaceNetwork } from './namespaces/network.ts'
 import type { Network, NetworkLinks } from './network.ts'
 import type { NetworkKind } from './networks.ts'
-import { NodeProcess, type Wrong } from './node-process.ts'
-import { Observer, type Sample, type Word } from './observer.ts'
+import { type ExitAnomaly, NodeProcess } from './node-process.ts'
+import { Observer, type Probe, type Sample } from './observer.ts'
 import { CLIENTS } from './proxy/links.ts'
 import { ProxyNetwork } from './proxy/proxy-network.ts'
 
@@ -36,22 +36,22 @@ export interface ClusterOptions {
   readonly random: Random
 }
 
-/** A node that ended without a fault that explains it, or that kept running though it had to end. */
+/** A node that exited without a fault that explains it, or that kept running when it should have exited. */
 export interface Crash {
-  readonly type: Wrong
+  readonly type: ExitAnomaly
   readonly node: string
   readonly ending: string
   /** The last lines of the node's output. */
   readonly output: string
 }
 
-/** Time limit for the first start, when everything is new. */
+/** Time limit for bootstrapping the cluster. */
 const START_MS = 60_000
 
-/** Milliseconds between two checks of a condition that is waited for. */
-const LOOK_AGAIN_MS = 50
-const ANSWER_MS = 1_000
-/** Time limit for an answer with the state's hash. */
+/** The polling interval, in milliseconds. */
+const POLL_MS = 50
+const RESPONSE_TIMEOUT_MS = 1_000
+/** Time limit for a response with the state hash. */
 const HASH_MS = 10_000
 
 interface Member extends NodePlan {
@@ -76,9 +76,9 @@ export class Cluster implements FaultTarget {
   readonly #token: string | undefined
   readonly #members: ReadonlyMap<string, Member>
   readonly #observer: Observer
-  readonly #wounds: Wounds
+  readonly #damageBudget: DamageBudget
   readonly #crashes: Crash[] = []
-  /** Nodes end by themselves when their parent is gone, but paused nodes cannot. */
+  /** Nodes exit when their parent is gone, but paused nodes cannot. */
   readonly #atExit = () => this.close()
   readonly #counts = { kills: 0, stops: 0, starts: 0, pauses: 0 }
 
@@ -109,7 +109,7 @@ export class Cluster implements FaultTarget {
     this.folder = folder
     this.nodes = layout.nodes.map(({ id }) => id)
     this.clientUrls = Object.values(addressesFrom(CLIENTS, layout))
-    this.#wounds = new Wounds(this.nodes.length)
+    this.#damageBudget = new DamageBudget(this.nodes.length)
     const members = layout.nodes.map((plan): Member => {
       writeConfig(plan, layout, nodeOptions)
       const launch = new NodeLaunch(plan, needs, random.fork(`files of ${plan.id}`))
@@ -120,7 +120,7 @@ export class Cluster implements FaultTarget {
         env: launch.env,
         runBy: network.commandFor(plan.id),
         onStart: () => launch.starting(),
-        onWrong: (type, ending, output) => this.#crashes.push({ type, node: plan.id, ending, output }),
+        onAnomaly: (type, ending, output) => this.#crashes.push({ type, node: plan.id, ending, output }),
         onExit: () => network.nodeEnded(plan.id),
       })
       return { ...plan, launch, process, admin: new Admin(plan.url, this.#token) }
@@ -136,7 +136,7 @@ export class Cluster implements FaultTarget {
         return process.paused
       },
     }))
-    this.#observer = new Observer(watched, (word) => this.#hear(word))
+    this.#observer = new Observer(watched, (probe) => this.#onProbe(probe))
   }
 
   /** Options for `connect`. */
@@ -160,7 +160,7 @@ export class Cluster implements FaultTarget {
     return { ...this.#counts, elections: this.#observer.elections, bytesDropped, bytesDelayed, socketsReset }
   }
 
-  /** Calls `callback` about five times a second. Returns a function that ends this. */
+  /** Calls `callback` about five times a second. Returns a function that unsubscribes it. */
   watch(callback: (sample: Sample) => void): () => void {
     return this.#observer.watch(callback)
   }
@@ -220,7 +220,7 @@ export class Cluster implements FaultTarget {
 
   async ready(node: string, withinMs: number): Promise<boolean> {
     const { admin } = this.#member(node)
-    return eventually(withinMs, () => admin.isReady(ANSWER_MS))
+    return eventually(withinMs, () => admin.isReady(RESPONSE_TIMEOUT_MS))
   }
 
   /**
@@ -229,8 +229,8 @@ export class Cluster implements FaultTarget {
    */
   async cli(args: readonly string[]): Promise<CommandResult> {
     const leader = await this.leader()
-    const awake = [...this.#members.values()].filter(({ process }) => process.running && !process.paused)
-    const servers = awake.sort((a, b) => Number(b.id === leader) - Number(a.id === leader)).map(({ url }) => url)
+    const responsive = [...this.#members.values()].filter(({ process }) => process.running && !process.paused)
+    const servers = responsive.sort((a, b) => Number(b.id === leader) - Number(a.id === leader)).map(({ url }) => url)
     return runCommand(this.#bin, args, {
       MESHMQ_SERVERS: servers.join(','),
       ...(this.#token !== undefined && { MESHMQ_TOKEN: this.#token }),
@@ -241,12 +241,12 @@ export class Cluster implements FaultTarget {
     return this.#member(node).dataDir
   }
 
-  wound(node: string): boolean {
-    return this.#wounds.wound(node)
+  markDamaged(node: string): boolean {
+    return this.#damageBudget.markDamaged(node)
   }
 
   healed(node: string): void {
-    this.#wounds.mended(node, performance.now())
+    this.#damageBudget.faultEnded(node, performance.now())
   }
 
   breakFiles(node: string, fault: FileFault): Promise<EndFileFault> {
@@ -255,11 +255,11 @@ export class Cluster implements FaultTarget {
   }
 
   metric(node: string, name: string): Promise<number | undefined> {
-    return this.#member(node).admin.metric(name, ANSWER_MS)
+    return this.#member(node).admin.metric(name, RESPONSE_TIMEOUT_MS)
   }
 
   timeOf(node: string): Promise<number | undefined> {
-    return this.#member(node).admin.time(ANSWER_MS)
+    return this.#member(node).admin.time(RESPONSE_TIMEOUT_MS)
   }
 
   async clock(node: string, offsetMs: number, rate: number): Promise<void> {
@@ -288,17 +288,17 @@ export class Cluster implements FaultTarget {
 
   /** Whether all nodes reach the same state while no client changes it. Gives up if a node has ended. */
   agree(withinMs: number): Promise<Agreement> {
-    const ask = async () => {
+    const query = async () => {
       const entries = [...this.#members.values()].map(
         async ({ id, admin }) => [id, await admin.status(HASH_MS, { stateHash: true })] as const,
       )
       return new Map(await Promise.all(entries))
     }
     const hasOneEnded = () => [...this.#members.values()].some(({ process }) => !process.running)
-    return agreement(ask, withinMs, hasOneEnded)
+    return agreement(query, withinMs, hasOneEnded)
   }
 
-  /** Ends all nodes, with an orderly stop where possible. */
+  /** Stops all nodes, gracefully where possible. */
   async shutDown(): Promise<void> {
     this.#observer.stop()
     await this.links.heal()
@@ -308,7 +308,7 @@ export class Cluster implements FaultTarget {
     await Promise.all([...this.#members.values()].map(({ launch }) => launch.close()))
   }
 
-  /** Ends all nodes at once. */
+  /** Kills all nodes at once. */
   close(): void {
     process.off('exit', this.#atExit)
     this.#observer.stop()
@@ -325,8 +325,10 @@ export class Cluster implements FaultTarget {
     await Promise.all(this.nodes.map((node) => this.start(node)))
     const ready = await eventually(START_MS, async () => {
       if (this.#crashes.length > 0) return true
-      const words = await Promise.all([...this.#members.values()].map(({ admin }) => admin.isReady(ANSWER_MS)))
-      return words.every(Boolean) && this.#network.isOpen
+      const results = await Promise.all(
+        [...this.#members.values()].map(({ admin }) => admin.isReady(RESPONSE_TIMEOUT_MS)),
+      )
+      return results.every(Boolean) && this.#network.isOpen
     })
     const [crash] = this.#crashes
     if (crash !== undefined) throw new Error(`${crash.node} ${crash.ending}\n${crash.output}`)
@@ -338,9 +340,9 @@ export class Cluster implements FaultTarget {
     return [...this.#members.values()].map(({ process }) => process.tail()).join('\n')
   }
 
-  #hear({ id, askedAtMs, isReady, status }: Word): void {
-    const isWhole = isReady && status?.doubt === 0 && status.missingBodies === 0 && status.member === 'voter'
-    if (isWhole) this.#wounds.whole(id, askedAtMs)
+  #onProbe({ id, probedAtMs, isReady, status }: Probe): void {
+    const isRecovered = isReady && status?.doubt === 0 && status.missingBodies === 0 && status.member === 'voter'
+    if (isRecovered) this.#damageBudget.recovered(id, probedAtMs)
   }
 
   #member(node: string): Member {
@@ -356,11 +358,11 @@ function openNetwork({ network, folder, nodes, basePort, random }: ClusterOption
   return ProxyNetwork.open(basePort === undefined ? place : { ...place, basePort })
 }
 
-/** Stops waiting if the node has ended, since nobody will start it again. */
+/** Stops waiting if the node has exited, since it will not be restarted. */
 async function readyUnlessEnded({ admin, process }: Member, withinMs: number): Promise<boolean> {
   let isReady = false
   await eventually(withinMs, async () => {
-    isReady = await admin.isReady(ANSWER_MS)
+    isReady = await admin.isReady(RESPONSE_TIMEOUT_MS)
     return isReady || !process.running
   })
   return isReady
@@ -372,11 +374,11 @@ function tokenOf({ tokens }: Readonly<Record<string, unknown>>): string | undefi
   return typeof token === 'string' ? token : undefined
 }
 
-async function eventually(withinMs: number, look: () => Promise<boolean>): Promise<boolean> {
+async function eventually(withinMs: number, check: () => Promise<boolean>): Promise<boolean> {
   const deadlineMs = performance.now() + withinMs
   for (;;) {
-    if (await look()) return true
+    if (await check()) return true
     if (performance.now() >= deadlineMs) return false
-    await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS))
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { text } from 'node:stream/consumers'
 
-/** The CLI has its own deadlines. A command that takes longer than this hangs. */
+/** The CLI has its own deadlines, so a command that takes longer than this is hung. */
 const COMMAND_MS_MAX = 90_000
 
 export interface CommandResult {

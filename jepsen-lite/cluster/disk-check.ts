@@ -1,4 +1,4 @@
-/** Refuses folders in memory. Data that survives a crash there does not prove that it was synced. */
+/** Rejects directories in memory. Data that survives a crash there does not prove that it was synced. */
 import { mkdirSync, statfsSync } from 'node:fs'
 
 /** The f_type values that statfs reports for file systems in memory: tmpfs and ramfs. */

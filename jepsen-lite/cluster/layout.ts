@@ -12,7 +12,7 @@ export interface NodePlan {
   readonly id: string
   readonly port: number
   readonly listen: string
-  /** Where the node listens for AMQP if its options say that it does. */
+  /** The node's AMQP address, used only if its options enable AMQP. */
   readonly amqp: string
   /** The node's address in its own configuration. */
   readonly ownUrl: string
@@ -39,18 +39,18 @@ export async function layOut(
   basePort?: number,
 ): Promise<{ readonly layout: Layout; readonly release: () => void }> {
   const ids = Array.from({ length: count }, (_, i) => `n${i + 1}`)
-  const ways = ids.flatMap((to) => [CLIENTS, ...ids].filter((from) => from !== to).map((from) => ({ from, to })))
-  const { ports, release } = await claimPorts(2 * ids.length + ways.length, basePort)
+  const directions = ids.flatMap((to) => [CLIENTS, ...ids].filter((from) => from !== to).map((from) => ({ from, to })))
+  const { ports, release } = await claimPorts(2 * ids.length + directions.length, basePort)
   const root = path.resolve(folder)
   const nodes = ids.map((id, i) => ({
     ...nodeFiles(root, id),
     port: ports[i]!,
     listen: `${LOOPBACK}:${ports[i]!}`,
-    amqp: `${LOOPBACK}:${ports[ids.length + ways.length + i]!}`,
+    amqp: `${LOOPBACK}:${ports[ids.length + directions.length + i]!}`,
     ownUrl: urlOf(LOOPBACK, ports[i]!),
     url: urlOf(LOOPBACK, ports[i]!),
   }))
-  const links = ways.map((way, i) => ({ ...way, host: LOOPBACK, port: ports[ids.length + i]! }))
+  const links = directions.map((direction, i) => ({ ...direction, host: LOOPBACK, port: ports[ids.length + i]! }))
   return { layout: { nodes, links }, release }
 }
 

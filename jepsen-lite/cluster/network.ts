@@ -1,6 +1,6 @@
 /**
- * The network between the nodes of a cluster and their clients: proxies on loopback (jepsen-lite/cluster/proxy/proxy-network.ts) or network
- * namespaces (namespaces/network.ts). It gives the cluster its layout.
+ * The network between the nodes of a cluster and their clients: proxies on loopback (proxy/proxy-network.ts) or
+ * network namespaces (namespaces/network.ts). It gives the cluster its layout.
  */
 import type { Links } from '../nemesis.ts'
 import type { Layout } from './layout.ts'
@@ -25,6 +25,6 @@ export interface Network {
 
 export interface NetworkLinks extends Links {
   readonly socketsReset: number
-  /** Ends all impairments. Their starters still learn of the effects. */
+  /** Ends all impairments. The functions that `impair` returned still report their effects. */
   heal(): void | Promise<void>
 }

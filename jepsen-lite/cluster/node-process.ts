@@ -2,7 +2,7 @@
  * One node of the cluster. It runs `meshmq start` with its own configuration file, and starts again each time that a
  * fault has ended it. Its output goes to a file.
  *
- * Invariants: only one process runs at a time, and nobody starts the node while `whileDown` works on its files.
+ * Invariants: only one process runs at a time, and the node is not started while `whileDown` works on its files.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ import { appendFileSync, closeSync, openSync, readSync, statSync } from 'node:fs
 import type { ExpectedEnd, OwnEndings } from '../nemesis.ts'
 import { dyingWithParent } from './parent-death.ts'
 
-/** A stop that takes longer than this hangs. */
+/** A stop that takes longer than this is hung. */
 const STOP_MS_MAX = 20_000
 /** Time limit for a node whose disk has failed to print the reason and close its sockets. */
 const OWN_END_MS_MAX = 20_000
@@ -32,29 +32,29 @@ export interface NodeProcessOptions {
   readonly env: Readonly<Record<string, string>>
   /** A command that runs the node's own command and is replaced by it. May be empty. */
   readonly runBy: readonly string[]
-  /** Milliseconds that a node has to end by itself when it must. */
+  /** Milliseconds that a node has to exit after a fatal disk error. */
   readonly ownEndMs?: number
   /** Called right before the node starts. */
   readonly onStart: () => void
   /** Called when the node has ended, for any reason. */
   readonly onExit: () => void
-  /** Called when the node did not end as it should: with a description and the end of its output. */
-  readonly onWrong: (wrong: Wrong, how: string, output: string) => void
+  /** Called when the node's exit, or its failure to exit, is an anomaly: with a description and its last output. */
+  readonly onAnomaly: (anomaly: ExitAnomaly, how: string, output: string) => void
 }
 
 /**
- * `crashed`: the node ended without being asked, or with an error. `survived`: it kept running though it had to end.
+ * `crashed`: the node exited unrequested, or with an error. `survived`: it kept running when it should have exited.
  */
-export type Wrong = 'crashed' | 'survived'
+export type ExitAnomaly = 'crashed' | 'survived'
 
-interface Life {
+interface Incarnation {
   readonly child: ChildProcess
   /** Where the output of this process begins in the file. */
   readonly logFrom: number
-  /** Faults that may make the node end by itself. */
+  /** Faults that may make the node exit. */
   readonly expectations: Set<Expectation>
-  /** Whether the harness has asked the node to end, or killed it. */
-  isTold: boolean
+  /** Whether the harness has stopped or killed this process. */
+  isExitRequested: boolean
 }
 
 interface Expectation {
@@ -70,8 +70,8 @@ interface Ending {
 export class NodeProcess {
   readonly id: string
   readonly #options: NodeProcessOptions
-  #life: Life | undefined
-  /** Endings that are also expected of later processes. */
+  #incarnation: Incarnation | undefined
+  /** Exits that are also expected of later processes. */
   readonly #expectations = new Set<Expectation>()
   #isAbandoned = false
   #pauses = 0
@@ -85,7 +85,7 @@ export class NodeProcess {
 
   /** Whether the process exists. A paused node counts as running. */
   get running(): boolean {
-    return this.#life !== undefined
+    return this.#incarnation !== undefined
   }
 
   get paused(): boolean {
@@ -94,16 +94,15 @@ export class NodeProcess {
 
   /** The process, while the node runs. */
   get child(): ChildProcess | undefined {
-    return this.#life?.child
+    return this.#incarnation?.child
   }
 
   /**
-   * Starts the node if it does not run. Waits first until nobody works on its files. Resolves with true if the node did
-   * not run.
+   * Starts the node unless it is running, after any `whileDown` has finished. Resolves with true if it was started.
    */
   start(): Promise<boolean> {
-    return this.#alone(async () => {
-      if (this.#life !== undefined || this.#isAbandoned) return false
+    return this.#exclusive(async () => {
+      if (this.#incarnation !== undefined || this.#isAbandoned) return false
       this.#spawn()
       return true
     })
@@ -113,7 +112,7 @@ export class NodeProcess {
   async kill(): Promise<boolean> {
     const gone = this.#kill()
     // The process holds its port and directory until it is gone, so the next start must wait.
-    void this.#alone(() => gone)
+    void this.#exclusive(() => gone)
     return gone
   }
 
@@ -122,67 +121,71 @@ export class NodeProcess {
    * crashed.
    */
   async stop(): Promise<boolean> {
-    const life = this.#life
-    if (life === undefined) return false
+    const incarnation = this.#incarnation
+    if (incarnation === undefined) return false
     this.#note('asked by the harness to stop')
-    life.isTold = true
-    life.child.kill('SIGTERM')
-    if (!(await this.#endsWithin(life, STOP_MS_MAX))) {
-      this.#wrong('crashed', `did not stop within ${STOP_MS_MAX} ms of SIGTERM`, life)
+    incarnation.isExitRequested = true
+    incarnation.child.kill('SIGTERM')
+    if (!(await this.#endsWithin(incarnation, STOP_MS_MAX))) {
+      this.#reportAnomaly('crashed', `did not stop within ${STOP_MS_MAX} ms of SIGTERM`, incarnation)
       return true
     }
-    const ending = endingOf(life.child)
+    const ending = endingOf(incarnation.child)
     // SIGTERM: the process had not installed its signal handler yet. SIGKILL: another fault killed it.
-    const isOrderly = ending.code === 0 || ending.signal === 'SIGTERM' || ending.signal === 'SIGKILL'
-    if (isOrderly || this.#isExpected(life, ending)) return true
-    this.#wrong('crashed', `ended with ${textOf(ending)} after it was asked to stop`, life)
+    const isGraceful = ending.code === 0 || ending.signal === 'SIGTERM' || ending.signal === 'SIGKILL'
+    if (isGraceful || this.#isExpected(incarnation, ending)) return true
+    this.#reportAnomaly('crashed', `ended with ${textOf(ending)} after it was asked to stop`, incarnation)
     return true
   }
 
-  /** From now on the node may end by itself in one of these ways, in this process and in later ones. */
+  /** Allows the node to exit in one of these ways, in this process and in later ones. */
   expectEnd(endings: OwnEndings): ExpectedEnd {
     const expectation = { endings, count: 0 }
     this.#expectations.add(expectation)
-    this.#life?.expectations.add(expectation)
+    this.#incarnation?.expectations.add(expectation)
     return {
       get count() {
         return expectation.count
       },
       over: () => {
         this.#expectations.delete(expectation)
-        this.#life?.expectations.delete(expectation)
+        this.#incarnation?.expectations.delete(expectation)
       },
-      overWithItsLife: () => void this.#expectations.delete(expectation),
+      overAfterThisProcess: () => void this.#expectations.delete(expectation),
     }
   }
 
-  /** The node must now end by itself. Resolves when it is gone. A node that keeps running is killed and reported. */
+  /** Requires the node to exit now. Resolves when it is gone. A node that keeps running is killed and reported. */
   async mustEnd(): Promise<void> {
     const { ownEndMs = OWN_END_MS_MAX } = this.#options
-    const life = this.#life
-    if (life === undefined || (await this.#endsWithin(life, ownEndMs))) return
-    this.#wrong('survived', `kept running for ${ownEndMs} ms after a write or a sync of its log had failed`, life)
+    const incarnation = this.#incarnation
+    if (incarnation === undefined || (await this.#endsWithin(incarnation, ownEndMs))) return
+    this.#reportAnomaly(
+      'survived',
+      `kept running for ${ownEndMs} ms after a write or a sync of its log had failed`,
+      incarnation,
+    )
   }
 
-  /** Pauses are counted: the node runs again when each has been taken back. A start ends all pauses. */
+  /** Pauses are counted: the node runs again after as many calls of `resume`. A start ends all pauses. */
   pause(): void {
-    if (this.#life === undefined) return
+    if (this.#incarnation === undefined) return
     this.#pauses++
-    this.#life.child.kill('SIGSTOP')
+    this.#incarnation.child.kill('SIGSTOP')
   }
 
   resume(): void {
     if (this.#pauses === 0) return
     this.#pauses--
-    if (this.#pauses === 0) this.#life?.child.kill('SIGCONT')
+    if (this.#pauses === 0) this.#incarnation?.child.kill('SIGCONT')
   }
 
   /**
-   * Kills the node if it runs, then works on its files. Starts wait until the work is done. Earlier work may still be
-   * under way and may start the node, so the kill comes only when it is this work's turn.
+   * Kills the node if it runs, then works on its files. Starts wait until the work is done. Earlier queued work may
+   * still start the node, so the kill happens only when this work begins.
    */
   whileDown<T>(work: (ran: boolean) => Promise<T>): Promise<T> {
-    return this.#alone(async () => work(await this.#kill()))
+    return this.#exclusive(async () => work(await this.#kill()))
   }
 
   /** The end of the node's output, which may include that of earlier processes. */
@@ -190,25 +193,25 @@ export class NodeProcess {
     return this.#output(0)
   }
 
-  /** Kills the node at once and for good, without waiting. */
+  /** Kills the node at once and permanently, without waiting. */
   abandon(): void {
     this.#isAbandoned = true
-    if (this.#life === undefined) return
-    this.#life.isTold = true
-    this.#life.child.kill('SIGKILL')
+    if (this.#incarnation === undefined) return
+    this.#incarnation.isExitRequested = true
+    this.#incarnation.child.kill('SIGKILL')
   }
 
   async #kill(): Promise<boolean> {
-    const life = this.#life
-    if (life === undefined) return false
+    const incarnation = this.#incarnation
+    if (incarnation === undefined) return false
     this.#note('killed by the harness')
-    this.#life = undefined
+    this.#incarnation = undefined
     this.#pauses = 0
-    life.child.kill('SIGKILL')
-    await exitOf(life.child)
-    // The process had ended by itself, and the exit event had not arrived yet.
-    const { exitCode, signalCode } = life.child
-    if (exitCode !== null || (signalCode !== null && signalCode !== 'SIGKILL')) this.#judge(life)
+    incarnation.child.kill('SIGKILL')
+    await exitOf(incarnation.child)
+    // The process had already exited, and the exit event had not arrived yet.
+    const { exitCode, signalCode } = incarnation.child
+    if (exitCode !== null || (signalCode !== null && signalCode !== 'SIGKILL')) this.#checkExit(incarnation)
     return true
   }
 
@@ -216,20 +219,20 @@ export class NodeProcess {
    * Whether the process ends within this time. Otherwise it is killed. A paused process cannot end, so pauses do not
    * count.
    */
-  async #endsWithin(life: Life, ms: number): Promise<boolean> {
+  async #endsWithin(incarnation: Incarnation, ms: number): Promise<boolean> {
     let leftMs = ms
     const clock = setInterval(() => {
       if (!this.paused) leftMs -= TICK_MS
       if (leftMs > 0) return
-      life.isTold = true
-      life.child.kill('SIGKILL')
+      incarnation.isExitRequested = true
+      incarnation.child.kill('SIGKILL')
     }, TICK_MS)
-    await exitOf(life.child)
+    await exitOf(incarnation.child)
     clearInterval(clock)
     return leftMs > 0
   }
 
-  #alone<T>(work: () => Promise<T>): Promise<T> {
+  #exclusive<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#busy.then(work)
     this.#busy = done.catch(() => {})
     return done
@@ -241,8 +244,8 @@ export class NodeProcess {
     const output = openSync(log, 'a')
     const command = [...dyingWithParent(), ...runBy, process.execPath, ...nodeArgs, bin, 'start', '--config', config]
     const [program, ...args] = command as [string, ...string[]]
-    // The channel tells a node that its parent is gone, unless the node is paused. A node has its own process group, so
-    // that Ctrl-C reaches only the harness.
+    // A node exits when the IPC channel closes, unless it is paused. It has its own process group, so that Ctrl-C
+    // reaches only the harness.
     const child = spawn(program, args, {
       stdio: ['ignore', output, output, 'ipc'],
       env: { ...process.env, ...env },
@@ -250,41 +253,46 @@ export class NodeProcess {
     })
     closeSync(output)
     this.#note(`started by the harness as process ${child.pid}`)
-    const life = { child, logFrom: statSync(log).size, expectations: new Set(this.#expectations), isTold: false }
-    this.#life = life
+    const incarnation = {
+      child,
+      logFrom: statSync(log).size,
+      expectations: new Set(this.#expectations),
+      isExitRequested: false,
+    }
+    this.#incarnation = incarnation
     this.#pauses = 0
-    child.once('exit', () => this.#ended(life))
-    child.once('error', (error) => this.#ended(life, `an error: ${error.message}`))
+    child.once('exit', () => this.#ended(incarnation))
+    child.once('error', (error) => this.#ended(incarnation, `an error: ${error.message}`))
   }
 
-  #ended(life: Life, error?: string): void {
+  #ended(incarnation: Incarnation, error?: string): void {
     this.#options.onExit()
     // `kill` has already handled the end.
-    if (this.#life !== life) return
-    this.#life = undefined
+    if (this.#incarnation !== incarnation) return
+    this.#incarnation = undefined
     this.#pauses = 0
-    this.#judge(life, error)
+    this.#checkExit(incarnation, error)
   }
 
-  #judge(life: Life, how = textOf(endingOf(life.child))): void {
-    if (life.isTold || this.#isExpected(life, endingOf(life.child))) return
-    this.#wrong('crashed', `ended by itself with ${how}`, life)
+  #checkExit(incarnation: Incarnation, how = textOf(endingOf(incarnation.child))): void {
+    if (incarnation.isExitRequested || this.#isExpected(incarnation, endingOf(incarnation.child))) return
+    this.#reportAnomaly('crashed', `ended by itself with ${how}`, incarnation)
   }
 
-  /** Whether a fault explains this ending. An exit code is judged by the error code that the node printed last. */
-  #isExpected(life: Life, { code, signal }: Ending): boolean {
-    const told = [...this.#output(life.logFrom).matchAll(/^meshmq: (\w+): /gm)].at(-1)?.[1]
-    const fitting = [...life.expectations].filter(({ endings: { codes, signals = [] } }) =>
-      signal === null ? code === 1 && told !== undefined && codes.includes(told) : signals.includes(signal),
+  /** Whether a fault explains this exit. For exit code 1, the error code that the node printed last decides. */
+  #isExpected(incarnation: Incarnation, { code, signal }: Ending): boolean {
+    const errorCode = [...this.#output(incarnation.logFrom).matchAll(/^meshmq: (\w+): /gm)].at(-1)?.[1]
+    const fitting = [...incarnation.expectations].filter(({ endings: { codes, signals = [] } }) =>
+      signal === null ? code === 1 && errorCode !== undefined && codes.includes(errorCode) : signals.includes(signal),
     )
     for (const expectation of fitting) expectation.count++
     return fitting.length > 0
   }
 
-  #wrong(wrong: Wrong, how: string, { logFrom }: Life): void {
+  #reportAnomaly(anomaly: ExitAnomaly, how: string, { logFrom }: Incarnation): void {
     const output = this.#output(logFrom)
     this.#note(how)
-    this.#options.onWrong(wrong, how, output)
+    this.#options.onAnomaly(anomaly, how, output)
   }
 
   /** The output from this position on, or only its end if it is long. */

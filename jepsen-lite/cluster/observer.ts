@@ -1,15 +1,15 @@
 /**
- * Asks all nodes repeatedly who leads, in which term, and who is ready. So it also sees what happens between two
- * faults, and counts the elections.
+ * Polls all nodes for leader, term and readiness. So it also records the state between two faults, and counts the
+ * elections.
  */
 import { performance } from 'node:perf_hooks'
 import type { Admin, NodeStatus } from './admin.ts'
 
-/** Milliseconds between two rounds of questions. */
-const LOOK_MS = 200
+/** The polling interval, in milliseconds. */
+const POLL_MS = 200
 
-/** An answer that takes longer than this is ignored. */
-const ANSWER_MS = 500
+/** A response that takes longer than this is ignored. */
+const RESPONSE_TIMEOUT_MS = 500
 
 export interface Watched {
   readonly id: string
@@ -28,10 +28,10 @@ export interface Sample {
   readonly paused: readonly string[]
 }
 
-/** The answers of one node to questions asked at `askedAtMs` (monotonic). */
-export interface Word {
+/** The responses of one node to a probe sent at `probedAtMs` (monotonic). */
+export interface Probe {
   readonly id: string
-  readonly askedAtMs: number
+  readonly probedAtMs: number
   readonly isReady: boolean
   readonly status: NodeStatus | undefined
 }
@@ -39,24 +39,24 @@ export interface Word {
 export class Observer {
   readonly #nodes: readonly Watched[]
   readonly #watchers = new Set<(sample: Sample) => void>()
-  readonly #onWord: (word: Word) => void
+  readonly #onProbe: (probe: Probe) => void
   #firstTerm: number | undefined
   #term = 0
   #timer: NodeJS.Timeout | undefined
   #stopped = false
 
-  constructor(nodes: readonly Watched[], onWord: (word: Word) => void) {
+  constructor(nodes: readonly Watched[], onProbe: (probe: Probe) => void) {
     this.#nodes = nodes
-    this.#onWord = onWord
+    this.#onProbe = onProbe
   }
 
-  /** The number of terms begun since the first round. */
+  /** The number of terms begun since the first poll. */
   get elections(): number {
     return this.#term - (this.#firstTerm ?? this.#term)
   }
 
   start(): void {
-    void this.#look()
+    void this.#poll()
   }
 
   stop(): void {
@@ -69,45 +69,48 @@ export class Observer {
     return () => this.#watchers.delete(callback)
   }
 
-  /** Asks the nodes again. Undefined if the nodes that answer follow no running leader. */
+  /** Queries the nodes now. Undefined if the nodes that respond follow no running leader. */
   async leader(): Promise<string | undefined> {
-    return this.#leaderOf(await this.#ask())
+    return this.#leaderOf(await this.#probe())
   }
 
-  async #look(): Promise<void> {
-    const words = await this.#ask()
+  async #poll(): Promise<void> {
+    const probes = await this.#probe()
     if (this.#stopped) return
-    for (const word of words) this.#onWord(word)
-    const terms = words.flatMap(({ status }) => (status === undefined ? [] : [status.term]))
+    for (const probe of probes) this.#onProbe(probe)
+    const terms = probes.flatMap(({ status }) => (status === undefined ? [] : [status.term]))
     this.#term = Math.max(this.#term, ...terms)
     if (terms.length > 0) this.#firstTerm ??= this.#term
     const idsOf = (nodes: readonly { readonly id: string }[]) => nodes.map(({ id }) => id)
     const sample: Sample = {
-      leader: this.#leaderOf(words),
+      leader: this.#leaderOf(probes),
       term: this.#term,
-      ready: idsOf(words.filter(({ isReady }) => isReady)),
+      ready: idsOf(probes.filter(({ isReady }) => isReady)),
       running: idsOf(this.#nodes.filter(({ running }) => running)),
       paused: idsOf(this.#nodes.filter(({ paused }) => paused)),
     }
     for (const watcher of this.#watchers) watcher(sample)
-    this.#timer = setTimeout(() => void this.#look(), LOOK_MS)
+    this.#timer = setTimeout(() => void this.#poll(), POLL_MS)
   }
 
-  /** Asks only nodes that can answer. Requests to a paused node would pile up in front of it. */
-  #ask(): Promise<Word[]> {
-    const awake = this.#nodes.filter(({ running, paused }) => running && !paused)
+  /** Queries only nodes that can respond. Requests to a paused node would pile up in its socket. */
+  #probe(): Promise<Probe[]> {
+    const responsive = this.#nodes.filter(({ running, paused }) => running && !paused)
     return Promise.all(
-      awake.map(async ({ id, admin }) => {
-        const askedAtMs = performance.now()
-        const [isReady, status] = await Promise.all([admin.isReady(ANSWER_MS), admin.status(ANSWER_MS)])
-        return { id, askedAtMs, isReady, status }
+      responsive.map(async ({ id, admin }) => {
+        const probedAtMs = performance.now()
+        const [isReady, status] = await Promise.all([
+          admin.isReady(RESPONSE_TIMEOUT_MS),
+          admin.status(RESPONSE_TIMEOUT_MS),
+        ])
+        return { id, probedAtMs, isReady, status }
       }),
     )
   }
 
-  #leaderOf(words: readonly Word[]): string | undefined {
+  #leaderOf(probes: readonly Probe[]): string | undefined {
     const followers = new Map<string, { count: number; term: number }>()
-    for (const { status } of words) {
+    for (const { status } of probes) {
       if (status?.leader === undefined) continue
       const { count, term } = followers.get(status.leader) ?? { count: 0, term: 0 }
       followers.set(status.leader, { count: count + 1, term: Math.max(term, status.term) })

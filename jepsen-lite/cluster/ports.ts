@@ -1,7 +1,6 @@
 /**
- * Ports on loopback for nodes and proxies. They are below the range from which systems take ports for outgoing
- * connections (Linux: from 32768 on). While a node is down, an outgoing connection could take a port of that range,
- * even the connection that looks for the node.
+ * Ports on loopback for nodes and proxies. They are below the ephemeral range (Linux: from 32768 on). While a node is
+ * down, an outgoing connection could take a port of that range, even a connection to that node.
  *
  * While a node is down, other runs on this machine could take its port too. To prevent that, each run keeps a UDP
  * socket open on each of its ports.
@@ -20,7 +19,7 @@ const TRIES = 50
 
 export interface ClaimedPorts {
   readonly ports: readonly number[]
-  /** Gives the ports back, so that other runs can take them. */
+  /** Releases the ports, so that other runs can claim them. */
   release(): void
 }
 

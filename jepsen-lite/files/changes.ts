@@ -7,7 +7,7 @@
  * when it is renamed.
  */
 
-/** The former bytes from `from` to `to` (exclusive). Without `old` they were zeros, or behind the end of the file. */
+/** The former bytes from `from` to `to` (exclusive). Without `old` they were zeros, or past the end of the file. */
 export interface Piece {
   readonly from: number
   readonly to: number
@@ -19,7 +19,7 @@ export interface Write {
   readonly inode: number
   /** The parts of the write that may not be on the disk yet, in rising order and without overlaps. */
   readonly pieces: readonly Piece[]
-  /** The size that the file surely has on the disk. A greater size may not be on the disk yet. */
+  /** The size that the file certainly has on the disk. A greater size may not be on the disk yet. */
   readonly sizeBefore: number
 }
 

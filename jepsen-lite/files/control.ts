@@ -1,6 +1,6 @@
 /**
- * Connects the runner to the file shim in a running node. Commands and answers use the channel that the node's process
- * was spawned with. The channel does not keep the process alive.
+ * Connects the runner to the file shim in a running node. Commands and responses use the IPC channel of the node's
+ * process. The channel does not keep the process alive.
  */
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -8,21 +8,21 @@ import process from 'node:process'
 import type { EndFileFault, FileFault, Totals } from '../nemesis.ts'
 import type { ShimCommand } from './shim-faults.ts'
 
-/** The field `fileShim` tells these messages from others on the channel. */
-interface Question {
+/** The field `fileShim` distinguishes these messages from others on the channel. */
+interface ShimRequest {
   readonly fileShim: number
   readonly command: ShimCommand
 }
 
-interface Answer {
+interface ShimResponse {
   readonly fileShim: number
   readonly done: Totals
 }
 
-let lastQuestion = 0
+let lastRequest = 0
 
 /** Time limit for an answer. The shim answers at once, unless its process is paused or blocked. */
-const ANSWER_MS = 2_000
+const RESPONSE_TIMEOUT_MS = 2_000
 /** Time limit for the answer at the end of a fault. A paused process resumes within this time. */
 const END_MS = 60_000
 
@@ -36,7 +36,7 @@ export async function beginFileFault(
 ): Promise<EndFileFault> {
   const id = ++lastFault
   // A shim that does not answer yet runs the commands later, in their order.
-  await sendToShim(child, { type: 'begin', id, fault }, ANSWER_MS)
+  await sendToShim(child, { type: 'begin', id, fault }, RESPONSE_TIMEOUT_MS)
   let ended: Promise<Totals | undefined> | undefined
   const end = async () => {
     const done = await sendToShim(child, { type: 'end', id }, endMs)
@@ -52,7 +52,7 @@ export async function beginFileFault(
   }
 }
 
-/** Whether the process is alive, as far as known: its channel closes before the exit is reported, and on a busy machine long before. */
+/** Whether the process is alive. Its channel closes before the exit is reported, on a busy machine long before. */
 function isAlive({ connected, exitCode, signalCode }: ChildProcess): boolean {
   return connected && exitCode === null && signalCode === null
 }
@@ -63,7 +63,7 @@ function isAlive({ connected, exitCode, signalCode }: ChildProcess): boolean {
  * the command when it resumes.
  */
 export function sendToShim(child: ChildProcess, command: ShimCommand, withinMs: number): Promise<Totals | false> {
-  const number = ++lastQuestion
+  const number = ++lastRequest
   return new Promise((resolve) => {
     const end = (result: Totals | false) => {
       clearTimeout(timer)
@@ -72,28 +72,28 @@ export function sendToShim(child: ChildProcess, command: ShimCommand, withinMs: 
       resolve(result)
     }
     const onMessage = (message: unknown) => {
-      const answer = message as Partial<Answer> | null
-      if (answer?.fileShim === number && answer.done !== undefined) end(answer.done)
+      const response = message as Partial<ShimResponse> | null
+      if (response?.fileShim === number && response.done !== undefined) end(response.done)
     }
     const onExit = () => end(false)
     const timer = setTimeout(onExit, withinMs)
     child.on('message', onMessage)
     child.on('exit', onExit)
     if (!child.connected) return end(false)
-    const question: Question = { fileShim: number, command }
+    const request: ShimRequest = { fileShim: number, command }
     // Sending fails only if the process is ending.
-    child.send(question, () => {})
+    child.send(request, () => {})
   })
 }
 
 /** For the node's side: `take` runs a command and returns its effect. */
 export function answerCommands(take: (command: ShimCommand) => Totals): void {
   process.on('message', (message: unknown) => {
-    const question = message as Partial<Question> | null
-    if (question?.fileShim === undefined || question.command === undefined) return
-    const answer: Answer = { fileShim: question.fileShim, done: take(question.command) }
+    const request = message as Partial<ShimRequest> | null
+    if (request?.fileShim === undefined || request.command === undefined) return
+    const response: ShimResponse = { fileShim: request.fileShim, done: take(request.command) }
     // The runner may be gone.
-    process.send?.(answer, undefined, undefined, () => {})
+    process.send?.(response, undefined, undefined, () => {})
   })
   process.channel?.unref()
 }

@@ -1,7 +1,7 @@
 /**
- * Damages the files of a node as disks do: a torn end, flipped bits, or all files gone. The places of the log's batches
- * follow from the documented format (docs/internals/STORAGE.md): each batch begins with a header at the start of a
- * sector of 512 bytes.
+ * Damages the files of a node as disks do: a torn end, flipped bits, or all files gone. The positions of the log's
+ * batches follow from the documented format (docs/internals/STORAGE.md): each batch begins with a header at the start
+ * of a sector of 512 bytes.
  */
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
 import path from 'node:path'
@@ -14,7 +14,7 @@ const SEGMENT_MAGIC = Buffer.from('meshmqWL')
 const BATCH_MAGIC = Buffer.from('mqba')
 const RECORD_BYTES_AT = 24
 
-/** The place of a batch in its file. */
+/** The position of a batch in its file. */
 interface Extent {
   readonly file: string
   readonly from: number
@@ -136,7 +136,7 @@ function flipOne(extents: readonly Extent[], random: Random): string {
     if (at < to - from) return flipBit(file, from + at, random.below(8))
     at -= to - from
   }
-  throw new RangeError('the position is behind all extents')
+  throw new RangeError('the position is past all extents')
 }
 
 function lengthOf(extents: readonly Extent[]): number {
@@ -152,8 +152,8 @@ function flipBit(file: string, at: number, bit: number): string {
 }
 
 /**
- * Overwrites bytes of the batch with random ones, from a random place at least `behind` bytes into it, up to the end of
- * its first sector.
+ * Overwrites bytes of the batch with random ones, from a random position at least `behind` bytes into it, up to the
+ * end of its first sector.
  */
 function garble(descriptor: number, { file, from, to }: Extent, behind: number, random: Random): Damage {
   const at = random.between(from + behind, to - 1)

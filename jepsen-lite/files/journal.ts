@@ -74,7 +74,7 @@ export class Journal {
     const dropped = this.#settle(ids, range)
     if (this.#changes.size === 0 && this.#bytes > 0) this.#empty()
     else this.#append(head, [])
-    // Kept files are deleted only now. Until the journal says that the changes are settled, an undo may need them.
+    // Kept files are deleted only now. Until the journal has recorded the changes as settled, an undo may need them.
     for (const name of dropped) rmSync(join(this.folder, name), { force: true })
     if (this.#bytes > this.#rewriteAt) this.#rewrite()
   }

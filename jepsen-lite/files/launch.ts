@@ -5,7 +5,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 
 export const SHIM_VARIABLE = 'MESHMQ_FILE_SHIM'
 
-export interface ShimPlace {
+export interface ShimPaths {
   /** The absolute path of the data directory. */
   readonly dataDir: string
   /**
@@ -22,8 +22,8 @@ export interface ShimLaunch {
 }
 
 /** `shim` is the path of the shim's JavaScript; the default is that of this build. Throws if the build is missing. */
-export function shimLaunch(place: ShimPlace, shim = shimFile()): ShimLaunch {
-  return { args: ['--import', pathToFileURL(shim).href], env: { [SHIM_VARIABLE]: JSON.stringify(place) } }
+export function shimLaunch(paths: ShimPaths, shim = shimFile()): ShimLaunch {
+  return { args: ['--import', pathToFileURL(shim).href], env: { [SHIM_VARIABLE]: JSON.stringify(paths) } }
 }
 
 /**

@@ -48,7 +48,7 @@ export interface RollBackOptions {
 export function rollBack({ dataDir, journal: folder, random }: RollBackOptions): Totals {
   const journal = new Journal(folder)
   try {
-    // A node never empties its own directory. Another fault did, and nothing of the old contents may come back.
+    // A node never empties its own directory. Another fault did, and none of the old contents may be restored.
     if (existsSync(dataDir) && readdirSync(dataDir).length === 0) journal.clear()
     const changes = [...journal.changes.values()]
     const writes = byInode(changes.filter(isWrite))
@@ -59,7 +59,7 @@ export function rollBack({ dataDir, journal: folder, random }: RollBackOptions):
     for (const [inode, ofFile] of writes) {
       const path = paths.get(inode)
       if (path === undefined) continue
-      const lost = rollBackContents(path, ofFile, random, (write) => dice(write, random))
+      const lost = rollBackContents(path, ofFile, random, (write) => drawPersistence(write, random))
       bytes += lost
       if (lost > 0) files++
       loseLast = () => rollBackContents(path, ofFile.slice(-1), random, () => () => false)
@@ -89,10 +89,10 @@ function byInode(writes: readonly Write[]): Map<number, Write[]> {
   return files
 }
 
-/** Tells which sectors of one write reached the disk. */
+/** Whether a sector of one write reached the disk. */
 type Reached = (sector: number) => boolean
 
-function dice({ pieces }: Write, random: Random): Reached {
+function drawPersistence({ pieces }: Write, random: Random): Reached {
   const first = Math.floor((pieces[0]?.from ?? 0) / SECTOR_BYTES)
   const last = Math.floor((pieces.at(-1)?.to ?? 0) / SECTOR_BYTES)
   const decided = new Map<number, boolean>()

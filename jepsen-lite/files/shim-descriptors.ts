@@ -2,7 +2,7 @@
  * The file shim's calls on open files. Each write is recorded with the bytes that it replaces. It is forgotten once it
  * is synced: by the write itself (O_DSYNC), or by a sync that was called after the write had completed.
  *
- * The shim throws if it cannot follow a call. Otherwise a lost write could look like a synced one.
+ * The shim throws if it cannot track a call. Otherwise a lost write could look like a synced one.
  */
 import fs from 'node:fs'
 import { relative, resolve, sep } from 'node:path'
@@ -40,7 +40,7 @@ function directoriesOf(naming: Naming): string[] {
 export class Descriptors {
   readonly #parts: ShimParts
   readonly #open = new Map<number, Descriptor>()
-  /** The numbers of the changes that have been made. Those under way are not included. */
+  /** The numbers of the completed changes, without those in progress. */
   readonly #made = new Set<number>()
   /** For each change of names: the directories that must still be synced. */
   readonly #awaited = new Map<number, Set<string>>()
@@ -87,7 +87,7 @@ export class Descriptors {
       if (id !== undefined && error) journal.settle([id])
       if (error) return done(error)
       const stat = real.fstatSync(descriptor)
-      // Files that cannot be written need not be followed.
+      // Read-only files need no tracking.
       if (stat.isDirectory() || (bits & O_RDWR) !== 0) {
         const directory = stat.isDirectory() ? inner : undefined
         this.#open.set(descriptor, { inode: stat.ino, isSynced: (bits & O_DSYNC) !== 0, directory })
@@ -122,7 +122,7 @@ export class Descriptors {
     })
     const unsynced = isSynced ? faults.beforeSync() : undefined
     real.writev(descriptor, buffers as Uint8Array[], position, (error, written) => {
-      // Nobody knows how far a failed write came. It counts as unsynced, so a power failure may undo it.
+      // A failed write may be partly done. It counts as unsynced, so a power failure may undo it.
       if (error ?? unsynced) this.made(id)
       if (error) faults.refused()
       if (error) return done(error)

@@ -2,7 +2,7 @@
  * Simulates a faulty disk for the file shim: slow, failing or full. Several faults may be active at a time, and each
  * begins and ends on its own. Each counts its own effects, so that a run can tell whether the fault had any.
  *
- * This class does not know the calls of `fs`. shim-descriptors.ts and shim-names.ts ask it what should happen.
+ * This class does not know the calls of `fs`. shim-descriptors.ts and shim-names.ts consult it at each call.
  */
 import type { FileFault } from '../nemesis.ts'
 
@@ -13,18 +13,25 @@ export type ShimCommand =
   | { readonly type: 'clear' }
 
 /** The effects of one fault. `refused` counts real failures of the system while the fault was active. */
-export type Bites = Record<
+export type FaultCounters = Record<
   'slowSyncs' | 'failedWrites' | 'failedSyncs' | 'writesWithoutRoom' | 'spaceDenied' | 'refused',
   number
 >
 
-const none: Bites = { slowSyncs: 0, failedWrites: 0, failedSyncs: 0, writesWithoutRoom: 0, spaceDenied: 0, refused: 0 }
+const none: FaultCounters = {
+  slowSyncs: 0,
+  failedWrites: 0,
+  failedSyncs: 0,
+  writesWithoutRoom: 0,
+  spaceDenied: 0,
+  refused: 0,
+}
 
-interface Held {
+interface ActiveFault {
   readonly fault: FileFault
-  readonly bites: Bites
+  readonly counters: FaultCounters
   /** For a full disk: the bytes that are left. */
-  room: number
+  freeBytes: number
   /**
    * The fault is no longer active: it was to fail once and did, or all faults were cleared. Its effects can still be
    * read.
@@ -33,16 +40,16 @@ interface Held {
 }
 
 export class ShimFaults {
-  readonly #held = new Map<number, Held>()
+  readonly #held = new Map<number, ActiveFault>()
 
   /** Runs a command. For `end`, returns the effects of the fault. */
-  take(command: ShimCommand): Bites {
+  take(command: ShimCommand): FaultCounters {
     if (command.type === 'begin') this.#begin(command.id, command.fault)
     if (command.type === 'clear') for (const held of this.#held.values()) held.isSpent = true
     if (command.type !== 'end') return { ...none }
     const ended = this.#held.get(command.id)
     this.#held.delete(command.id)
-    return ended?.bites ?? { ...none }
+    return ended?.counters ?? { ...none }
   }
 
   /**
@@ -52,13 +59,13 @@ export class ShimFaults {
   beforeWrite(growth: number): NodeJS.ErrnoException | undefined {
     const failing = this.#failing('write')
     if (failing !== undefined) {
-      failing.bites.failedWrites++
+      failing.counters.failedWrites++
       return failure('EIO', 'write')
     }
-    const full = this.#active.filter(({ room }) => growth > room)
-    for (const { bites } of full) bites.writesWithoutRoom++
+    const full = this.#active.filter(({ freeBytes }) => growth > freeBytes)
+    for (const { counters } of full) counters.writesWithoutRoom++
     if (full.length > 0) return failure('ENOSPC', 'write')
-    for (const held of this.#active) held.room -= growth
+    for (const held of this.#active) held.freeBytes -= growth
     return undefined
   }
 
@@ -69,16 +76,16 @@ export class ShimFaults {
   beforeSync(): NodeJS.ErrnoException | undefined {
     const failing = this.#failing('sync')
     if (failing === undefined) return undefined
-    failing.bites.failedSyncs++
+    failing.counters.failedSyncs++
     return failure('EIO', 'fsync')
   }
 
   /** Calls `done` now, or later if the disk is slow. Until then the data does not count as synced. */
   afterSync(done: () => void): void {
     let [isSlow, delayMs] = [false, 0]
-    for (const { fault, bites } of this.#active) {
+    for (const { fault, counters } of this.#active) {
       if (fault.type !== 'slow') continue
-      bites.slowSyncs++
+      counters.slowSyncs++
       isSlow = true
       // The delay does not follow the seed. The node's own timing does not either.
       delayMs += fault.ms + Math.random() * fault.jitterMs
@@ -88,31 +95,31 @@ export class ShimFaults {
   }
 
   removed(bytes: number): void {
-    for (const held of this.#active) held.room += bytes
+    for (const held of this.#active) held.freeBytes += bytes
   }
 
   /** The free space to report, if the disk really has this many free bytes. */
   free(bytes: number): number {
-    const full = this.#active.filter(({ room }) => room < bytes)
-    for (const { bites } of full) bites.spaceDenied++
-    return Math.min(bytes, ...full.map(({ room }) => room))
+    const full = this.#active.filter(({ freeBytes }) => freeBytes < bytes)
+    for (const { counters } of full) counters.spaceDenied++
+    return Math.min(bytes, ...full.map(({ freeBytes }) => freeBytes))
   }
 
-  /** Called when the system itself has refused a write or a sync. */
+  /** Called when a write or a sync has failed in the operating system itself. */
   refused(): void {
-    for (const { bites } of this.#active) bites.refused++
+    for (const { counters } of this.#active) counters.refused++
   }
 
   #begin(id: number, fault: FileFault): void {
-    const room = fault.type === 'full' ? fault.roomBytes : Number.POSITIVE_INFINITY
-    this.#held.set(id, { fault, bites: { ...none }, room, isSpent: false })
+    const freeBytes = fault.type === 'full' ? fault.freeBytes : Number.POSITIVE_INFINITY
+    this.#held.set(id, { fault, counters: { ...none }, freeBytes, isSpent: false })
   }
 
-  get #active(): Held[] {
+  get #active(): ActiveFault[] {
     return [...this.#held.values()].filter(({ isSpent }) => !isSpent)
   }
 
-  #failing(on: 'write' | 'sync'): Held | undefined {
+  #failing(on: 'write' | 'sync'): ActiveFault | undefined {
     const failing = this.#active.find(({ fault }) => fault.type === 'fail' && fault.on === on)
     if (failing?.fault.type === 'fail' && failing.fault.times === 'once') failing.isSpent = true
     return failing

@@ -1,5 +1,5 @@
 /**
- * `node --import` loads this shim into a node. It stands between the node and node:fs for all files in the data
+ * `node --import` loads this shim into a node. It intercepts the calls of node:fs for all files in the data
  * directory. It records which data is synced, so that roll-back.ts can remove the rest at a power failure. On command
  * it makes the disk slow, full or faulty.
  *
@@ -13,7 +13,7 @@ import process from 'node:process'
 import { answerCommands } from './control.ts'
 import { inodesIn } from './inodes.ts'
 import { Journal } from './journal.ts'
-import { SHIM_VARIABLE, type ShimPlace } from './launch.ts'
+import { SHIM_VARIABLE, type ShimPaths } from './launch.ts'
 import { Descriptors } from './shim-descriptors.ts'
 import { ShimFaults } from './shim-faults.ts'
 import { Names } from './shim-names.ts'
@@ -54,9 +54,9 @@ const promiseCalls = [
   'writeFile',
 ]
 
-function install(place: ShimPlace): void {
-  const journal = openJournal(place)
-  const parts = { dataDir: place.dataDir, journal, faults: new ShimFaults() }
+function install(paths: ShimPaths): void {
+  const journal = openJournal(paths)
+  const parts = { dataDir: paths.dataDir, journal, faults: new ShimFaults() }
   const descriptors = new Descriptors(parts)
   followDescriptors(descriptors)
   followNames(descriptors, new Names(parts, descriptors))
@@ -70,7 +70,7 @@ function install(place: ShimPlace): void {
  * Opens the journal. If the data directory was emptied meanwhile, the changes in the journal belong to files that are
  * gone, and are dropped.
  */
-function openJournal({ dataDir, journal: folder }: ShimPlace): Journal {
+function openJournal({ dataDir, journal: folder }: ShimPaths): Journal {
   const journal = new Journal(folder)
   if (inodesIn(dataDir).size === 0) journal.clear()
   return journal
@@ -118,7 +118,7 @@ function followNames(descriptors: Descriptors, names: Names): void {
   replace(fs.promises, 'rename', (real) => async (from: fs.PathLike, to: fs.PathLike) => {
     const [innerFrom, innerTo] = [descriptors.inside(from), descriptors.inside(to)]
     if (innerFrom === undefined && innerTo === undefined) return real(from, to)
-    if (innerFrom === undefined || innerTo === undefined) throw blind('rename', `${from} to ${to}`)
+    if (innerFrom === undefined || innerTo === undefined) throw unsupported('rename', `${from} to ${to}`)
     return names.rename(innerFrom, innerTo)
   })
   replace(fs.promises, 'rm', (real) => async (path: fs.PathLike, options?: fs.RmOptions) => {
@@ -139,7 +139,7 @@ function followSpace(descriptors: Descriptors, faults: ShimFaults): void {
 function refuseOthers(descriptors: Descriptors): void {
   const refuse = (calls: object, name: string, touches: (...values: unknown[]) => boolean) =>
     replace(calls, name, (real) => (...values: unknown[]) => {
-      if (touches(...values)) throw blind(name, String(values[0]))
+      if (touches(...values)) throw unsupported(name, String(values[0]))
       return real(...values)
     })
   const inside = (...values: unknown[]) => values.slice(0, 2).some((path) => descriptors.inside(path) !== undefined)
@@ -156,10 +156,10 @@ function refuseOthers(descriptors: Descriptors): void {
     refuse(fs, `${name}Sync`, followed)
 }
 
-function blind(call: string, what: string): Error {
+function unsupported(call: string, what: string): Error {
   return new Error(`the file shim does not support ${call} in the data directory: ${what}`)
 }
 
-const place = process.env[SHIM_VARIABLE]
+const paths = process.env[SHIM_VARIABLE]
 // Worker threads load the shim too, but do not write files.
-if (place !== undefined) install(JSON.parse(place) as ShimPlace)
+if (paths !== undefined) install(JSON.parse(paths) as ShimPaths)

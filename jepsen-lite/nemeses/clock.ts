@@ -1,6 +1,6 @@
 /**
- * Lets wall clocks jump, drift, or switch back and forth (libfaketime). No promise may depend on them. The monotonic
- * clock stays right.
+ * Makes wall clocks jump, drift, or strobe (libfaketime). No guarantee may depend on them. The monotonic clock stays
+ * correct.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { findFakeTime } from '../files/fake-clock.ts'
@@ -33,7 +33,7 @@ export const clock: Nemesis = {
     const settings = new Map(hit.map((node, i) => [node, i === 0 ? drawLargeSetting(random) : drawSetting(random)]))
     return random.chance(0.3) ? strobe(settings, holdMs) : step(settings, holdMs)
   },
-  bite: ({ clocksSeenOff = 0 }) => (clocksSeenOff > 0 ? undefined : 'no node reported a wrong time'),
+  checkEffect: ({ clocksSeenOff = 0 }) => (clocksSeenOff > 0 ? undefined : 'no node reported a wrong time'),
 }
 
 interface Setting {
@@ -76,7 +76,7 @@ function strobe(settings: Settings, holdMs: number): Fault {
   const over = new AbortController()
   let going: Promise<void> | undefined
   let [clockSettings, clocksSeenOff] = [0, 0]
-  const goToAndFro = async (target: FaultTarget) => {
+  const toggle = async (target: FaultTarget) => {
     for (let isNextRight = true; ; isNextRight = !isNextRight) {
       clockSettings += settings.size
       await sleep(STROBE_MS, undefined, { signal: over.signal }).catch(() => {})
@@ -90,14 +90,14 @@ function strobe(settings: Settings, holdMs: number): Fault {
     holdMs,
     async begin(target) {
       await setClocks(target, settings)
-      going = goToAndFro(target)
+      going = toggle(target)
       // `end` awaits the loop and gets its error.
       going.catch(() => {})
       return { what: 'clocks switch back and forth', done: {} }
     },
     async end(target) {
       over.abort()
-      // Wait for the loop's last turn, so that none follows the reset.
+      // Wait for the loop's last iteration, so that none follows the reset.
       await going
       return { what: await resetClocks(target, settings), done: { clockSettings, clocksSeenOff } }
     },
@@ -115,8 +115,8 @@ async function resetClocks(target: FaultTarget, settings: Settings): Promise<str
 
 /** How many of these nodes report a wrong time now. */
 async function countOff(target: FaultTarget, settings: Settings): Promise<number> {
-  const told = await Promise.all([...settings.keys()].map((node) => target.timeOf(node)))
-  return told.filter((time) => time !== undefined && Math.abs(time - Date.now()) > SEEN_MS).length
+  const times = await Promise.all([...settings.keys()].map((node) => target.timeOf(node)))
+  return times.filter((time) => time !== undefined && Math.abs(time - Date.now()) > SEEN_MS).length
 }
 
 function textOf({ offsetMs, rate }: Setting): string {

@@ -12,7 +12,7 @@ export const kill: Nemesis = {
   name: 'kill',
   about: 'SIGKILL one node, the leader, a majority or all, and start them again',
   draw: (random, nodes) => faultOf(drawVictims(random, nodes), random.between(DOWN_MS_MIN, DOWN_MS_MAX)),
-  bite: ({ kills = 0 }) => (kills > 0 ? undefined : 'no node was killed'),
+  checkEffect: ({ kills = 0 }) => (kills > 0 ? undefined : 'no node was killed'),
 }
 
 function faultOf(victims: Victims, holdMs: number): Fault {
@@ -24,11 +24,11 @@ function faultOf(victims: Victims, holdMs: number): Fault {
       const found = await victims.find(target)
       const ran = await Promise.all(found.map((node) => target.kill(node)))
       killed = found.filter((_, i) => ran[i])
-      return { what: `killed ${killed.join(',') || 'nobody: they were down'}`, done: { kills: killed.length } }
+      return { what: `killed ${killed.join(',') || 'no node: all were down'}`, done: { kills: killed.length } }
     },
     async end(target) {
       await Promise.all(killed.map((node) => target.start(node)))
-      return { what: `started ${killed.join(',') || 'nobody'}`, done: {} }
+      return { what: `started ${killed.join(',') || 'no node'}`, done: {} }
     },
   }
 }

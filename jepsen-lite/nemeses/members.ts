@@ -1,6 +1,6 @@
 /**
  * Changes the membership: an operator removes a node, sometimes the leader, and adds it again later, with its old
- * directory or an emptied one. While it is away, the others have one disk less, so the node counts as damaged.
+ * directory or an emptied one. Meanwhile the cluster has one replica less, so the node counts as damaged.
  */
 import { readdir, rm } from 'node:fs/promises'
 import path from 'node:path'
@@ -18,7 +18,7 @@ const COMMAND_S = 15
 
 /** Milliseconds in which the node must be a voter again. This is less than the time limit for a step of a fault. */
 const BACK_MS = 90_000
-const AGAIN_MS = 500
+const BACKOFF_MS = 500
 
 export const members: Nemesis = {
   name: 'members',
@@ -31,11 +31,11 @@ export const members: Nemesis = {
     const find = async (target: FaultTarget) => (isLeader ? (await theLeader([victim]).find(target))[0]! : victim)
     return faultOf(name, random.between(AWAY_MS_MIN, AWAY_MS_MAX), find, isEmptied)
   },
-  bite: ({ removals = 0 }) => (removals > 0 ? undefined : 'no node was removed'),
+  checkEffect: ({ removals = 0 }) => (removals > 0 ? undefined : 'no node was removed'),
 }
 
-/** Clusters in which a node is away. No other node is removed there meanwhile. */
-const underWay = new WeakSet<FaultTarget>()
+/** Clusters with a removed node. No other node is removed there meanwhile. */
+const inProgress = new WeakSet<FaultTarget>()
 
 function faultOf(
   name: string,
@@ -51,9 +51,9 @@ function faultOf(
     holdMs,
     async begin(target): Promise<FaultReport> {
       const node = await find(target)
-      if (underWay.has(target)) return { what: 'nothing: another change is under way', done: {} }
-      if (!target.wound(node)) return { what: 'nothing: another disk is damaged', done: {} }
-      underWay.add(target)
+      if (inProgress.has(target)) return { what: 'nothing: another change is in progress', done: {} }
+      if (!target.markDamaged(node)) return { what: 'nothing: another disk is damaged', done: {} }
+      inProgress.add(target)
       away = node
       const result = await target.cli(['cluster', 'remove', node, '--timeout', String(COMMAND_S)])
       isGone = result.code === 0
@@ -67,7 +67,7 @@ function faultOf(
         target.healed(away)
         return report
       } finally {
-        underWay.delete(target)
+        inProgress.delete(target)
       }
     },
   }
@@ -82,8 +82,7 @@ async function emptyDirectory(target: FaultTarget, node: string): Promise<void> 
 }
 
 /**
- * Adds the node again. Other faults may get in the way, so this repeats until it succeeds. Throws when the time is
- * over.
+ * Adds the node again. Other faults may interfere, so this retries until it succeeds. Throws at the deadline.
  */
 async function addAgain(target: FaultTarget, node: string): Promise<FaultReport> {
   const deadlineMs = performance.now() + BACK_MS
@@ -94,11 +93,11 @@ async function addAgain(target: FaultTarget, node: string): Promise<FaultReport>
     if (result.code === 0) return { what: `add ${node}: ${answerOf(result)}`, done: { additions: 1 } }
     if (performance.now() >= deadlineMs)
       throw new Error(`${node} is not a voter after ${tries} tries: ${answerOf(result)}`)
-    await sleep(AGAIN_MS)
+    await sleep(BACKOFF_MS)
   }
 }
 
-/** Whether the leader says that the node is a voter. */
+/** Whether the leader lists the node as a voter. */
 async function isVoter(target: FaultTarget, node: string): Promise<boolean> {
   const { code, stdout } = await target.cli(['cluster', 'status', '--json'])
   if (code !== 0) return false

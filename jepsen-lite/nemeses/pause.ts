@@ -1,6 +1,6 @@
 /**
- * Pauses one node, the leader, a majority or all by SIGSTOP: their sockets stay open, but nobody answers. Then they go
- * on as if no time had passed (traps 10, 46).
+ * Pauses one node, the leader, a majority or all with SIGSTOP: their sockets stay open, but they do not respond. Then
+ * they continue as if no time had passed (traps 10, 46).
  */
 import type { Fault, Nemesis } from '../nemesis.ts'
 import { drawVictims, type Victims } from './victims.ts'
@@ -13,7 +13,7 @@ export const pause: Nemesis = {
   name: 'pause',
   about: 'SIGSTOP one node, the leader, a majority or all, and SIGCONT them',
   draw: (random, nodes) => faultOf(drawVictims(random, nodes), random.between(PAUSE_MS_MIN, PAUSE_MS_MAX)),
-  bite: ({ pauses = 0 }) => (pauses > 0 ? undefined : 'no node was paused'),
+  checkEffect: ({ pauses = 0 }) => (pauses > 0 ? undefined : 'no node was paused'),
 }
 
 function faultOf(victims: Victims, holdMs: number): Fault {
@@ -25,11 +25,11 @@ function faultOf(victims: Victims, holdMs: number): Fault {
       const found = await victims.find(target)
       paused = found.filter((node) => target.isRunning(node))
       for (const node of paused) target.pause(node)
-      return { what: `paused ${paused.join(',') || 'nobody: they are down'}`, done: { pauses: paused.length } }
+      return { what: `paused ${paused.join(',') || 'no node: all are down'}`, done: { pauses: paused.length } }
     },
     async end(target) {
       for (const node of paused) target.resume(node)
-      return { what: `resumed ${paused.join(',') || 'nobody'}`, done: {} }
+      return { what: `resumed ${paused.join(',') || 'no node'}`, done: {} }
     },
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A rolling restart, as an operator would do it: each node in turn gets SIGTERM and is started again, but only when all
- * nodes are ready. If another fault keeps a node from getting ready, the round ends there.
+ * A rolling restart, as an operator would do it: one node at a time gets SIGTERM and is restarted, but only when all
+ * nodes are ready. If another fault keeps a node from getting ready, the rolling restart ends there.
  */
 import type { Fault, FaultReport, FaultTarget, Nemesis } from '../nemesis.ts'
 
@@ -11,11 +11,11 @@ export const rolling: Nemesis = {
   name: 'rolling',
   about: 'SIGTERM and start one node after the other, waiting until all are ready',
   draw: (random, nodes) => faultOf(random.shuffle(nodes)),
-  bite: ({ restarts = 0 }) => (restarts > 0 ? undefined : 'no node was restarted'),
+  checkEffect: ({ restarts = 0 }) => (restarts > 0 ? undefined : 'no node was restarted'),
 }
 
-/** Clusters in which a round is under way. No second round begins there. */
-const underWay = new WeakSet<FaultTarget>()
+/** Clusters with a rolling restart in progress. No second one begins there. */
+const inProgress = new WeakSet<FaultTarget>()
 
 function faultOf(order: readonly string[]): Fault {
   let stopped: string | undefined
@@ -23,12 +23,12 @@ function faultOf(order: readonly string[]): Fault {
     name: `rolling restart ${order}`,
     holdMs: 0,
     async begin(target): Promise<FaultReport> {
-      if (underWay.has(target)) return { what: 'nothing: another round is under way', done: {} }
-      underWay.add(target)
+      if (inProgress.has(target)) return { what: 'nothing: another rolling restart is in progress', done: {} }
+      inProgress.add(target)
       try {
         return await round(target, order, (node) => (stopped = node))
       } finally {
-        underWay.delete(target)
+        inProgress.delete(target)
       }
     },
     async end(target) {

@@ -1,6 +1,6 @@
 /**
- * An operator hands over the leadership: `meshmq cluster transfer-leader`. Under other faults the cluster may refuse,
- * which is a valid answer.
+ * Transfers the leadership with `meshmq cluster transfer-leader`. Under other faults the cluster may reject the
+ * command, which is a valid result.
  */
 import type { Nemesis } from '../nemesis.ts'
 import { answerOf } from './operator.ts'
@@ -21,10 +21,10 @@ export const transfer: Nemesis = {
         const named = to === undefined || to === before ? [] : [to]
         const result = await target.cli(['cluster', 'transfer-leader', ...named, '--timeout', String(COMMAND_S)])
         const isMoved = result.code === 0 && before !== undefined
-        return { what: `from ${before ?? 'nobody'}: ${answerOf(result)}`, done: { transfers: Number(isMoved) } }
+        return { what: `from ${before ?? 'no node'}: ${answerOf(result)}`, done: { transfers: Number(isMoved) } }
       },
       end: async () => ({ what: '', done: {} }),
     }
   },
-  bite: ({ transfers = 0 }) => (transfers > 0 ? undefined : 'leadership was never handed over'),
+  checkEffect: ({ transfers = 0 }) => (transfers > 0 ? undefined : 'leadership was never handed over'),
 }

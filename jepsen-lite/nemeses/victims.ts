@@ -1,5 +1,5 @@
 /**
- * Chooses the nodes that a fault hits. They are drawn in advance, except for the leader, who is looked up when the
+ * Chooses the nodes that a fault hits. They are drawn in advance, except for the leader, which is looked up when the
  * fault begins.
  */
 import type { FaultTarget } from '../nemesis.ts'

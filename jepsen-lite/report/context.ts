@@ -1,6 +1,5 @@
 /**
- * Shows an anomaly with the events around it: the rows of the history that a reader needs, and not more than one can
- * read.
+ * Selects the rows of the history around an anomaly: enough to understand it, and few enough to read.
  */
 import type { Event } from '../history.ts'
 import type { Anomaly } from '../workload.ts'

@@ -1,6 +1,6 @@
 /**
  * Turns a history into operations: joins invocations with their completions, and lists the events of consumers
- * separately. All figures and charts of the report use the result.
+ * separately. All statistics and charts of the report use the result.
  */
 import { type Event, NEMESIS } from '../history.ts'
 
@@ -22,7 +22,7 @@ export interface Span {
 }
 
 /** An event that a consumer reported by itself, such as a delivery: a completion without an invocation. */
-export interface Told {
+export interface ConsumerEvent {
   readonly f: string
   readonly process: number | string
   readonly time: number
@@ -32,7 +32,7 @@ export interface Told {
 export interface Operations {
   /** In the order of their invocations. */
   readonly spans: readonly Span[]
-  readonly told: readonly Told[]
+  readonly emitted: readonly ConsumerEvent[]
   /** Names of operations, most frequent first, then the names of consumer events. */
   readonly names: readonly string[]
 }
@@ -41,9 +41,9 @@ export function operationsOf(history: readonly Event[]): Operations {
   const end = history.at(-1)?.time ?? 0
   const open = new Map<number | string, number>()
   const spans: (Span | Event)[] = []
-  const told: Told[] = []
+  const emitted: ConsumerEvent[] = []
   const frequency = new Map<string, number>()
-  const toldFrequency = new Map<string, number>()
+  const emittedFrequency = new Map<string, number>()
   for (const event of history) {
     if (event.process === NEMESIS) continue
     if (event.type === 'invoke') {
@@ -54,8 +54,8 @@ export function operationsOf(history: readonly Event[]): Operations {
     }
     const place = open.get(event.process)
     if (place === undefined) {
-      told.push({ f: event.f, process: event.process, time: event.time, index: event.index })
-      toldFrequency.set(event.f, (toldFrequency.get(event.f) ?? 0) + 1)
+      emitted.push({ f: event.f, process: event.process, time: event.time, index: event.index })
+      emittedFrequency.set(event.f, (emittedFrequency.get(event.f) ?? 0) + 1)
       continue
     }
     open.delete(event.process)
@@ -65,8 +65,8 @@ export function operationsOf(history: readonly Event[]): Operations {
   // Because of a defect of the harness, a process may have got a second operation while its first was open. Then the
   // first has no end.
   const whole = spans.map((each) => ('invoked' in each ? each : spanOf(each, end, 'info', undefined)))
-  const names = [...new Set([...byFrequency(frequency), ...byFrequency(toldFrequency)])]
-  return { spans: whole, told, names }
+  const names = [...new Set([...byFrequency(frequency), ...byFrequency(emittedFrequency)])]
+  return { spans: whole, emitted, names }
 }
 
 function byFrequency(frequency: ReadonlyMap<string, number>): string[] {

@@ -1,5 +1,5 @@
 /**
- * Writes the results of a run into its folder: results.json (everything but the history, with figures from it),
+ * Writes the results of a run into its folder: results.json (everything but the history, with statistics from it),
  * history.edn, report.html, and a README.txt that explains the files and how to repeat the run. The nodes' logs and
  * history.jsonl are already there, since they are written during the run.
  */
@@ -8,10 +8,10 @@ import path from 'node:path'
 import type { RunResult } from '../run/result.ts'
 import { commandOf } from './command.ts'
 import { eventToEdn } from './edn.ts'
-import { figuresOf } from './figures.ts'
 import { reportPage } from './html/page.ts'
 import { writeLines } from './lines.ts'
 import { operationsOf } from './operations.ts'
+import { statsOf } from './stats.ts'
 import { endOfFaults, leadershipsOf, unreadyOf } from './windows.ts'
 
 /** Resolves when everything is written. The folder must exist. Rejects with errors of the file system. */
@@ -39,7 +39,7 @@ function summaryOf(result: RunResult) {
     nodes,
     evidence,
     /** For each operation: outcomes, latency, availability. */
-    operations: figuresOf(history, operationsOf(history), endOfFaults(result)),
+    operations: statsOf(history, operationsOf(history), endOfFaults(result)),
     events: history.length,
     phases,
     leaders: leadershipsOf(watch),

@@ -30,7 +30,7 @@ export interface Leadership {
   readonly to: number
 }
 
-/** Who led, and when. A new term counts as an election even if the same node was elected again. */
+/** The leaders over time. A new term counts as an election even if the same node was elected again. */
 export function leadershipsOf(watch: readonly WatchSample[]): Leadership[] {
   const all: Leadership[] = []
   for (const { time, leader, term } of watch) {

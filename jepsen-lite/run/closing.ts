@@ -1,4 +1,4 @@
-/** Closes all clients, and reports the calls that never end. */
+/** Closes all clients, and reports the calls that never complete. */
 import type { WorkerPool } from '../workers/pool.ts'
 import type { Slots } from './slots.ts'
 

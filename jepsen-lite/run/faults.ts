@@ -1,6 +1,6 @@
 /**
  * Runs the schedule: begins each fault at its time, and ends it after its hold time or when the run stops. Both are
- * recorded in the history. A fault that fails does not end the run. But such a run proves less, so the error goes into
+ * recorded in the history. A fault that fails does not end the run, but makes it inconclusive, so the error goes into
  * the verdict.
  */
 import { setMaxListeners } from 'node:events'
@@ -98,7 +98,7 @@ export class Faults {
 export function sumOf(all: readonly Totals[]): Totals {
   const sum: Record<string, number> = {}
   for (const totals of all) {
-    for (const [figure, value] of Object.entries(totals)) sum[figure] = (sum[figure] ?? 0) + value
+    for (const [counter, value] of Object.entries(totals)) sum[counter] = (sum[counter] ?? 0) + value
   }
   return sum
 }

@@ -46,12 +46,12 @@ export class Progress {
   }
 
   start(): void {
-    this.#timer = setInterval(() => this.#tell(), this.#terminal.isTTY === true ? TTY_MS : PLAIN_MS)
+    this.#timer = setInterval(() => this.#print(), this.#terminal.isTTY === true ? TTY_MS : PLAIN_MS)
   }
 
   /** Prints a line at once when a new phase begins. */
   phase(): void {
-    if (this.#timer !== undefined) this.#tell()
+    if (this.#timer !== undefined) this.#print()
   }
 
   stop(): void {
@@ -60,7 +60,7 @@ export class Progress {
     if (this.#terminal.isTTY === true) this.#terminal.write('\r\x1b[K')
   }
 
-  #tell(): void {
+  #print(): void {
     const state = this.#state()
     const line = progressLine(state)
     if (this.#terminal.isTTY !== true) return void this.#terminal.write(`${line}\n`)

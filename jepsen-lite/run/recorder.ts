@@ -5,14 +5,14 @@
  * Invariants (if one is broken, the recorder throws, since the fault is in the harness, not in the cluster, and there
  * must be no verdict):
  * 1. A process has one open operation at a time, and completes only its own operations.
- * 2. A process whose operation ended as info never comes back, since the operation may still be under way.
+ * 2. A process whose operation ended as info is never reused, since the operation may still be in flight.
  * 3. Times never go back, and indexes have no gaps.
  */
 import { type Completion, type Event, type EventType, type Json, NEMESIS, type Operation } from '../history.ts'
 
 export class Recorder {
   readonly #now: () => number
-  readonly #tell: (event: Event) => void
+  readonly #onEvent: (event: Event) => void
   readonly #events: Event[] = []
   readonly #open = new Map<number, Operation>()
   readonly #retired = new Set<number>()
@@ -20,10 +20,10 @@ export class Recorder {
   #completed = 0
   #succeeded = 0
 
-  /** `now` returns the nanoseconds since the run began (monotonic). `tell` is called with each event, in order. */
-  constructor(now: () => number, tell: (event: Event) => void = () => {}) {
+  /** `now` returns the nanoseconds since the run began (monotonic). `onEvent` is called with each event, in order. */
+  constructor(now: () => number, onEvent: (event: Event) => void = () => {}) {
     this.#now = now
-    this.#tell = tell
+    this.#onEvent = onEvent
   }
 
   get events(): readonly Event[] {
@@ -86,6 +86,6 @@ export class Recorder {
     this.#lastTime = time
     const event: Event = { index: this.#events.length, time, process, type, f, value, ...also }
     this.#events.push(event)
-    this.#tell(event)
+    this.#onEvent(event)
   }
 }

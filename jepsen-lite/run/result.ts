@@ -1,6 +1,6 @@
 /**
  * The results of a run, as plain values. The results folder and the report are made from them alone. Times are in
- * nanoseconds since the run began, as in the history, unless a name says otherwise.
+ * nanoseconds since the run began, as in the history, unless a name has another unit.
  */
 import type { NetworkKind } from '../cluster/networks.ts'
 import type { Event } from '../history.ts'
@@ -86,18 +86,18 @@ export interface PhaseWindow {
 }
 
 export interface Verdict {
-  /** False if something is wrong; `unknown` if nothing was found, but the run proves nothing. */
+  /** False if there is an anomaly; `unknown` if there is none, but the run is inconclusive. */
   readonly valid: true | false | 'unknown'
   /** Why the run is not valid, one sentence each. Empty for a valid run. */
   readonly reasons: readonly string[]
   readonly anomalies: readonly Anomaly[]
   /** Counts from the checker, and `ok.publish`, `fail.publish`, `info.publish`, … for each kind of operation. */
   readonly counts: Readonly<Record<string, number>>
-  /** For each nemesis: whether its faults had an effect, and the sum of their effects. */
-  readonly bite: readonly Bite[]
+  /** For each nemesis: whether its faults had an effect, and the sum of their effects. A key of results.json. */
+  readonly bite: readonly NemesisEffect[]
 }
 
-export interface Bite {
+export interface NemesisEffect {
   readonly nemesis: string
   readonly faults: number
   readonly done: Totals

@@ -10,14 +10,14 @@ export interface RunCluster extends FaultTarget {
   /** Where the nodes listen for AMQP. */
   readonly amqpUrls: readonly string[]
   /**
-   * Nodes that ended by themselves without a fault as the reason (`crashed`), or that kept running though they had to
-   * end (`survived`).
+   * Nodes that exited without a fault as the reason (`crashed`), or that kept running when they should have exited
+   * (`survived`).
    */
   readonly crashes: readonly Crash[]
   /** `killWorker` calls this function. */
   onWorkerKill: (random: number) => Promise<number>
-  /** Calls `tell` several times a second with the state that the nodes report. Returns a function that ends this. */
-  watch(tell: (seen: ClusterSeen) => void): () => void
+  /** Calls `listener` several times a second with the state that the nodes report. Returns an unsubscribe function. */
+  watch(listener: (seen: ClusterSeen) => void): () => void
   /** Totals since the start from links, processes and nodes: `elections`, `bytesDropped`, … */
   evidence(): Totals
   /**
@@ -29,7 +29,7 @@ export interface RunCluster extends FaultTarget {
    * states.
    */
   agree(withinMs: number): Promise<Agreement>
-  /** Ends all nodes, with an orderly stop where possible. */
+  /** Stops all nodes, gracefully where possible. */
   shutDown(): Promise<void>
 }
 

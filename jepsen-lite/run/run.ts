@@ -1,6 +1,6 @@
 /**
  * One run, from the start of a cluster to the verdict: start, setup, operations under faults, heal, drain, agreement,
- * check. If a step fails, the recorded history is still judged, and the verdict names the steps that were not reached.
+ * check. If a step fails, the recorded history is still checked, and the verdict names the steps that were not reached.
  */
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,8 +11,8 @@ import { type Random, seeded } from '../random.ts'
 import { WorkerPool } from '../workers/pool.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { closeClients } from './closing.ts'
+import { countsOf, shortfallsOf } from './coverage.ts'
 import { Faults } from './faults.ts'
-import { countsOf, shortfallsOf } from './floors.ts'
 import { HistoryFile } from './history-file.ts'
 import { Pacing } from './pacing.ts'
 import { Progress, type Terminal } from './progress.ts'
@@ -21,7 +21,7 @@ import type { PhaseName, PhaseWindow, RunResult, WatchSample } from './result.ts
 import type { ClusterNeeds, ClusterSeen, RunCluster } from './run-cluster.ts'
 import { planSchedule, type ScheduledFault } from './schedule.ts'
 import { Slots } from './slots.ts'
-import { bitesOf, verdictOf } from './verdict.ts'
+import { effectsOf, verdictOf } from './verdict.ts'
 import { versionsOf } from './versions.ts'
 
 export interface RunHooks {
@@ -44,10 +44,10 @@ const WORKERS_MAX = 4
 const OPEN_MS = 30_000
 /**
  * Every promise of the SDK settles by its deadline, which is a few seconds in a run. An operation that takes longer
- * than this hangs.
+ * than this is hung.
  */
 const HANGS_MS = 60_000
-/** The same limit for calls that nobody has awaited before the end of the drain. */
+/** The same limit for calls that are still open at the end of the drain. */
 const SETTLE_MS = 30_000
 const HEAL_MS = 60_000
 const DRAIN_MS = 120_000
@@ -101,7 +101,7 @@ class Run {
       await cluster
         .shutDown()
         .catch((error) => this.#shortcomings.push(`the nodes could not be stopped: ${textOf(error)}`))
-      const verdict = await this.#during('check', async () => this.#judge(cluster))
+      const verdict = await this.#during('check', async () => this.#verdict(cluster))
       return {
         settings,
         versions,
@@ -123,7 +123,7 @@ class Run {
 
   /** Never rejects. An error becomes a shortcoming of the run. */
   async #withCluster(cluster: RunCluster): Promise<void> {
-    const unwatch = cluster.watch((seen) => this.#see(seen))
+    const unwatch = cluster.watch((seen) => this.#recordSample(seen))
     try {
       const pool = await this.#during('setup', () => this.#setUp(cluster))
       cluster.onWorkerKill = (random) => pool.kill(random)
@@ -172,7 +172,7 @@ class Run {
     const { concurrency, rate, seconds } = settings
     const slots = new Slots({
       concurrency,
-      plan: workload.plan({ random: this.#random.fork('operations'), concurrency }),
+      generator: workload.generator({ random: this.#random.fork('operations'), concurrency }),
       pacing: new Pacing(rate, concurrency, this.#random.fork('pacing')),
       recorder: this.#recorder,
       open: (slot, process) => pool.open(slot, process),
@@ -235,7 +235,7 @@ class Run {
     else this.#shortcomings.push(`the nodes did not reach the same state: ${agreement.what}`)
   }
 
-  #judge(cluster: RunCluster) {
+  #verdict(cluster: RunCluster) {
     for (const { type, node, ending, output } of cluster.crashes) {
       this.#add(type, `${node} ${ending}: ${output.trim().split('\n').slice(-3).join(' | ')}`)
     }
@@ -247,7 +247,7 @@ class Run {
       check: this.#check(cluster),
       anomalies: this.#anomalies,
       counts: countsOf(history),
-      bite: bitesOf(nemeses, faults),
+      bite: effectsOf(nemeses, faults),
       faults,
       shortcomings: [...this.#shortcomings, ...shortfallsOf(operated)],
     })
@@ -284,7 +284,7 @@ class Run {
     }
   }
 
-  #see({ leader, term, ready }: ClusterSeen): void {
+  #recordSample({ leader, term, ready }: ClusterSeen): void {
     this.#watch.push({ time: this.#nowNs(), leader, term, ready: [...ready] })
   }
 

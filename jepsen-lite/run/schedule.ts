@@ -1,7 +1,7 @@
 /**
  * Plans the faults of a run. The seed alone decides, before the start, so that a run can be repeated. Faults come in
- * episodes. In an episode, several faults of different nemeses may overlap. Between episodes there are quiet times in
- * which the cluster must recover. A quiet time at the start shows that the cluster works at all, and one at the end
+ * episodes. In an episode, several faults of different nemeses may overlap. Between episodes there are quiet periods in
+ * which the cluster must recover. A quiet period at the start shows that the cluster works at all, and one at the end
  * that it has recovered before the heal.
  */
 import type { Fault, Nemesis } from '../nemesis.ts'
@@ -15,7 +15,7 @@ export interface ScheduledFault extends PlannedFault {
 /** The part of the run without faults at the start and at the end. QUIET_EDGE_MS_MAX limits each, in milliseconds. */
 const QUIET_SHARE = 0.12
 const QUIET_EDGE_MS_MAX = 5_000
-/** The quiet time between two episodes. */
+/** The quiet period between two episodes. */
 const QUIET_MS_MIN = 700
 const QUIET_MS_MAX = 4_000
 /** The chance that an episode has one more fault. It is drawn again after each one. */
@@ -33,15 +33,15 @@ export function planSchedule(
   if (nemeses.length === 0) return []
   const edgeMs = Math.min(durationMs * QUIET_SHARE, QUIET_EDGE_MS_MAX)
   const endMs = durationMs - edgeMs
-  const turns = new Turns(nemeses, random.fork('turns'))
-  const dice = random.fork('episodes')
+  const rotation = new ShuffledRoundRobin(nemeses, random.fork('turns'))
+  const rng = random.fork('episodes')
   const planned: ScheduledFault[] = []
   let atMs = edgeMs
   while (atMs < endMs - SHORTEST_MS) {
     let episodeEndMs = atMs
     let beginMs = atMs
     const inEpisode = new Set<Nemesis>()
-    for (const nemesis of turns.take(sizeOf(dice, nemeses.length))) {
+    for (const nemesis of rotation.take(sizeOf(rng, nemeses.length))) {
       // An episode uses a nemesis only once: two overlapping faults of one nemesis would just be a longer one.
       if (inEpisode.has(nemesis)) continue
       inEpisode.add(nemesis)
@@ -52,23 +52,23 @@ export function planSchedule(
       planned.push({ number: planned.length, atMs: at, holdMs, nemesis: nemesis.name, name: fault.name, fault })
       episodeEndMs = Math.max(episodeEndMs, beginMs + holdMs)
       // The next fault begins at a random time during this one, perhaps at once.
-      beginMs += dice.next() * holdMs
+      beginMs += rng.next() * holdMs
     }
-    atMs = episodeEndMs + dice.between(QUIET_MS_MIN, QUIET_MS_MAX)
+    atMs = episodeEndMs + rng.between(QUIET_MS_MIN, QUIET_MS_MAX)
   }
   return planned
 }
 
-function sizeOf(dice: Random, nemeses: number): number {
+function sizeOf(rng: Random, nemeses: number): number {
   let size = 1
-  while (size < Math.min(nemeses, OVERLAP_MAX) && dice.chance(OVERLAP_CHANCE)) size++
+  while (size < Math.min(nemeses, OVERLAP_MAX) && rng.chance(OVERLAP_CHANCE)) size++
   return size
 }
 
 /**
  * Returns the nemeses in random order. Each comes once before any is repeated, so a long enough run uses all of them.
  */
-class Turns {
+class ShuffledRoundRobin {
   readonly #nemeses: readonly Nemesis[]
   readonly #random: Random
   #left: Nemesis[] = []

@@ -1,34 +1,34 @@
 /**
- * The clients' side of a run. Each slot does one operation after another at its pace until it is stopped, and then its
- * drain. A slot keeps its number. The process in it is retired when the outcome of an operation is unknown (the client
- * may still be sending it), or when its worker was killed.
+ * The clients' side of a run. A *slot* is Jepsen's worker thread: it runs one operation after another until it is
+ * stopped, and then its drain. A slot keeps its number. Its process is retired when an operation is indeterminate (the
+ * client may still be sending it), or when its worker was killed.
  */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Completion, Operation } from '../history.ts'
 import type { OpenProcess } from '../workers/pool.ts'
-import type { Plan } from '../workload.ts'
+import type { OperationGenerator } from '../workload.ts'
 import type { Pacing } from './pacing.ts'
 import type { Recorder } from './recorder.ts'
 
 export interface SlotsOptions {
   readonly concurrency: number
-  readonly plan: Plan
+  readonly generator: OperationGenerator
   readonly pacing: Pacing
   readonly recorder: Recorder
   readonly open: (slot: number, process: number) => Promise<OpenProcess>
-  /** An operation, or the opening of a client, hangs if it takes longer than this. */
+  /** An operation, or the opening of a client, is hung if it takes longer than this. */
   readonly hangsMs: number
   /** Monotonic milliseconds. */
   readonly now: () => number
 }
 
-/** The pause before a client that could not connect tries again. */
+/** The backoff after a client could not connect. */
 const REOPEN_MS = 200
-/** The pause before a slot that had nothing to do asks for an operation again. */
+/** The delay before an idle slot polls the generator again. */
 const IDLE_MS = 20
-/** The pause before an unsuccessful operation of the drain is repeated. */
-const DRAIN_AGAIN_MS = 100
+/** The backoff before an unsuccessful operation of the drain is retried. */
+const DRAIN_BACKOFF_MS = 100
 /** The wait for a hanging operation is divided into this many parts. */
 const HANG_PARTS = 10
 
@@ -103,12 +103,12 @@ class Slot {
   }
 
   async run(beganMs: number, stopped: AbortSignal): Promise<void> {
-    const { plan, pacing, now } = this.#options
+    const { generator, pacing, now } = this.#options
     while (!stopped.aborted) {
       await pause(pacing.waitMs(this.#number, now() - beganMs), stopped)
       await this.ensure(stopped)
       if (stopped.aborted) return
-      const operation = plan.next(this.#number)
+      const operation = generator.next(this.#number)
       if (operation === undefined) await pause(IDLE_MS, stopped)
       else await this.#invoke(operation)
     }
@@ -116,13 +116,13 @@ class Slot {
 
   /** Resolves with true if all operations of the drain succeeded. */
   async drain(late: AbortSignal): Promise<boolean> {
-    for (const operation of this.#options.plan.drain(this.#number)) {
+    for (const operation of this.#options.generator.drain(this.#number)) {
       for (;;) {
         await this.ensure(late)
         if (late.aborted) return false
         const { type } = await this.#invoke(operation)
         if (type === 'ok') break
-        await pause(DRAIN_AGAIN_MS, late)
+        await pause(DRAIN_BACKOFF_MS, late)
       }
     }
     return true
@@ -140,7 +140,7 @@ class Slot {
       try {
         const open = this.#options.open(this.#number, this.#process)
         this.#client = await this.#unlessItHangs(`the opening of process ${this.#process}`, open)
-        // The client may still open later. Nobody will use it.
+        // The client may still open later, but is never used.
         if (this.#client === undefined) this.#retire()
       } catch {
         // During faults there may be no node to connect to, or the worker was killed just now.
@@ -160,21 +160,20 @@ class Slot {
   }
 
   /**
-   * Waits in parts. If this process itself stood still, only one part passes, and then it reads the results that
-   * arrived meanwhile.
+   * Waits in several steps. If this process itself was stalled, only one step elapses, so the results that arrived
+   * meanwhile are read before the timeout.
    */
-  async #timeItself(ms: number, stopped: AbortSignal): Promise<undefined> {
+  async #waitInSteps(ms: number, stopped: AbortSignal): Promise<undefined> {
     for (let part = 0; part < HANG_PARTS; part++) await pause(ms / HANG_PARTS, stopped)
   }
 
   /**
-   * Resolves with undefined if the outcome takes too long. Then it is reported as hanging, and nobody waits for it any
-   * longer.
+   * Resolves with undefined if the outcome takes too long. Then it is reported as hung, and no longer awaited.
    */
   async #unlessItHangs<T>(what: string, outcome: Promise<T>): Promise<T | undefined> {
     const { hangsMs } = this.#options
     const over = new AbortController()
-    const hangs = this.#timeItself(hangsMs, over.signal)
+    const hangs = this.#waitInSteps(hangsMs, over.signal)
     try {
       const first = await Promise.race([outcome, hangs])
       if (first === undefined) this.hung.push(`${what} had no outcome within ${hangsMs} ms`)
@@ -185,7 +184,7 @@ class Slot {
   }
 
   #retire(): void {
-    // The close is not awaited: without an answer it takes a client seconds.
+    // The close is not awaited: it takes seconds if the cluster does not respond.
     this.#client?.close()
     this.#client = undefined
     this.#process += this.#options.concurrency

@@ -1,23 +1,23 @@
 /**
- * Decides what a run proves. Invalid: something is wrong, whatever else happened. Unknown: nothing is wrong, but the
- * run was not a real test: its faults had no effect, too few operations succeeded, or its end could not be checked.
+ * Decides the verdict of a run. Invalid: there is an anomaly, whatever else happened. Unknown: there is none, but the
+ * run is inconclusive: its faults had no effect, too few operations succeeded, or its end could not be checked.
  * Otherwise the run is valid.
  */
 import type { Nemesis } from '../nemesis.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { sumOf } from './faults.ts'
-import type { Bite, FaultWindow, Verdict } from './result.ts'
+import type { FaultWindow, NemesisEffect, Verdict } from './result.ts'
 
 export interface Evidence {
   readonly check: CheckResult
   /**
-   * Anomalies found outside of the history: different state hashes, nodes and workers that ended by themselves,
-   * operations that hung.
+   * Anomalies found outside of the history: different state hashes, nodes and workers that crashed, operations that
+   * hung.
    */
   readonly anomalies: readonly Anomaly[]
   /** Counts such as `ok.publish`; see countsOf. */
   readonly counts: Readonly<Record<string, number>>
-  readonly bite: readonly Bite[]
+  readonly bite: readonly NemesisEffect[]
   readonly faults: readonly FaultWindow[]
   /**
    * What was missing, as sentences: the run was not healed, drained or agreed, it ended early, or too few operations
@@ -33,26 +33,26 @@ export function verdictOf(evidence: Evidence): Verdict {
   const wrong = anomalies.map(({ type, message }) => `${type}: ${message}`)
   if (check.valid === false && check.anomalies.length === 0) wrong.push('the checker found the history invalid')
   if (wrong.length > 0) return { valid: false, reasons: wrong, anomalies, counts, bite }
-  const reasons = doubtsOf(evidence)
+  const reasons = unknownReasonsOf(evidence)
   return { valid: reasons.length === 0 ? true : 'unknown', reasons, anomalies, counts, bite }
 }
 
-function doubtsOf({ check, bite, faults, shortcomings }: Evidence): string[] {
-  const doubts = [...shortcomings]
-  if (check.valid === 'unknown') doubts.push(`the checker could not decide: ${check.reason ?? 'it gave no reason'}`)
+function unknownReasonsOf({ check, bite, faults, shortcomings }: Evidence): string[] {
+  const reasons = [...shortcomings]
+  if (check.valid === 'unknown') reasons.push(`the checker could not decide: ${check.reason ?? 'it gave no reason'}`)
   for (const { nemesis, problem } of bite) {
-    if (problem !== undefined) doubts.push(`the faults of ${nemesis} had no effect: ${problem}`)
+    if (problem !== undefined) reasons.push(`the faults of ${nemesis} had no effect: ${problem}`)
   }
-  for (const { error } of faults) if (error !== undefined) doubts.push(error)
-  return doubts
+  for (const { error } of faults) if (error !== undefined) reasons.push(error)
+  return reasons
 }
 
 /** Whether the faults of each nemesis had their intended effect. */
-export function bitesOf(nemeses: readonly Nemesis[], windows: readonly FaultWindow[]): Bite[] {
-  return nemeses.map(({ name, bite }) => {
+export function effectsOf(nemeses: readonly Nemesis[], windows: readonly FaultWindow[]): NemesisEffect[] {
+  return nemeses.map(({ name, checkEffect }) => {
     const own = windows.filter(({ nemesis }) => nemesis === name)
     const done = sumOf(own.map((window) => window.done))
-    const problem = own.length === 0 ? 'none of its faults was run' : bite(done)
+    const problem = own.length === 0 ? 'none of its faults was run' : checkEffect(done)
     return { nemesis: name, faults: own.length, done, ...(problem === undefined ? {} : { problem }) }
   })
 }

@@ -1,4 +1,4 @@
-/** Finds out which build a run tested. The results keep this even after the checkout has changed. */
+/** Identifies the build that a run tested, so that the results name it even after the checkout has changed. */
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'

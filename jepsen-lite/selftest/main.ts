@@ -41,14 +41,14 @@ const run: SelftestHooks['run'] = async (finder, seed, bin, results) => {
 }
 
 const chosen = plantedBugs.filter((bug) => (bug.quick || !quick) && bug.name.startsWith(only))
-const tell = (line: string) => void process.stdout.write(`${line}\n`)
+const log = (line: string) => void process.stdout.write(`${line}\n`)
 // Checks the patches of all bugs, not only the chosen ones, so that a changed line is noticed at once.
-const unfit = misfits(plantedBugs, packageFolder)
-for (const each of unfit) tell(each)
-const findings = await findPlantedBugs(chosen, { packageFolder, folder, run, tell })
+const stale = misfits(plantedBugs, packageFolder)
+for (const each of stale) log(each)
+const findings = await findPlantedBugs(chosen, { packageFolder, folder, run, log })
 if (!quick && only === '')
   for (const { name, simulator, planted } of simulatedBugs)
-    tell(`left to the ${simulator} simulator: ${name} (${planted})`)
+    log(`left to the ${simulator} simulator: ${name} (${planted})`)
 const found = findings.filter(({ anomaly }) => anomaly !== undefined).length
-tell(`${found} of ${findings.length} planted bugs found`)
-process.exitCode = found === findings.length && found > 0 && unfit.length === 0 ? 0 : 1
+log(`${found} of ${findings.length} planted bugs found`)
+process.exitCode = found === findings.length && found > 0 && stale.length === 0 ? 0 : 1

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Edit, PlantedBug } from './bugs.ts'
 
-/** Checks all patches without planting them. Returns a line for each one that no longer fits. */
+/** Checks all patches without planting them. Returns a line for each one that no longer applies. */
 export function misfits(bugs: readonly PlantedBug[], packageFolder: string): string[] {
   return bugs.flatMap(({ name, edits }) =>
     edits.flatMap(({ file, find, replace }) => {
@@ -19,7 +19,7 @@ export function misfits(bugs: readonly PlantedBug[], packageFolder: string): str
 
 /**
  * Copies the package's build and manifest to `folder` and edits the copy. The folder is inside the package, so that the
- * copy finds its dependencies. Returns the path of the copy's program. Throws if an edit does not fit, since the bug
+ * copy finds its dependencies. Returns the path of the copy's program. Throws if an edit does not apply, since the bug
  * would not be planted.
  */
 export function plant(edits: readonly Edit[], packageFolder: string, folder: string): string {

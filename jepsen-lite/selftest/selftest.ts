@@ -1,6 +1,6 @@
 /**
  * The suite's own test. It plants one bug at a time and runs the workload and the faults that should find it. The test
- * fails if a bug is not found, or if its patch no longer fits.
+ * fails if a bug is not found, or if its patch no longer applies.
  */
 import path from 'node:path'
 import process from 'node:process'
@@ -17,7 +17,7 @@ export interface SelftestHooks {
   readonly folder: string
   run(finder: Finder, seed: number, bin: string, folder: string): Promise<RunResult>
   /** Called with one line for each bug when its result is known. */
-  tell(line: string): void
+  log(line: string): void
 }
 
 export interface Finding {
@@ -36,7 +36,7 @@ export async function findPlantedBugs(bugs: readonly PlantedBug[], hooks: Selfte
   for (const bug of bugs) {
     const finding = await findOne(bug, hooks)
     findings.push(finding)
-    hooks.tell(lineOf(finding))
+    hooks.log(lineOf(finding))
   }
   return findings
 }

@@ -1,12 +1,11 @@
 /**
- * Translates an error into the outcome of an operation. The SDK's errors say whether the operation took effect
- * (`outcome`). A timeout never counts as a failure: a history in which an operation counts as failed although it
- * happened proves nothing.
+ * Translates an error into the completion of an operation. The `outcome` of an SDK error states whether the operation
+ * took effect. A timeout is never :fail: the checkers rely on a failed operation not having happened.
  */
 import { MeshError } from '../../client/index.ts'
 import type { Completion, Json } from '../history.ts'
 
-/** Throws errors that are not MeshErrors. They are defects of the SDK or the workload, not answers. */
+/** Rethrows errors that are not MeshErrors. They are defects of the SDK or the workload, not results. */
 export function completionOf(error: unknown): Completion {
   if (!(error instanceof MeshError)) throw error
   const isDefinite = error.outcome === 'not-applied' && error.code !== 'Timeout'
@@ -20,8 +19,8 @@ export interface MessageOutcome {
 }
 
 /**
- * The outcome of an operation that published these messages. Info if the outcome of any message is unknown; fail if
- * none is stored.
+ * The completion of an operation that published these messages: :info if any message is indeterminate, :fail if none
+ * is stored.
  */
 export function completionOfBurst(messages: readonly MessageOutcome[]): Completion {
   const value = { messages }

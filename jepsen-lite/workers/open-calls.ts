@@ -1,7 +1,7 @@
 /**
- * Finds the SDK calls that consumers have begun and that have not ended: subscribe, settle and close. It reads them
- * from the consumers' events (workloads/taker.ts). These calls are not operations. Only the consumer awaits them, so
- * without this class nobody would notice a call that never settles.
+ * Tracks the open SDK calls of consumers: subscribe, settle and close. It reads them from the consumers' events
+ * (workloads/recording-consumer.ts). These calls are not operations. Only the consumer awaits them, so without this
+ * class a call that never completes would go unnoticed.
  */
 import { fields } from '../check/operations.ts'
 import type { Json } from '../history.ts'
@@ -9,12 +9,12 @@ import type { Json } from '../history.ts'
 export class OpenCalls {
   readonly #open = new Set<string>()
 
-  /** For example `settle of 12 taker#1: message m4, attempt 1`. */
+  /** For example `settle of 12 consumer#1: message m4, attempt 1`. */
   get all(): readonly string[] {
     return [...this.#open]
   }
 
-  /** Takes in an event of a consumer. */
+  /** Processes an event of a consumer. */
   see(name: string, f: string, value: Json): void {
     const { message, attempt, error } = fields(value)
     const settle = `settle of ${name}: message ${message}, attempt ${attempt}`
@@ -30,7 +30,7 @@ export class OpenCalls {
       case 'settled':
         return void this.#open.delete(settle)
       case 'lost':
-        // Without an error only the message is lost, and its settle must still end by itself.
+        // Without an error only the lease is lost, and the settle call must still complete.
         if (error !== undefined) this.#open.delete(settle)
         return
       case 'close':

@@ -1,6 +1,6 @@
 /**
  * All workers. Each slot belongs to one of them. A killed worker is started again, and its slots open new processes
- * there. A worker that ends by itself is a defect that the run must report (`failures`); it is started again too.
+ * there. A worker that crashes is a defect that the run must report (`failures`); it is restarted too.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Completion, Operation } from '../history.ts'
@@ -21,7 +21,7 @@ export interface OpenProcess {
 }
 
 /** Milliseconds between two checks of open calls. */
-const LOOK_MS = 50
+const POLL_MS = 50
 /** After this many failures no worker is started again, since it may not be able to start at all. */
 const FAILURES_MAX = 10
 
@@ -36,7 +36,7 @@ export class WorkerPool {
   private constructor(options: PoolOptions) {
     this.#options = options
     this.#processes = Array.from({ length: options.workers }, () => new Set())
-    this.#workers = this.#processes.map((_, place) => this.#start(place))
+    this.#workers = this.#processes.map((_, index) => this.#start(index))
   }
 
   /** Rejects if a worker cannot start. */
@@ -51,17 +51,17 @@ export class WorkerPool {
     return pool
   }
 
-  /** Why workers ended that nobody had killed. */
+  /** The errors of the workers that crashed. */
   get failures(): readonly string[] {
     return this.#failures
   }
 
   /** Rejects if the client could not connect, or if its worker ended meanwhile. */
   async open(slot: number, process: number): Promise<OpenProcess> {
-    const place = slot % this.#workers.length
-    const worker = this.#workers[place] as WorkerProcess
+    const index = slot % this.#workers.length
+    const worker = this.#workers[index] as WorkerProcess
     await worker.open(process, slot)
-    const open = this.#processes[place] as Set<number>
+    const open = this.#processes[index] as Set<number>
     open.add(process)
     return {
       get isAlive() {
@@ -79,9 +79,9 @@ export class WorkerPool {
    * Kills one worker by SIGKILL, chosen by `random` (0 ≤ x < 1). Resolves with the number of processes that this ended.
    */
   async kill(random: number): Promise<number> {
-    const place = Math.floor(random * this.#workers.length)
-    const died = (this.#processes[place] as Set<number>).size
-    await (this.#workers[place] as WorkerProcess).kill()
+    const index = Math.floor(random * this.#workers.length)
+    const died = (this.#processes[index] as Set<number>).size
+    await (this.#workers[index] as WorkerProcess).kill()
     return died
   }
 
@@ -94,7 +94,7 @@ export class WorkerPool {
     const lateMs = performance.now() + withinMs
     let left = openCalls()
     while (left.length > 0 && performance.now() < lateMs) {
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
       const open = new Set(openCalls())
       left = left.filter((call) => open.has(call))
     }
@@ -107,16 +107,16 @@ export class WorkerPool {
     await Promise.all(this.#workers.map((worker) => worker.stop()))
   }
 
-  #start(place: number): WorkerProcess {
+  #start(index: number): WorkerProcess {
     const worker = new WorkerProcess(this.#options)
-    worker.ended.then(() => this.#replace(place, worker))
+    worker.ended.then(() => this.#replace(index, worker))
     return worker
   }
 
-  #replace(place: number, worker: WorkerProcess): void {
-    this.#processes[place] = new Set()
+  #replace(index: number, worker: WorkerProcess): void {
+    this.#processes[index] = new Set()
     if (worker.failure !== undefined) this.#failures.push(worker.failure)
     if (this.#isStopped || this.#failures.length >= FAILURES_MAX) return
-    this.#workers[place] = this.#start(place)
+    this.#workers[index] = this.#start(index)
   }
 }

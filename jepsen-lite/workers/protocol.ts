@@ -36,5 +36,5 @@ export type FromWorker =
       readonly value: Json
       readonly at: number
     }
-  /** An error that no workload may let through. The worker ends with it. */
+  /** An error that escaped from a workload. The worker exits after reporting it. */
   | { readonly type: 'thrown'; readonly error: string }

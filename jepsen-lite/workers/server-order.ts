@@ -1,12 +1,11 @@
 /**
- * Sets the order in which the clients of a run try the nodes. The seed fixes it by numbers, not the SDK's random
- * choice.
+ * Sets the order in which the clients of a run try the nodes. It is deterministic, unlike the SDK's default order.
  */
 import type { ConnectOptions } from '../../client/index.ts'
 
-/** Returns options whose server list begins at this place and wraps around. */
-export function beginningAt<T extends ConnectOptions>(place: number, connectOptions: T): T {
+/** Returns options whose server list begins at this index and wraps around. */
+export function beginningAt<T extends ConnectOptions>(index: number, connectOptions: T): T {
   const servers = [connectOptions.servers].flat()
-  const first = place % servers.length
+  const first = index % servers.length
   return { ...connectOptions, serverOrder: 'listed', servers: [...servers.slice(first), ...servers.slice(0, first)] }
 }

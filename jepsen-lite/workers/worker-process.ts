@@ -1,6 +1,6 @@
 /**
- * A worker as the runner sees it: a child process, and the callers that wait for its answers. Every wait ends with an
- * answer or with the end of the process.
+ * The runner's handle on a worker: a child process, and the callers that wait for its responses. Every wait ends with a
+ * response or with the exit of the process.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import path from 'node:path'
@@ -24,7 +24,7 @@ interface Waiting {
 /** The outcome of an operation that was open in a killed worker. */
 const KILLED: Completion = { type: 'info', error: 'Killed: its worker process was killed' }
 
-/** The type of the answer to `close`. */
+/** The type of the response to `close`. */
 const CLOSED: FromWorker['type'] = 'closed'
 
 /** The worker's program. It is compiled if this file is, and a source file otherwise. */
@@ -44,7 +44,7 @@ export class WorkerProcess {
   constructor(options: WorkerOptions) {
     this.#options = options
     this.#child = fork(program, { execArgv: [...options.execArgv], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
-    this.#child.on('message', (message) => this.#hear(message as FromWorker))
+    this.#child.on('message', (message) => this.#onMessage(message as FromWorker))
     // The last messages may arrive after the exit event. Only the end of the channel is the end.
     const silent = new Promise((resolve) => this.#child.once('disconnect', resolve))
     const exited = new Promise((resolve) => this.#child.once('exit', resolve))
@@ -57,15 +57,15 @@ export class WorkerProcess {
   }
 
   /**
-   * Calls that are open and that nobody awaits with a deadline: closes of clients, and calls of consumers. Empty once
-   * the process has ended.
+   * Open calls that have no deadline of their own: closes of clients, and calls of consumers. Empty once the process
+   * has exited.
    */
   get openCalls(): readonly string[] {
     const closes = [...this.#waiting.keys()].filter((key) => key.startsWith(CLOSED))
     return [...closes.map((key) => `close of process${key.slice(CLOSED.length)}`), ...this.#calls.all]
   }
 
-  /** Why the process ended without being asked to; undefined while it runs, and after an end that was asked for. */
+  /** Why the process crashed; undefined while it runs, and after a requested exit. */
   get failure(): string | undefined {
     if (this.#thrown !== undefined) return this.#thrown
     if (this.#isAlive || this.#isEndWanted) return undefined
@@ -122,7 +122,7 @@ export class WorkerProcess {
     return this.ended
   }
 
-  /** Ends the worker in order. The caller must first have awaited all work that should be finished. */
+  /** Stops the worker gracefully. The caller must first have awaited all work that should be finished. */
   stop(): Promise<void> {
     this.#isEndWanted = true
     if (this.#child.connected) this.#child.disconnect()
@@ -140,7 +140,7 @@ export class WorkerProcess {
     this.#waiting.set(key, waiting)
   }
 
-  #hear(message: FromWorker): void {
+  #onMessage(message: FromWorker): void {
     switch (message.type) {
       case 'emitted':
         this.#calls.see(message.name, message.f, message.value)

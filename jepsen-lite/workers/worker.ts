@@ -1,6 +1,6 @@
 /**
  * A worker: a separate process with the clients of several slots. So a fault can kill clients together with everything
- * in their memory, as in real life. The worker only does what the runner says.
+ * in their memory, like a crash of an application. The worker only executes the runner's commands.
  *
  * No error is swallowed. An error that a workload lets through is a defect: it is reported to the runner, and ends the
  * process.
@@ -15,14 +15,14 @@ import { beginningAt } from './server-order.ts'
 
 type Begin = Extract<ToWorker, { type: 'begin' }>
 
-/** Resolves when the message is in the pipe. From then on a kill of this process cannot take it back. */
-function tell(message: FromWorker): Promise<void> {
+/** Resolves when the message is in the pipe. From then on a kill of this process cannot lose it. */
+function send(message: FromWorker): Promise<void> {
   return new Promise((resolve, reject) => {
     process.send?.(message, undefined, undefined, (error) => (error === null ? resolve() : reject(error)))
   })
 }
 
-class Host {
+class WorkerClients {
   readonly #begin: Begin
   readonly #workload: Workload
   readonly #clients = new Map<number, WorkloadClient>()
@@ -32,11 +32,11 @@ class Host {
     this.#workload = workload
   }
 
-  static async load(begin: Begin): Promise<Host> {
+  static async load(begin: Begin): Promise<WorkerClients> {
     const module = (await import(pathToFileURL(begin.module).href)) as { readonly workloads: readonly Workload[] }
     const workload = module.workloads.find(({ name }) => name === begin.workload)
     if (workload === undefined) throw new Error(`${begin.module} has no workload ${begin.workload}`)
-    return new Host(begin, workload)
+    return new WorkerClients(begin, workload)
   }
 
   async open(process: number, slot: number): Promise<void> {
@@ -45,41 +45,41 @@ class Host {
     // connections, so the clients do not log them.
     const connectOptions = { ...beginningAt(process, this.#begin.connectOptions), logger: false as const }
     const emit = (name: string, f: string, value: Json) =>
-      tell({ type: 'emitted', name, f, value, at: Number(hrtime.bigint()) })
+      send({ type: 'emitted', name, f, value, at: Number(hrtime.bigint()) })
     try {
       const client = await this.#workload.open({ connectOptions, amqpUrls, concurrency, slot, process, emit })
       this.#clients.set(process, client)
     } catch (error) {
       // During faults there may be no node to connect to. The runner tries again.
-      return tell({ type: 'opened', process, error: completionOf(error).error ?? 'unknown' })
+      return send({ type: 'opened', process, error: completionOf(error).error ?? 'unknown' })
     }
-    return tell({ type: 'opened', process })
+    return send({ type: 'opened', process })
   }
 
   async invoke({ process, operation }: Extract<ToWorker, { type: 'invoke' }>): Promise<void> {
     const client = this.#clients.get(process)
     if (client === undefined) throw new Error(`process ${process} is not open`)
-    return tell({ type: 'completed', process, completion: await client.invoke(operation) })
+    return send({ type: 'completed', process, completion: await client.invoke(operation) })
   }
 
   async close(process: number): Promise<void> {
     const client = this.#clients.get(process)
     this.#clients.delete(process)
     await client?.close()
-    return tell({ type: 'closed', process })
+    return send({ type: 'closed', process })
   }
 }
 
-let host: Promise<Host> | undefined
+let clients: Promise<WorkerClients> | undefined
 
 async function handle(message: ToWorker): Promise<void> {
   if (message.type === 'begin') {
-    host = Host.load(message)
-    await host
-    return tell({ type: 'begun' })
+    clients = WorkerClients.load(message)
+    await clients
+    return send({ type: 'begun' })
   }
-  if (host === undefined) throw new Error(`${message.type} before begin`)
-  const loaded = await host
+  if (clients === undefined) throw new Error(`${message.type} before begin`)
+  const loaded = await clients
   switch (message.type) {
     case 'open':
       return loaded.open(message.process, message.slot)
@@ -92,7 +92,7 @@ async function handle(message: ToWorker): Promise<void> {
 
 async function fail(error: unknown): Promise<void> {
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
-  await tell({ type: 'thrown', error: text }).catch(() => {})
+  await send({ type: 'thrown', error: text }).catch(() => {})
   process.exit(1)
 }
 

@@ -1,6 +1,6 @@
 /**
- * A program of RabbitMQ: a connection through amqplib, and a new one to the next node when that has broken. amqplib belongs
- * to the one who tests, and is loaded only when a run needs it.
+ * A typical RabbitMQ client: one amqplib connection, replaced by a connection to the next node when it breaks. amqplib
+ * is not a dependency of the package, so it is loaded only when a run needs it.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
@@ -14,10 +14,10 @@ export interface Received {
 
 type Handle = (received: Received) => Promise<'ack' | 'nack' | 'keep'>
 
-/** So a connection to a node that is cut off or stopped ends. */
+/** Heartbeats end a connection to a node that is partitioned or paused. */
 const HEARTBEAT_SECONDS = 2
 const CONNECT_MS = 5_000
-/** What takes longer counts as unknown. */
+/** An operation that takes longer is indeterminate. */
 const PERFORM_MS = 10_000
 /** The type makes the queue count its deliveries. */
 const QUEUE_OPTIONS = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
@@ -35,7 +35,7 @@ export async function requireAmqplib(): Promise<void> {
 export class AmqpSession {
   readonly #urls: readonly string[]
   readonly #queue: string
-  /** The place of the next node in the list. */
+  /** The index of the next node in the list. */
   #next: number
   #connection: ChannelModel | undefined
   /** Rejects when the connection has ended. */
@@ -61,7 +61,7 @@ export class AmqpSession {
     try {
       return { type: 'ok', value: await Promise.race([work(), this.#broken, late]) }
     } catch (error) {
-      // Nobody knows what has become of the open calls, so the program begins anew.
+      // The state of the open calls is unknown, so the next operation uses a new connection.
       await this.close()
       return { type: 'info', error: `Unknown: ${error}` }
     } finally {
@@ -79,8 +79,8 @@ export class AmqpSession {
   }
 
   /**
-   * Takes up to `max` messages, and settles each as `handle` says. Resolves when the acknowledgements are final, and those
-   * that were kept are back in the queue.
+   * Receives up to `max` messages, and settles each as `handle` decides. Resolves when the acknowledgements are final,
+   * and the unsettled messages are requeued.
    */
   async receive(max: number, waitMs: number, handle: Handle): Promise<Received[]> {
     const received: Received[] = []
@@ -104,7 +104,7 @@ export class AmqpSession {
     return received
   }
 
-  /** Sends numbered messages through a new queue without a pause, and returns the numbers as they come out. */
+  /** Sends a burst of numbered messages through a new queue, and returns the numbers in delivery order. */
   async train(count: number): Promise<number[]> {
     const numbers: number[] = []
     await this.#onChannel(async (channel) => {
@@ -123,7 +123,7 @@ export class AmqpSession {
   async close(): Promise<void> {
     const connection = this.#connection
     this.#connection = undefined
-    // A broken one is closed already.
+    // A broken connection is already closed.
     await Promise.race([connection?.close().catch(() => {}), sleep(1_000)])
   }
 

@@ -1,19 +1,27 @@
 /**
- * One queue, as programs of RabbitMQ use it: through amqplib, with confirmations, and with a new connection whenever the
- * last one broke. Every confirmed message must come out, none may come from nowhere, and none may come again once its
- * acknowledgement is final. What a channel has not settled must go back. check/accounting.ts checks this.
+ * One queue, as RabbitMQ applications use it: through amqplib, with publisher confirms, and with a new connection
+ * whenever the last one broke. Every confirmed message must be delivered, none may be unexpected, and none may be
+ * redelivered once its ack is final. A channel's unsettled messages must be requeued. check/accounting.ts checks this.
  *
- * AMQP does not confirm acknowledgements. But a channel carries out its methods in their order. So they are final when a
- * later method that changes the cluster has its answer.
+ * AMQP does not confirm acknowledgements. But a channel executes its methods in order. So acks are final once a later
+ * method that changes the cluster has been answered.
  *
- * Now and then a process sends some messages through a queue of its own, on one channel, to see that they keep their order.
+ * Occasionally a process sends a burst through its own queue, on one channel, to check its order (operation `train`).
  */
 import { type Client, connect } from '../../client/index.ts'
 import { checkAccounting } from '../check/accounting.ts'
 import { fields, operationsOf } from '../check/operations.ts'
 import type { Completion, Event, Json, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
-import type { Anomaly, CheckResult, ClientContext, Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type {
+  Anomaly,
+  CheckResult,
+  ClientContext,
+  GeneratorContext,
+  OperationGenerator,
+  Workload,
+  WorkloadClient,
+} from '../workload.ts'
 import { AmqpSession, type Received, requireAmqplib } from './amqp-session.ts'
 import { DRAIN } from './draining.ts'
 import { corruptionOf, padded } from './padding.ts'
@@ -25,20 +33,20 @@ const RECEIVE_WAIT_MS = 300
 const TRAINS = 0.05
 const TRAIN_MESSAGES = 20
 const PADDING = [0, 0, 0, 0, 100, 2_000, 60_000]
-/** Of this many messages, one is given back once, and one is left to the end of its channel once. */
+/** Of this many messages, one is nacked once, and one is left unsettled until its channel closes. */
 const RETURNED = 16
 /** The queue counts as empty if it was empty at two checks this far apart. */
 const APART_MS = 1_000
 /** How long one drain keeps checking. */
-const PATIENCE_MS = 10_000
+const DRAIN_TIMEOUT_MS = 10_000
 
 export const amqp: Workload = {
   name: 'amqp',
-  about: 'one queue, used by programs of RabbitMQ that connect anew after each fault (needs the package amqplib)',
+  about: 'one queue, used by AMQP clients that reconnect after each fault (needs the package amqplib)',
   concurrency: 8,
   rate: 100,
-  floors: { publish: 200, deliver: 200, settled: 200, train: 5 },
-  pulse: 'publish',
+  minSuccesses: { publish: 200, deliver: 200, settled: 200, train: 5 },
+  livenessOperation: 'publish',
   // Each node gets a port of its own.
   nodeOptions: { amqp: { listen: '127.0.0.1:0' } },
 
@@ -46,7 +54,7 @@ export const amqp: Workload = {
     await requireAmqplib()
   },
 
-  plan,
+  generator,
 
   async open(context) {
     return new AmqpClient(await connect({ ...context.connectOptions }), context)
@@ -54,23 +62,23 @@ export const amqp: Workload = {
 
   check(history, { concurrency }) {
     const accounts = checkAccounting(history, { concurrency })
-    return withAnomalies(accounts, disorders(history))
+    return withAnomalies(accounts, reorderings(history))
   },
 }
 
-function plan({ random, concurrency }: PlanContext): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), published: 0 }))
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]
       if (state === undefined) throw new RangeError(`no slot ${slot}`)
-      const { dice } = state
-      if (dice.chance(TRAINS)) return { f: 'train', value: { messages: TRAIN_MESSAGES } }
-      if (dice.chance(RECEIVES)) {
-        return { f: 'receive', value: { max: dice.between(1, RECEIVE_MAX), waitMs: dice.below(RECEIVE_WAIT_MS) } }
+      const { rng } = state
+      if (rng.chance(TRAINS)) return { f: 'train', value: { messages: TRAIN_MESSAGES } }
+      if (rng.chance(RECEIVES)) {
+        return { f: 'receive', value: { max: rng.between(1, RECEIVE_MAX), waitMs: rng.below(RECEIVE_WAIT_MS) } }
       }
       const id = slot + concurrency * state.published++
-      return { f: 'publish', value: { id, padding: dice.pick(PADDING) } }
+      return { f: 'publish', value: { id, padding: rng.pick(PADDING) } }
     },
     drain: () => [DRAIN],
   }
@@ -92,7 +100,7 @@ class AmqpClient implements WorkloadClient {
     const { id = null, padding, max, waitMs, messages } = fields(value)
     if (f === 'drain') return this.#drain()
     return this.#session.perform(async (): Promise<Json> => {
-      if (f === 'receive') return { messages: await this.#receive(Number(max), Number(waitMs), fateOf) }
+      if (f === 'receive') return { messages: await this.#receive(Number(max), Number(waitMs), dispositionOf) }
       if (f === 'train') return { got: await this.#session.train(Number(messages)) }
       await this.#session.publish(padded(id, Number(padding)))
       return { id, message: String(id) }
@@ -103,8 +111,8 @@ class AmqpClient implements WorkloadClient {
     await Promise.all([this.#session.close(), this.#client.close()])
   }
 
-  /** Records each step before it happens, like workloads/taker.ts. */
-  async #receive(max: number, waitMs: number, decide: typeof fateOf): Promise<Json[]> {
+  /** Records each step before it happens, like recording-consumer.ts. */
+  async #receive(max: number, waitMs: number, decide: typeof dispositionOf): Promise<Json[]> {
     const { emit, process } = this.#context
     const consumer = `${process} receive#${++this.#receives}`
     const open: { readonly [key: string]: Json }[] = []
@@ -129,7 +137,7 @@ class AmqpClient implements WorkloadClient {
   }
 
   async #drain(): Promise<Completion> {
-    const lateMs = performance.now() + PATIENCE_MS
+    const lateMs = performance.now() + DRAIN_TIMEOUT_MS
     let emptySinceMs = Number.POSITIVE_INFINITY
     let left = 0
     try {
@@ -152,19 +160,19 @@ class AmqpClient implements WorkloadClient {
   }
 }
 
-function fateOf(id: Json, attempt: number): 'ack' | 'nack' | 'keep' {
+function dispositionOf(id: Json, attempt: number): 'ack' | 'nack' | 'keep' {
   if (attempt > 1 || Number(id) % RETURNED > 1) return 'ack'
   return Number(id) % RETURNED === 0 ? 'nack' : 'keep'
 }
 
-/** `reordered`: messages of one channel came out of their queue in another order, or not all of them, or twice. */
-function disorders(history: readonly Event[]): Anomaly[] {
+/** `reordered`: messages of one channel were delivered out of order, incompletely, or twice. */
+function reorderings(history: readonly Event[]): Anomaly[] {
   return operationsOf(history).flatMap(({ f, type, invoke, end }) => {
     const { got } = fields(end?.value ?? null)
     if (f !== 'train' || type !== 'ok' || !Array.isArray(got)) return []
     const { messages } = fields(invoke.value)
     if (got.length === messages && got.every((number, i) => number === i)) return []
-    const message = `${messages} messages of one channel came out as ${got.join(', ')}`
+    const message = `${messages} messages of one channel were delivered as ${got.join(', ')}`
     return [{ type: 'reordered', message, events: [invoke.index, end!.index] }]
   })
 }

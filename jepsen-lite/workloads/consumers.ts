@@ -1,11 +1,11 @@
 /**
- * Consumers: tests the promises that the cluster makes to them. The body of a message says how it is settled at each
- * attempt: it is acked, given back, rejected, or kept until its consumer goes.
+ * Tests the cluster's guarantees to consumers. The body of a message determines how it is settled at each attempt: it
+ * is acked, nacked, rejected, or held until its consumer closes.
  * - Shared queues have consumers with different prefetch.
  * - Each process has a `solo` queue with one consumer that takes one message at a time, so every redelivery must be the
  *   next delivery.
- * - Each process has a `wide` queue with two consumers that go away together, so that the messages of both come back
- *   mixed.
+ * - Each process has a `wide` queue with two consumers that close together, so that the messages of both are requeued
+ *   interleaved.
  * - Clients lose their connection for so long that their messages go to other consumers, and still try to settle them.
  * - Sessions compete for exclusive queues.
  *
@@ -18,11 +18,11 @@ import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'
-import type { ClientContext, Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { paddedById } from './padding.ts'
+import { type Disposition, RecordingConsumer } from './recording-consumer.ts'
 import { Relay } from './relay.ts'
-import { type Fate, Taker } from './taker.ts'
 
 const SHARED = ['consumers.shared.0', 'consumers.shared.1', 'consumers.shared.2']
 /** Kinds of queues that each process has for itself. */
@@ -33,11 +33,11 @@ const PREFETCHES = [1, 2, 5, 20]
 const WIDE_PREFETCH = 6
 /** So short that sessions can expire during a run. */
 const SESSION_LEASE_MS = 5_000
-/** If a client is away for longer than this, its messages go to other consumers. */
+/** If a client is disconnected for longer than this, its messages go to other consumers. */
 const DETACH_GRACE_MS = 300
 const AWAY_MS = [100, 500, 900]
 const RECONNECT = { initialMs: 10, maxMs: 200 }
-/** The time after which a message that was given back with a delay returns. */
+/** The delay of a nack that has one. */
 const DELAY_MS = 150
 
 export const consumers: Workload = {
@@ -45,8 +45,8 @@ export const consumers: Workload = {
   about: 'prefetch, attempts, redelivery in place, no message lost before its ack; exclusive queues',
   concurrency: 6,
   rate: 150,
-  floors: { publish: 200, settled: 200, own: 5, away: 5 },
-  pulse: 'publish',
+  minSuccesses: { publish: 200, settled: 200, own: 5, away: 5 },
+  livenessOperation: 'publish',
   nodeOptions: { sessionLeaseMs: SESSION_LEASE_MS, detachGraceMs: DETACH_GRACE_MS },
 
   async setup({ client }) {
@@ -56,7 +56,7 @@ export const consumers: Workload = {
     }
   },
 
-  plan,
+  generator,
 
   async open(context) {
     const { connectOptions } = context
@@ -96,35 +96,35 @@ function topicOf(process: number, to: string): string {
   return OWN.includes(to) ? ownOf(to, process) : to
 }
 
-function plan({ random, concurrency }: PlanContext): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), published: 0 }))
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]!
-      const { dice } = state
-      if (dice.chance(0.04)) return { f: 'renew', value: { which: dice.pick([...OWN, 'shared']) } }
-      if (dice.chance(0.015)) return { f: 'away', value: { ms: dice.pick(AWAY_MS) } }
-      if (dice.chance(0.08)) return { f: 'own', value: { queue: dice.pick(EXCLUSIVE), holdMs: dice.between(5, 60) } }
-      const to = dice.chance(0.5) ? dice.pick(OWN) : dice.pick(SHARED)
-      return { f: 'publish', value: { id: slot + concurrency * state.published++, to, fates: fates(dice, to) } }
+      const { rng } = state
+      if (rng.chance(0.04)) return { f: 'renew', value: { which: rng.pick([...OWN, 'shared']) } }
+      if (rng.chance(0.015)) return { f: 'away', value: { ms: rng.pick(AWAY_MS) } }
+      if (rng.chance(0.08)) return { f: 'own', value: { queue: rng.pick(EXCLUSIVE), holdMs: rng.between(5, 60) } }
+      const to = rng.chance(0.5) ? rng.pick(OWN) : rng.pick(SHARED)
+      return { f: 'publish', value: { id: slot + concurrency * state.published++, to, fates: fates(rng, to) } }
     },
     drain: () => [DRAIN],
   }
 }
 
 /**
- * How a message may be settled before it is acked. A delayed message gives up its place for a while, so queues whose
+ * How a message may be settled before it is acked. A delayed message leaves its position for a while, so queues whose
  * order is checked have no delays.
  */
-const FATES: Readonly<Record<string, readonly string[]>> = {
+const DISPOSITIONS: Readonly<Record<string, readonly string[]>> = {
   solo: ['nack', 'nack', 'keep'],
   wide: ['keep', 'keep', 'nack'],
 }
-const SHARED_FATES = ['nack', 'delay', 'reject', 'keep']
+const SHARED_DISPOSITIONS = ['nack', 'delay', 'reject', 'keep']
 
-function fates(dice: Random, to: string): string[] {
+function fates(rng: Random, to: string): string[] {
   const all: string[] = []
-  while (dice.chance(to === 'wide' ? 0.6 : 0.35)) all.push(dice.pick(FATES[to] ?? SHARED_FATES))
+  while (rng.chance(to === 'wide' ? 0.6 : 0.35)) all.push(rng.pick(DISPOSITIONS[to] ?? SHARED_DISPOSITIONS))
   return all
 }
 
@@ -132,7 +132,7 @@ class ConsumersClient implements WorkloadClient {
   readonly #client: Client
   readonly #relay: Relay
   readonly #context: ClientContext
-  readonly #takers: Readonly<Record<string, readonly Taker[]>>
+  readonly #consumers: Readonly<Record<string, readonly RecordingConsumer[]>>
   readonly #drainer: Drainer
   #isDraining = false
   #sessionsLost = 0
@@ -144,16 +144,16 @@ class ConsumersClient implements WorkloadClient {
     this.#context = context
     const shared = SHARED[slot % SHARED.length]!
     const [solo, wide] = OWN.map((kind) => ownOf(kind, process)) as [string, string]
-    const decide = (message: Message) => this.#fate(message)
-    const taker = (name: string, queue: string, prefetch: number) =>
-      new Taker({ client, emit, name: `${process} ${name}`, queue, pattern: queue, prefetch, decide })
-    this.#takers = {
-      solo: [taker('solo', solo, 1)],
-      wide: [taker('wide a', wide, WIDE_PREFETCH), taker('wide b', wide, WIDE_PREFETCH)],
-      shared: [taker('shared', shared, PREFETCHES[slot % PREFETCHES.length]!)],
+    const decide = (message: Message) => this.#dispositionOf(message)
+    const consumer = (name: string, queue: string, prefetch: number) =>
+      new RecordingConsumer({ client, emit, name: `${process} ${name}`, queue, pattern: queue, prefetch, decide })
+    this.#consumers = {
+      solo: [consumer('solo', solo, 1)],
+      wide: [consumer('wide a', wide, WIDE_PREFETCH), consumer('wide b', wide, WIDE_PREFETCH)],
+      shared: [consumer('shared', shared, PREFETCHES[slot % PREFETCHES.length]!)],
     }
-    const isTaken = (queue: string) => [solo, wide, shared].includes(queue)
-    this.#drainer = new Drainer({ client, emit, context, prefix: 'consumers.', isTaken })
+    const hasConsumer = (queue: string) => [solo, wide, shared].includes(queue)
+    this.#drainer = new Drainer({ client, emit, context, prefix: 'consumers.', hasConsumer })
     this.#countLosses()
   }
 
@@ -181,22 +181,22 @@ class ConsumersClient implements WorkloadClient {
     await sleep(ms)
   }
 
-  /** All consumers of this kind go away before any of them comes back. */
+  /** Closes all consumers of this kind before any of them subscribes again. */
   async #renew(which: string): Promise<void> {
     const gone = new AbortController()
     const gate = new Promise<void>((resolve) => gone.signal.addEventListener('abort', () => resolve()))
-    await Promise.all(this.#takers[which]!.map((taker) => taker.renew(gate)))
+    await Promise.all(this.#consumers[which]!.map((consumer) => consumer.renew(gate)))
     gone.abort()
   }
 
-  #fate(message: Message): Fate {
+  #dispositionOf(message: Message): Disposition {
     const { fates } = fields(message.body as Json)
-    const fate = this.#isDraining ? undefined : (fates as readonly string[])[message.attempt - 1]
-    switch (fate) {
+    const disposition = this.#isDraining ? undefined : (fates as readonly string[])[message.attempt - 1]
+    switch (disposition) {
       case 'nack':
       case 'reject':
       case 'keep':
-        return { as: fate }
+        return { as: disposition }
       case 'delay':
         return { as: 'nack', delayMs: DELAY_MS }
       default:
@@ -207,7 +207,7 @@ class ConsumersClient implements WorkloadClient {
   async #drain(): Promise<Completion> {
     if (!this.#isDraining) {
       this.#isDraining = true
-      for (const which of Object.keys(this.#takers)) await this.#renew(which)
+      for (const which of Object.keys(this.#consumers)) await this.#renew(which)
     }
     return this.#drainer.drain()
   }

@@ -1,12 +1,12 @@
 /**
- * The end of a run, when all faults are healed: every queue of the workload is emptied, even if its process is gone.
- * The hash of a queue's name decides which slot empties it.
+ * The drain at the end of a run, when all faults are healed: every queue of the workload is emptied, even if its
+ * process is gone. The hash of a queue's name decides which slot empties it.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Message, QueueStats } from '../../client/index.ts'
 import type { Completion, Operation } from '../history.ts'
 import type { ClientContext } from '../workload.ts'
-import { Taker, type TakerOptions } from './taker.ts'
+import { RecordingConsumer, type RecordingConsumerOptions } from './recording-consumer.ts'
 
 /** The only operation of a drain. */
 export const DRAIN: Operation = { f: 'drain', value: null }
@@ -17,21 +17,21 @@ export const DRAIN: Operation = { f: 'drain', value: null }
  */
 const APART_MS = 1_000
 /** How long one operation keeps checking, in milliseconds. */
-const PATIENCE_MS = 10_000
-const LOOK_MS = 100
+const DRAIN_TIMEOUT_MS = 10_000
+const POLL_MS = 100
 const PREFETCH = 50
 
-export interface DrainerOptions extends Pick<TakerOptions, 'client' | 'emit'> {
+export interface DrainerOptions extends Pick<RecordingConsumerOptions, 'client' | 'emit'> {
   readonly context: ClientContext
   /** The prefix of the workload's queue names. */
   readonly prefix: string
   /** Whether this client always has a consumer on the queue. */
-  readonly isTaken: (queue: string) => boolean
+  readonly hasConsumer: (queue: string) => boolean
 }
 
 export class Drainer {
   readonly #options: DrainerOptions
-  readonly #takers = new Map<string, Taker>()
+  readonly #consumers = new Map<string, RecordingConsumer>()
 
   constructor(options: DrainerOptions) {
     this.#options = options
@@ -39,7 +39,7 @@ export class Drainer {
 
   /** Completes as `ok` when the slot's queues are empty. Rejects with MeshError. */
   async drain(): Promise<Completion> {
-    const lateMs = performance.now() + PATIENCE_MS
+    const lateMs = performance.now() + DRAIN_TIMEOUT_MS
     let emptySinceMs = Number.POSITIVE_INFINITY
     let left: readonly QueueStats[] = []
     while (performance.now() < lateMs) {
@@ -49,7 +49,7 @@ export class Drainer {
       else if (nowMs - emptySinceMs >= APART_MS) return { type: 'ok' }
       else emptySinceMs = Math.min(emptySinceMs, nowMs)
       for (const { queue } of left) this.#take(queue)
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
     }
     const error = left.map(({ queue, ready, unsettled, delayed }) => `${queue} ${ready}+${unsettled}+${delayed}`)
     return { type: 'fail', error: `NotEmpty: ${error.join(', ')}` }
@@ -69,11 +69,14 @@ export class Drainer {
 
   /** Consumes all that is left in the queue. */
   #take(queue: string): void {
-    const { client, emit, context, isTaken } = this.#options
-    if (isTaken(queue) || this.#takers.has(queue)) return
+    const { client, emit, context, hasConsumer } = this.#options
+    if (hasConsumer(queue) || this.#consumers.has(queue)) return
     const decide = (_: Message) => ({ as: 'ack' }) as const
     const name = `drain ${context.process} ${queue}`
-    this.#takers.set(queue, new Taker({ client, emit, name, queue, pattern: undefined, prefetch: PREFETCH, decide }))
+    this.#consumers.set(
+      queue,
+      new RecordingConsumer({ client, emit, name, queue, pattern: undefined, prefetch: PREFETCH, decide }),
+    )
   }
 }
 

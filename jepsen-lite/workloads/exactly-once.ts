@@ -2,7 +2,7 @@
  * Publishes that must be stored exactly once, whatever breaks. Each process publishes through a relay that cuts its
  * connection: in the middle of a frame, between the frame and its confirmation, or in the middle of the confirmation,
  * several times for one publish. The client reconnects to another server, so its session moves all the time. Sometimes
- * the client is kept away until its session has expired. check/exactly-once.ts checks the history.
+ * the client stays disconnected until its session has expired. check/exactly-once.ts checks the history.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../../client/index.ts'
@@ -11,20 +11,20 @@ import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf, completionOfBurst, type MessageOutcome } from '../workers/completion.ts'
-import type { ClientContext, Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { connectAll, declareAll } from './clients.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { padded } from './padding.ts'
+import { RecordingConsumer } from './recording-consumer.ts'
 import { type Cut, Relay } from './relay.ts'
-import { Taker } from './taker.ts'
 
 const QUEUE = 'exactly-once.stored'
 const TOPIC = 'exactly.once'
 const PREFETCH = 50
 const SESSION_LEASE_MS = 3_000
-/** How long a client is kept away to make its session expire. */
+/** How long a client stays disconnected to make its session expire. */
 const AWAY_MS = SESSION_LEASE_MS + 1_500
-/** Longer than the client is away, so that a publish that was not sent yet can continue in the next session. */
+/** Longer than that disconnection, so that a publish that was not sent yet can continue in the next session. */
 const PUBLISH_TIMEOUT_MS = 12_000
 /** The connections never live long enough for the client to reset its reconnect delay, so the delay must stay short. */
 const RECONNECT = { initialMs: 10, maxMs: 200 }
@@ -36,8 +36,8 @@ export const exactlyOnce: Workload = {
   about: 'connections are cut at every byte, sessions move and expire: each publish is stored once',
   concurrency: 6,
   rate: 60,
-  floors: { publish: 100, settled: 200, cut: 30 },
-  pulse: 'publish',
+  minSuccesses: { publish: 100, settled: 200, cut: 30 },
+  livenessOperation: 'publish',
   nodeOptions: { sessionLeaseMs: SESSION_LEASE_MS },
 
   async setup({ client }) {
@@ -45,7 +45,7 @@ export const exactlyOnce: Workload = {
     await client.queue(QUEUE).bind(TOPIC)
   },
 
-  plan,
+  generator,
 
   async open(context) {
     const { connectOptions, emit, process } = context
@@ -66,32 +66,32 @@ export const exactlyOnce: Workload = {
   check: (history, { concurrency }) => checkExactlyOnce(history, { concurrency }),
 }
 
-function plan({ random, concurrency }: PlanContext): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), published: 0 }))
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]!
-      const { dice } = state
-      const ids = Array.from({ length: dice.between(1, MESSAGES_MAX) }, () => slot + concurrency * state.published++)
-      const size = dice.pick(SIZES)
-      const away = dice.chance(0.01)
-      return { f: 'publish', value: { ids, size, cuts: away ? [] : cuts(dice, ids.length * size), away } }
+      const { rng } = state
+      const ids = Array.from({ length: rng.between(1, MESSAGES_MAX) }, () => slot + concurrency * state.published++)
+      const size = rng.pick(SIZES)
+      const away = rng.chance(0.01)
+      return { f: 'publish', value: { ids, size, cuts: away ? [] : cuts(rng, ids.length * size), away } }
     },
     drain: () => [DRAIN],
   }
 }
 
 /** Half of the publishes get no cut. The others lose up to four connections. */
-function cuts(dice: Random, bytes: number): Json[] {
+function cuts(rng: Random, bytes: number): Json[] {
   const all: Json[] = []
-  while (all.length < 4 && dice.chance(0.5)) all.push(cut(dice, bytes))
+  while (all.length < 4 && rng.chance(0.5)) all.push(cut(rng, bytes))
   return all
 }
 
 /** `bytes` is the approximate size of the publish. A confirmation takes less than forty bytes. */
-function cut(dice: Random, bytes: number): Json {
-  if (dice.chance(0.4)) return { way: 'up', afterBytes: dice.below(bytes + 100) }
-  return { way: 'down', afterBytes: dice.chance(0.5) ? 0 : dice.below(40) }
+function cut(rng: Random, bytes: number): Json {
+  if (rng.chance(0.4)) return { way: 'up', afterBytes: rng.below(bytes + 100) }
+  return { way: 'down', afterBytes: rng.chance(0.5) ? 0 : rng.below(40) }
 }
 
 class ExactlyOnceClient implements WorkloadClient {
@@ -105,21 +105,21 @@ class ExactlyOnceClient implements WorkloadClient {
     this.#steady = steady
     this.#cut = cut
     this.#relay = relay
-    const isTaken = () => slot < 2
-    if (isTaken()) {
+    const hasConsumer = () => slot < 2
+    if (hasConsumer()) {
       const decide = () => ({ as: 'ack' }) as const
-      new Taker({
+      new RecordingConsumer({
         client: steady,
         emit,
-        name: `${process} taker`,
+        name: `${process} consumer`,
         queue: QUEUE,
         pattern: TOPIC,
         prefetch: PREFETCH,
         decide,
       })
     }
-    this.#drainer = new Drainer({ client: steady, emit, context, prefix: QUEUE, isTaken })
-    this.#tellLosses(context)
+    this.#drainer = new Drainer({ client: steady, emit, context, prefix: QUEUE, hasConsumer })
+    this.#recordLosses(context)
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
@@ -139,7 +139,7 @@ class ExactlyOnceClient implements WorkloadClient {
     this.#relay.close()
   }
 
-  /** Publishes all messages in one turn, so that they take as few frames as possible. */
+  /** Publishes all messages in one event-loop turn, so that they take as few frames as possible. */
   async #publish(ids: readonly Json[], size: number, cuts: readonly Cut[], away: boolean): Promise<Completion> {
     this.#relay.arm(cuts)
     const published = ids.map((id) => this.#publishOne(id, size))
@@ -162,7 +162,7 @@ class ExactlyOnceClient implements WorkloadClient {
     }
   }
 
-  async #tellLosses({ emit, process }: ClientContext): Promise<void> {
+  async #recordLosses({ emit, process }: ClientContext): Promise<void> {
     for await (const { type } of this.#cut.status()) {
       if (type === 'sessionLost') await emit(`${process} relay`, 'sessionLost', {})
     }

@@ -8,10 +8,10 @@ import { checkFanout } from '../check/fanout.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
-import type { ClientContext, Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { paddedById } from './padding.ts'
-import { Taker } from './taker.ts'
+import { RecordingConsumer } from './recording-consumer.ts'
 
 /** Queues that are bound before the first fault and stay bound. */
 const BOUND: Readonly<Record<string, readonly string[]>> = {
@@ -37,8 +37,8 @@ export const fanout: Workload = {
   about: 'every acknowledged publish is once in each bound queue, in all of them or none; bindings change all the time',
   concurrency: 6,
   rate: 120,
-  floors: { publish: 200, settled: 200, bind: 10, unbind: 5 },
-  pulse: 'publish',
+  minSuccesses: { publish: 200, settled: 200, bind: 10, unbind: 5 },
+  livenessOperation: 'publish',
 
   async setup({ client }) {
     for (const [name, patterns] of Object.entries(BOUND)) {
@@ -48,7 +48,7 @@ export const fanout: Workload = {
     }
   },
 
-  plan,
+  generator,
 
   async open(context) {
     const client = await connect({ ...context.connectOptions })
@@ -68,14 +68,14 @@ function own(process: number): string {
   return `${OWN_PREFIX}${process}`
 }
 
-function plan({ random, concurrency }: PlanContext): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), published: 0 }))
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]!
-      const { dice } = state
-      if (dice.chance(0.15)) return { f: dice.chance(0.6) ? 'bind' : 'unbind', value: { pattern: dice.pick(CHANGING) } }
-      return { f: 'publish', value: { id: slot + concurrency * state.published++, topic: dice.pick(TOPICS) } }
+      const { rng } = state
+      if (rng.chance(0.15)) return { f: rng.chance(0.6) ? 'bind' : 'unbind', value: { pattern: rng.pick(CHANGING) } }
+      return { f: 'publish', value: { id: slot + concurrency * state.published++, topic: rng.pick(TOPICS) } }
     },
     drain: () => [DRAIN],
   }
@@ -92,15 +92,15 @@ class FanoutClient implements WorkloadClient {
     this.#own = own(process)
     const decide = ({ attempt }: Message) => ({ as: attempt === 1 && process % 3 === 0 ? 'nack' : 'ack' }) as const
     const take = (queue: string, pattern: string | undefined) =>
-      new Taker({ client, emit, name: `${process} ${queue}`, queue, pattern, prefetch: PREFETCH, decide })
+      new RecordingConsumer({ client, emit, name: `${process} ${queue}`, queue, pattern, prefetch: PREFETCH, decide })
     // Each queue has two consumers, if there are enough processes.
     const queues = Object.keys(BOUND)
     const taken = queues.filter((_, i) => i % concurrency === slot || (i + 1) % concurrency === slot)
     for (const queue of taken) take(queue, BOUND[queue]![0]!)
     // The own queue's bindings change all the time, and a subscription must not add one, so there is no pattern.
     take(this.#own, undefined)
-    const isTaken = (queue: string) => queue === this.#own || taken.includes(queue)
-    this.#drainer = new Drainer({ client, emit, context, prefix: 'fanout.', isTaken })
+    const hasConsumer = (queue: string) => queue === this.#own || taken.includes(queue)
+    this.#drainer = new Drainer({ client, emit, context, prefix: 'fanout.', hasConsumer })
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {

@@ -1,6 +1,6 @@
 /**
- * Order: some queues with one consumer at a time, and publishers that send several messages in a row without waiting
- * for the first. First attempts must come in the order of publishing, whoever published. check/fifo.ts checks the
+ * Order: some queues with one consumer at a time, and publishers that send bursts of messages without waiting for
+ * confirmations. First attempts must be delivered in publish order, across all publishers. check/fifo.ts checks the
  * history.
  *
  * The first slots consume, one queue each. If a slot's process is retired or killed, the next process consumes under a
@@ -11,17 +11,17 @@ import { checkFifo } from '../check/fifo.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf, completionOfBurst, type MessageOutcome } from '../workers/completion.ts'
-import type { ClientContext, Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { paddedById } from './padding.ts'
-import { Taker } from './taker.ts'
+import { RecordingConsumer } from './recording-consumer.ts'
 
 const PREFIX = 'fifo.'
 const QUEUES = 2
 /** The most messages of one operation. */
 const BURST_MAX = 8
 const PREFETCH = 20
-/** One of this many messages is given back once. It then returns to its old place, among first attempts of others. */
+/** One of this many messages is nacked once. It then returns to its position, among first attempts of others. */
 const NACKED = 20
 
 export const fifo: Workload = {
@@ -29,8 +29,8 @@ export const fifo: Workload = {
   about: 'queues with one consumer at a time: first attempts come in the order of publishing',
   concurrency: 10,
   rate: 100,
-  floors: { publish: 300, deliver: 1000, settled: 1000 },
-  pulse: 'publish',
+  minSuccesses: { publish: 300, deliver: 1000, settled: 1000 },
+  livenessOperation: 'publish',
 
   async setup({ client }) {
     for (const queue of queues) {
@@ -39,7 +39,7 @@ export const fifo: Workload = {
     }
   },
 
-  plan,
+  generator,
 
   async open(context) {
     return new FifoClient(await connect({ ...context.connectOptions }), context)
@@ -50,16 +50,16 @@ export const fifo: Workload = {
 
 const queues = Array.from({ length: QUEUES }, (_, number) => `${PREFIX}${number}`)
 
-function plan({ random, concurrency }: PlanContext): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), published: 0 }))
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     // Consumers publish too, so that their own publishes and deliveries are mixed.
     next(slot): Operation {
       const state = slots[slot]
       if (state === undefined) throw new RangeError(`no slot ${slot}`)
-      const { dice } = state
-      const queue = dice.pick(queues)
-      const ids = Array.from({ length: dice.between(1, BURST_MAX) }, () => slot + concurrency * state.published++)
+      const { rng } = state
+      const queue = rng.pick(queues)
+      const ids = Array.from({ length: rng.between(1, BURST_MAX) }, () => slot + concurrency * state.published++)
       return { f: 'publish', value: { queue, ids } }
     },
     drain: () => [DRAIN],
@@ -76,11 +76,11 @@ class FifoClient implements WorkloadClient {
     const own = queues[slot]
     if (own !== undefined) {
       const name = `${process} ${own}`
-      new Taker({ client, emit, name, queue: own, pattern: own, prefetch: PREFETCH, decide })
+      new RecordingConsumer({ client, emit, name, queue: own, pattern: own, prefetch: PREFETCH, decide })
     }
     // A queue must have only one consumer at a time, in the drain too: that of its slot.
-    const isTaken = () => true
-    this.#drainer = new Drainer({ client, emit, context, prefix: PREFIX, isTaken })
+    const hasConsumer = () => true
+    this.#drainer = new Drainer({ client, emit, context, prefix: PREFIX, hasConsumer })
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {

@@ -1,7 +1,7 @@
 /**
- * Journeys: messages go from a first queue to a second one, where they end. A transaction takes a message out of the
- * first queue and puts one into the second. On the way messages fail, are rejected or expire, and every process sends dead
- * letters back to work now and then. Most messages have a key. check/journey.ts accounts for each of them.
+ * Messages pass through two queues. A transaction acks a message in the first queue and sends one to the second.
+ * Meanwhile messages fail, are rejected or expire, and every process redrives dead letters occasionally. Most messages
+ * have a key. check/journey.ts accounts for each of them.
  */
 import type { Client, Message } from '../../client/index.ts'
 import { checkJourney } from '../check/journey.ts'
@@ -11,33 +11,33 @@ import type { Random } from '../random.ts'
 import type { Workload } from '../workload.ts'
 import { declareAll } from './clients.ts'
 import { isCorrupt } from './padding.ts'
-import { drawDelayMs, planRounds, ROUNDS, RoundsClient } from './rounds.ts'
+import { drawDelayMs, ROUNDS, RoundsClient, roundsGenerator } from './rounds.ts'
 
 const FIRST = 'journey.first'
 const SECOND = 'journey.second'
 const LETTERS = 'journey.letters'
-/** Some messages expire, and some would only if a clock was believed that jumps. */
+/** Messages with the short TTL may expire. Those with the long one would only if expiry followed a clock jump. */
 const SHORT_TTL_MS = 200
 const LONG_TTL_MS = 600_000
 /** Each slot publishes with a few keys of its own, one message after the other. So their order is known. */
 const KEYS = 3
-/** So that two messages of one key, if they are handed out together, are surely in hand together. */
+/** Handlers hold a message this long, so that two concurrent deliveries of one key overlap visibly. */
 const HOLD_MS_MAX = 8
 
 export const journey: Workload = {
   name: 'journey',
-  about: 'messages with keys that fail, expire, die and travel between queues by transactions',
+  about: 'messages with keys that fail, expire, become dead letters and move between queues by transactions',
   concurrency: 6,
   rate: 120,
-  floors: { publish: 200, settled: 300, redrive: 2 },
-  pulse: 'publish',
+  minSuccesses: { publish: 200, settled: 300, redrive: 2 },
+  livenessOperation: 'publish',
 
   setup({ client }) {
     const settings = { ...ROUNDS, deadLetter: LETTERS }
     return declareAll(client, { [LETTERS]: {}, [FIRST]: settings, [SECOND]: settings })
   },
 
-  plan: (context) => planRounds(context, ['reject', 'fail', 'fail once'], draw),
+  generator: (context) => roundsGenerator(context, ['reject', 'fail', 'fail once'], draw),
 
   open(context) {
     return RoundsClient.open(context, {
@@ -45,17 +45,17 @@ export const journey: Workload = {
       queues: [FIRST, SECOND],
       holdMs: (id) => Number(id) % HOLD_MS_MAX,
       seen,
-      acceptOf: (queue) => (queue === FIRST ? goOn : undefined),
+      acceptOf: (queue) => (queue === FIRST ? moveToSecond : undefined),
     })
   },
 
   check: (history, { concurrency }) => checkJourney(history, { concurrency, first: FIRST, second: SECOND }),
 }
 
-function draw(dice: Random, slot: number) {
-  const key = dice.chance(0.8) ? `${slot}.${dice.below(KEYS)}` : null
-  const delayMs = drawDelayMs(dice)
-  const ttlMs = dice.chance(0.3) ? dice.pick([SHORT_TTL_MS, LONG_TTL_MS]) : 0
+function draw(rng: Random, slot: number) {
+  const key = rng.chance(0.8) ? `${slot}.${rng.below(KEYS)}` : null
+  const delayMs = drawDelayMs(rng)
+  const ttlMs = rng.chance(0.3) ? rng.pick([SHORT_TTL_MS, LONG_TTL_MS]) : 0
   return { key, delayMs, ttlMs }
 }
 
@@ -66,7 +66,7 @@ function seen(message: Message) {
   return { key, from, expired, corrupt: isCorrupt(body) || (message.key ?? null) !== key }
 }
 
-async function goOn(client: Client, message: Message, from: string): Promise<void> {
+async function moveToSecond(client: Client, message: Message, from: string): Promise<void> {
   const options = message.key === undefined ? {} : { key: message.key }
   await client.transaction((tx) => {
     tx.ack(message)

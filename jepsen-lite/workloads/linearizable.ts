@@ -1,5 +1,5 @@
 /**
- * Many queues with a short life of some dozens of operations each: publish, receive (with an ack) and the consistent
+ * Many short-lived queues with some dozens of operations each: publish, receive (with an ack) and the consistent
  * length, by several processes at a time. Each queue's history must be possible for a single FIFO queue.
  * check/fifo-queue.ts checks it.
  */
@@ -9,7 +9,7 @@ import { checkFifoQueues } from '../check/fifo-queue.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
-import type { Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type { GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 
 /** The number of slots that share a queue. */
 const SHARE = 4
@@ -19,9 +19,9 @@ const OPERATIONS = 12
 const PUBLISHES = 0.53
 const LENGTHS = 0.15
 /**
- * One of the slots that share a queue is a *reader*. It asks mostly for lengths, and only asks the first node of the
- * list. If that node is behind, the other slots are not slowed down, and their publishes are confirmed meanwhile. So an
- * outdated answer shows.
+ * One of the slots that share a queue is a *reader*. It mostly reads lengths, and only from the first node of the list.
+ * If that node lags, the other slots are not slowed down, and their publishes are confirmed meanwhile. So a stale read
+ * becomes visible.
  */
 const READER_LENGTHS = 0.9
 /** The number of queues declared in advance, so that a reader need not wait until its node knows the queue. */
@@ -30,20 +30,20 @@ const AHEAD = 8
 const WAITS = 0.25
 const WAIT_MS = 200
 /** For the drain: how long one operation keeps checking, and how often it checks. */
-const PATIENCE_MS = 10_000
-const LOOK_MS = 100
+const DRAIN_TIMEOUT_MS = 10_000
+const POLL_MS = 100
 
 export const linearizable: Workload = {
   name: 'linearizable',
   about: 'publish, receive and length of many short-lived queues: each is linearizable as a FIFO queue',
   concurrency: 12,
   rate: 150,
-  floors: { publish: 200, receive: 200, length: 100 },
-  pulse: 'publish',
+  minSuccesses: { publish: 200, receive: 200, length: 100 },
+  livenessOperation: 'publish',
 
   async setup() {},
 
-  plan,
+  generator,
 
   async open({ connectOptions, slot }) {
     const all = [connectOptions.servers].flat()
@@ -67,9 +67,9 @@ function* followersOf(name: string): Iterable<string> {
   for (let i = 1; i <= AHEAD; i++) yield nameOf(group, number + i)
 }
 
-function plan({ random, concurrency }: PlanContext): Plan {
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({
-    dice: random.fork(`slot ${slot}`),
+    rng: random.fork(`slot ${slot}`),
     done: 0,
     published: 0,
   }))
@@ -81,11 +81,11 @@ function plan({ random, concurrency }: PlanContext): Plan {
   return {
     next(slot): Operation {
       const state = stateOf(slot)
-      const { dice } = state
+      const { rng } = state
       const queue = nameOf(Math.floor(slot / SHARE), Math.floor(state.done++ / OPERATIONS))
-      if (dice.chance(isReader(slot) ? READER_LENGTHS : LENGTHS)) return { f: 'length', value: { queue } }
-      if (dice.chance(PUBLISHES)) return { f: 'publish', value: { queue, id: slot + concurrency * state.published++ } }
-      return { f: 'receive', value: { queue, waitMs: dice.chance(WAITS) ? dice.below(WAIT_MS) : 0 } }
+      if (rng.chance(isReader(slot) ? READER_LENGTHS : LENGTHS)) return { f: 'length', value: { queue } }
+      if (rng.chance(PUBLISHES)) return { f: 'publish', value: { queue, id: slot + concurrency * state.published++ } }
+      return { f: 'receive', value: { queue, waitMs: rng.chance(WAITS) ? rng.below(WAIT_MS) : 0 } }
     },
     /** The slots that share queues also share their drain. */
     drain(slot) {
@@ -133,8 +133,8 @@ class LinearizableClient implements WorkloadClient {
           throw new RangeError(`no operation ${f}`)
       }
     } catch (error) {
-      // A queue that does not exist is empty. If a publish to it was confirmed before, the checker finds this answer to
-      // be outdated.
+      // A queue that does not exist is empty. If a publish to it was confirmed before, the checker reports a stale
+      // read.
       const isAbsent = f === 'length' && error instanceof MeshError && error.code === 'NotFound'
       return isAbsent ? { type: 'ok', value: { queue: queue.name, length: 0 } } : completionOf(error)
     }
@@ -163,7 +163,7 @@ class LinearizableClient implements WorkloadClient {
 }
 
 /**
- * The receive takes effect when the cluster hands out the message. If its ack is not confirmed, the outcome is info.
+ * The receive takes effect when the cluster delivers the message. If its ack is not confirmed, it completes as :info.
  */
 async function receive(queue: Queue, waitMs: number): Promise<Completion> {
   const [message] = await queue.receive({ waitMs })
@@ -178,12 +178,12 @@ async function receive(queue: Queue, waitMs: number): Promise<Completion> {
 }
 
 /**
- * Receives until the queue is empty and nobody holds a message of it. Reports the received messages in every outcome.
+ * Receives until the queue has no ready, delayed or in-flight message. Reports the received messages in every outcome.
  */
 async function drain(queue: Queue): Promise<Completion> {
   const got: Json[] = []
   const value = () => ({ queue: queue.name, got: [...got] })
-  const lateMs = performance.now() + PATIENCE_MS
+  const lateMs = performance.now() + DRAIN_TIMEOUT_MS
   try {
     while (performance.now() < lateMs) {
       const [message] = await queue.receive()
@@ -194,7 +194,7 @@ async function drain(queue: Queue): Promise<Completion> {
       }
       const { ready, unsettled, delayed } = await queue.stats({ consistent: true })
       if (ready + unsettled + delayed === 0) return { type: 'ok', value: value() }
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
     }
     return { type: 'fail', value: value(), error: 'NotEmpty: a client still holds messages' }
   } catch (error) {

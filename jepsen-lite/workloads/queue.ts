@@ -1,18 +1,17 @@
 /**
- * One queue, many publishers, competing consumers: every acknowledged message must be delivered, none may be stored
- * twice, and none may come from nowhere. Half of the processes consume by a subscription, the others receive messages
- * now and then. Some messages are large, and some are given back at their first attempt. check/accounting.ts checks the
- * history.
+ * One queue, many publishers, competing consumers: every confirmed message must be delivered, none may be stored twice,
+ * and none may be unexpected. Half of the processes consume by a subscription, the others call `receive` occasionally.
+ * Some messages are large, and some are nacked at their first attempt. check/accounting.ts checks the history.
  */
 import { type Client, connect, MeshError, type Message } from '../../client/index.ts'
 import { checkAccounting } from '../check/accounting.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
-import type { ClientContext, Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { corruptionOf, padded } from './padding.ts'
-import { Taker } from './taker.ts'
+import { RecordingConsumer } from './recording-consumer.ts'
 
 const PREFIX = 'queue.'
 const QUEUE = `${PREFIX}jobs`
@@ -27,24 +26,24 @@ const RECEIVE_WAIT_MS = 500
  * own.
  */
 const PADDING = [0, 0, 0, 0, 0, 0, 100, 100, 2_000, 60_000]
-/** One of this many messages is given back once. */
+/** One of this many messages is nacked once. */
 const NACKED = 16
 const NACK_DELAY_MS = 50
 
 export const queue: Workload = {
   name: 'queue',
-  about: 'one queue: every acknowledged message comes out, none is stored twice or comes from nowhere',
+  about: 'one queue: every acknowledged message is delivered, none is stored twice or unexpected',
   concurrency: 10,
   rate: 200,
-  floors: { publish: 500, deliver: 500, settled: 500, receive: 50 },
-  pulse: 'publish',
+  minSuccesses: { publish: 500, deliver: 500, settled: 500, receive: 50 },
+  livenessOperation: 'publish',
 
   async setup({ client }) {
     await client.queue(QUEUE).declare()
     await client.queue(QUEUE).bind('jobs.*')
   },
 
-  plan,
+  generator,
 
   async open(context) {
     return new QueueClient(await connect({ ...context.connectOptions }), context)
@@ -53,20 +52,20 @@ export const queue: Workload = {
   check: (history, { concurrency }) => checkAccounting(history, { concurrency }),
 }
 
-function plan({ random, concurrency }: PlanContext): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), published: 0 }))
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]
       if (state === undefined) throw new RangeError(`no slot ${slot}`)
-      if (!isSubscriber(slot) && state.dice.chance(RECEIVES)) {
+      if (!isSubscriber(slot) && state.rng.chance(RECEIVES)) {
         return {
           f: 'receive',
-          value: { max: state.dice.between(1, RECEIVE_MAX), waitMs: state.dice.below(RECEIVE_WAIT_MS) },
+          value: { max: state.rng.between(1, RECEIVE_MAX), waitMs: state.rng.below(RECEIVE_WAIT_MS) },
         }
       }
       const id = slot + concurrency * state.published++
-      return { f: 'publish', value: { id, padding: state.dice.pick(PADDING) } }
+      return { f: 'publish', value: { id, padding: state.rng.pick(PADDING) } }
     },
     drain: () => [DRAIN],
   }
@@ -87,10 +86,10 @@ class QueueClient implements WorkloadClient {
     this.#context = context
     if (isSubscriber(slot)) {
       const name = `${process} ${QUEUE}`
-      new Taker({ client, emit, name, queue: QUEUE, pattern: 'jobs.*', prefetch: PREFETCH, decide })
+      new RecordingConsumer({ client, emit, name, queue: QUEUE, pattern: 'jobs.*', prefetch: PREFETCH, decide })
     }
-    const isTaken = (name: string) => isSubscriber(slot) && name === QUEUE
-    this.#drainer = new Drainer({ client, emit, context, prefix: PREFIX, isTaken })
+    const hasConsumer = (name: string) => isSubscriber(slot) && name === QUEUE
+    this.#drainer = new Drainer({ client, emit, context, prefix: PREFIX, hasConsumer })
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
@@ -116,7 +115,7 @@ class QueueClient implements WorkloadClient {
     return { type: 'ok', value: { messages: messages.map(({ id }) => id) } }
   }
 
-  /** Settles a message, and records each step before it happens, like workloads/taker.ts. */
+  /** Settles a message, and records each step before it happens, like recording-consumer.ts. */
   async #settle(message: Message): Promise<void> {
     const { emit, process } = this.#context
     const consumer = `${process} receive`

@@ -1,7 +1,7 @@
 /**
  * A relay between one client and the servers, inside the client's process. It can cut a connection at a chosen byte: in
- * the middle of a request, between a request and its answer, or in the middle of an answer. To the SDK this looks like
- * a broken network.
+ * the middle of a request, between a request and its response, or in the middle of a response. To the SDK this looks
+ * like a broken network.
  *
  * The relay does not change, delay or reorder bytes.
  */
@@ -17,7 +17,7 @@ export interface Cut {
 export class Relay {
   /** Addresses for the client, one for each server. */
   readonly urls: readonly string[]
-  readonly #doors: readonly Server[]
+  readonly #listeners: readonly Server[]
   readonly #sockets = new Set<Socket>()
   readonly #onCut: (cut: Cut) => void
   /** The cuts to make. Only the first one is active. */
@@ -25,20 +25,20 @@ export class Relay {
   #passed = 0
   #isClosed = false
 
-  private constructor(doors: readonly Server[], onCut: (cut: Cut) => void) {
-    this.#doors = doors
+  private constructor(listeners: readonly Server[], onCut: (cut: Cut) => void) {
+    this.#listeners = listeners
     this.#onCut = onCut
-    this.urls = doors.map((door) => `ws://127.0.0.1:${(door.address() as AddressInfo).port}`)
+    this.urls = listeners.map((listener) => `ws://127.0.0.1:${(listener.address() as AddressInfo).port}`)
   }
 
   /** `onCut` is called after each cut. */
   static async open(servers: readonly string[], onCut: (cut: Cut) => void): Promise<Relay> {
-    const doors = servers.map(() => createServer())
-    await Promise.all(doors.map((door) => once(door.listen(0, '127.0.0.1'), 'listening')))
-    const relay = new Relay(doors, onCut)
+    const listeners = servers.map(() => createServer())
+    await Promise.all(listeners.map((listener) => once(listener.listen(0, '127.0.0.1'), 'listening')))
+    const relay = new Relay(listeners, onCut)
     for (const [i, server] of servers.entries()) {
       const { hostname, port } = new URL(server)
-      doors[i]!.on('connection', (socket) => relay.#join(socket, connect(Number(port), hostname)))
+      listeners[i]!.on('connection', (socket) => relay.#join(socket, connect(Number(port), hostname)))
     }
     return relay
   }
@@ -63,7 +63,7 @@ export class Relay {
   }
 
   close(): void {
-    for (const door of this.#doors) door.close()
+    for (const listener of this.#listeners) listener.close()
     this.sever()
   }
 

@@ -1,5 +1,5 @@
 /**
- * Requests and replies: every process asks and answers. One operation sends several requests at once. Some have such a
+ * Requests and replies: every process is requester and responder. One operation sends several at once. Some have such a
  * short timeout that their replies come late, while the others still wait, and no reply may reach another request. Some
  * topics have many responders, some one, some none, and some only now and then. check/request-reply.ts checks the
  * history.
@@ -7,12 +7,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, MeshError, type Message, type Subscription } from '../../client/index.ts'
 import { fields } from '../check/operations.ts'
-import { checkRequestReply, NOBODY } from '../check/request-reply.ts'
+import { checkRequestReply, NO_RESPONDER_TOPIC } from '../check/request-reply.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'
 import { beginningAt } from '../workers/server-order.ts'
-import type { ClientContext, Plan, PlanContext, Workload, WorkloadClient } from '../workload.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN } from './draining.ts'
 import { corruptionOf, paddedById } from './padding.ts'
 
@@ -24,30 +24,30 @@ const topicOf = (slot: number) => `rr.slot.${slot}`
  * In milliseconds: the normal timeout of a request, the timeout if the reply should come late, and the time that a slow
  * responder takes.
  */
-const PATIENCE_MS = 2_000
-const LITTLE_PATIENCE_MS = 40
+const TIMEOUT_MS = 2_000
+const SHORT_TIMEOUT_MS = 40
 const SLOW_MS = 80
 /** The number of requests in a drain that must find a responder. */
-const SURE = 5
+const DRAIN_REQUESTS = 5
 
 export const requestReply: Workload = {
   name: 'request-reply',
   about: 'each reply reaches the request it belongs to, and a request is served at most once; NoResponders',
   concurrency: 8,
   rate: 120,
-  floors: { request: 200 },
-  pulse: 'request',
+  minSuccesses: { request: 200 },
+  livenessOperation: 'request',
   // Requests are never written to disk.
   immuneTo: ['lost-writes'],
 
   async setup() {},
 
-  plan,
+  generator,
 
   async open(context) {
     const client = await connect({ ...context.connectOptions })
     try {
-      const responder = new Responding(client, context)
+      const responder = new Responders(client, context)
       await responder.listen(COMMON)
       await responder.listen(topicOf(context.slot))
       return new RequestReplyClient(client, responder, context)
@@ -60,33 +60,39 @@ export const requestReply: Workload = {
   check: (history, { concurrency }) => checkRequestReply(history, { concurrency }),
 }
 
-function plan({ random, concurrency }: PlanContext): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), asked: 0 }))
+function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), requested: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]!
-      const { dice } = state
-      if (dice.chance(0.05)) return { f: dice.pick(['listen', 'mute']), value: null }
-      const topics = [COMMON, TOGGLED, NOBODY, topicOf(dice.below(concurrency)), topicOf(dice.below(concurrency))]
-      const id = () => slot + concurrency * state.asked++
-      const requests = Array.from({ length: dice.between(1, 3) }, () => request(dice, id(), dice.pick(topics)))
+      const { rng } = state
+      if (rng.chance(0.05)) return { f: rng.pick(['listen', 'mute']), value: null }
+      const topics = [
+        COMMON,
+        TOGGLED,
+        NO_RESPONDER_TOPIC,
+        topicOf(rng.below(concurrency)),
+        topicOf(rng.below(concurrency)),
+      ]
+      const id = () => slot + concurrency * state.requested++
+      const requests = Array.from({ length: rng.between(1, 3) }, () => request(rng, id(), rng.pick(topics)))
       return { f: 'request', value: { requests } }
     },
     drain: () => [DRAIN],
   }
 }
 
-function request(dice: Random, id: number, topic: string): Json {
-  const kind = dice.next()
+function request(rng: Random, id: number, topic: string): Json {
+  const kind = rng.next()
   // This reply comes late, while the other requests of the operation still wait.
-  if (kind < 0.03) return { id, topic, waitMs: SLOW_MS, timeoutMs: LITTLE_PATIENCE_MS }
-  if (kind < 0.1) return { id, topic, waitMs: 2 * SLOW_MS, timeoutMs: PATIENCE_MS }
-  if (kind < 0.15) return { id, topic, waitMs: 0, timeoutMs: PATIENCE_MS, throws: true }
-  return { id, topic, waitMs: dice.below(5), timeoutMs: PATIENCE_MS }
+  if (kind < 0.03) return { id, topic, waitMs: SLOW_MS, timeoutMs: SHORT_TIMEOUT_MS }
+  if (kind < 0.1) return { id, topic, waitMs: 2 * SLOW_MS, timeoutMs: TIMEOUT_MS }
+  if (kind < 0.15) return { id, topic, waitMs: 0, timeoutMs: TIMEOUT_MS, throws: true }
+  return { id, topic, waitMs: rng.below(5), timeoutMs: TIMEOUT_MS }
 }
 
 /** The responders of a process. Each request is recorded before it is answered. */
-class Responding {
+class Responders {
   readonly #client: Client
   readonly #context: ClientContext
   readonly #listening = new Map<string, Subscription>()
@@ -105,7 +111,7 @@ class Responding {
   async mute(topic: string): Promise<void> {
     const listening = this.#listening.get(topic)
     this.#listening.delete(topic)
-    await listening?.close({ timeoutMs: PATIENCE_MS })
+    await listening?.close({ timeoutMs: TIMEOUT_MS })
   }
 
   async #serve(message: Message): Promise<Json> {
@@ -123,15 +129,15 @@ class Responding {
 
 class RequestReplyClient implements WorkloadClient {
   readonly #client: Client
-  readonly #responding: Responding
+  readonly #responders: Responders
   readonly #context: ClientContext
   /** How often the client lost its connection or its session. */
   #losses = 0
   #drains = 0
 
-  constructor(client: Client, responding: Responding, context: ClientContext) {
+  constructor(client: Client, responders: Responders, context: ClientContext) {
     this.#client = client
-    this.#responding = responding
+    this.#responders = responders
     this.#context = context
     this.#countLosses()
   }
@@ -140,8 +146,8 @@ class RequestReplyClient implements WorkloadClient {
     try {
       if (f === 'request') return await this.#requests(fields(value).requests as readonly Json[])
       if (f === 'drain') return await this.#drain()
-      if (f === 'listen') await this.#responding.listen(TOGGLED)
-      else await this.#responding.mute(TOGGLED)
+      if (f === 'listen') await this.#responders.listen(TOGGLED)
+      else await this.#responders.mute(TOGGLED)
       return { type: 'ok' }
     } catch (error) {
       return completionOf(error)
@@ -154,8 +160,8 @@ class RequestReplyClient implements WorkloadClient {
 
   /**
    * Checks that a request finds a responder at any node, now that everything is healed. This process first responds to
-   * a new topic, then sends requests to it. Records each answer that claims there is no responder. If the responder
-   * itself was disconnected meanwhile, the answers prove nothing, and the drain fails.
+   * a new topic, then sends requests to it. Records each NoResponders error. If the responder itself was disconnected
+   * meanwhile, the errors prove nothing, and the drain fails.
    */
   async #drain(): Promise<Completion> {
     const { connectOptions, process } = this.#context
@@ -163,22 +169,21 @@ class RequestReplyClient implements WorkloadClient {
     // might have to be found again.
     const topic = `rr.sure.${process}.${++this.#drains}`
     const losses = this.#losses
-    await this.#responding.listen(topic)
+    await this.#responders.listen(topic)
     const unheard: string[] = []
-    const ask = async (client: Client) => {
-      const error = await refusalOf(client, topic)
+    const probe = async (client: Client) => {
+      const error = await noRespondersError(client, topic)
       if (error !== undefined) unheard.push(error)
     }
     // This client uses another node, unless the responder had to move there.
-    const stranger = await connect(beginningAt(this.#drains, connectOptions))
+    const requester = await connect(beginningAt(this.#drains, connectOptions))
     try {
-      for (let i = 0; i < SURE; i++) await ask(stranger)
+      for (let i = 0; i < DRAIN_REQUESTS; i++) await probe(requester)
     } finally {
-      await stranger.close()
+      await requester.close()
     }
-    // The answer does not matter. But if the responder's client was disconnected, it has noticed that when an answer
-    // arrives.
-    await ask(this.#client)
+    // The result does not matter. But once it arrives, the responder's client has noticed any disconnection.
+    await probe(this.#client)
     if (this.#losses > losses) return { type: 'fail', error: 'Connection: the responder was disconnected for a while' }
     return { type: 'ok', value: { unheard } }
   }
@@ -188,9 +193,9 @@ class RequestReplyClient implements WorkloadClient {
       if (type === 'disconnected' || type === 'sessionLost') this.#losses++
   }
 
-  /** Sends all requests at once. Info if the outcome of any request is unknown; fail if none reached a responder. */
-  async #requests(asked: readonly Json[]): Promise<Completion> {
-    const requests = await Promise.all(asked.map((each) => this.#request(each)))
+  /** Sends all requests at once. :info if any request is indeterminate; :fail if none reached a responder. */
+  async #requests(requested: readonly Json[]): Promise<Completion> {
+    const requests = await Promise.all(requested.map((each) => this.#request(each)))
     const are = (as: string) => requests.filter((each) => each.as === as)
     const [unknown] = are('unknown')
     if (unknown !== undefined) return { type: 'info', value: { requests }, error: String(unknown.error) }
@@ -199,8 +204,8 @@ class RequestReplyClient implements WorkloadClient {
     return { type: 'fail', value: { requests }, error: String(refused[0]?.error) }
   }
 
-  async #request(asked: Json): Promise<{ readonly [key: string]: Json }> {
-    const request = fields(asked)
+  async #request(requested: Json): Promise<{ readonly [key: string]: Json }> {
+    const request = fields(requested)
     const { topic, timeoutMs } = request
     try {
       const body = { ...request, ...paddedById(request.id ?? null) }
@@ -216,12 +221,11 @@ class RequestReplyClient implements WorkloadClient {
 }
 
 /**
- * The error text if the cluster says that nobody responds; undefined if there was an answer. Rejects with all other
- * errors.
+ * The message of a NoResponders error; undefined if there was a reply. Rejects with all other errors.
  */
-async function refusalOf(client: Client, topic: string): Promise<string | undefined> {
+async function noRespondersError(client: Client, topic: string): Promise<string | undefined> {
   try {
-    await client.request(topic, {}, { timeoutMs: PATIENCE_MS })
+    await client.request(topic, {}, { timeoutMs: TIMEOUT_MS })
     return undefined
   } catch (error) {
     if (error instanceof MeshError && error.code === 'NoResponders') return error.message

@@ -1,6 +1,6 @@
 /**
- * What workloads share whose messages become dead letters and are sent back to work. The body of a message says how each
- * round ends, until a handler accepts the message. Every process sends dead letters back now and then, and the drain does so
+ * Shared code of the workloads whose messages become dead letters and are redriven. The body of a message determines
+ * how each round ends, until a handler accepts the message. Every process redrives occasionally, and the drain does so
  * until all queues stay empty.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,49 +9,49 @@ import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'
-import type { ClientContext, Plan, PlanContext, WorkloadClient } from '../workload.ts'
+import type { ClientContext, GeneratorContext, OperationGenerator, WorkloadClient } from '../workload.ts'
 import { connectAll } from './clients.ts'
 import { DRAIN } from './draining.ts'
 import { corruptionOf, paddedById } from './padding.ts'
 
-/** The settings of queues whose messages go round. They die soon. */
+/** The queue settings of these workloads: messages become dead letters quickly. */
 export const ROUNDS = { maxAttempts: 2, retry: { initialMs: 20, factor: 2, maxMs: 100 } } as const
 const PREFETCH = 10
 /** The share of redrives among the operations. */
 const REDRIVES = 0.02
 const DELAY_MS_MAX = 400
-/** The drain looks this often whether the queues are empty. They are if they were so at several looks in a row. */
-const LOOK_MS = 200
-const LOOKS_IN_A_ROW = 5
-const LOOKS_MAX = 60
+/** The drain's polling interval. The queues count as empty after several consecutive empty polls. */
+const POLL_MS = 200
+const EMPTY_POLLS_MIN = 5
+const POLLS_MAX = 60
 
 /** How a round ends. `fail once`: the second attempt succeeds. */
-type Fate = 'reject' | 'fail' | 'fail once'
+type Disposition = 'reject' | 'fail' | 'fail once'
 
-/** Draws publishes and redrives. `more` draws what else a message has. */
-export function planRounds(
-  { random, concurrency }: PlanContext,
-  fates: readonly Fate[],
-  more: (dice: Random, slot: number) => { readonly [name: string]: Json },
-): Plan {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ dice: random.fork(`slot ${slot}`), published: 0 }))
+/** Generates publishes and redrives. `more` generates further attributes of a message. */
+export function roundsGenerator(
+  { random, concurrency }: GeneratorContext,
+  fates: readonly Disposition[],
+  more: (rng: Random, slot: number) => { readonly [name: string]: Json },
+): OperationGenerator {
+  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]!
-      const { dice } = state
-      if (dice.chance(REDRIVES)) return { f: 'redrive', value: null }
-      const drawn: Fate[] = []
-      while (dice.chance(0.3)) drawn.push(dice.pick(fates))
+      const { rng } = state
+      if (rng.chance(REDRIVES)) return { f: 'redrive', value: null }
+      const drawn: Disposition[] = []
+      while (rng.chance(0.3)) drawn.push(rng.pick(fates))
       const id = slot + concurrency * state.published++
-      return { f: 'publish', value: { id, fates: drawn, ...more(dice, slot) } }
+      return { f: 'publish', value: { id, fates: drawn, ...more(rng, slot) } }
     },
     drain: () => [DRAIN],
   }
 }
 
-/** Some messages come with a delay. */
-export function drawDelayMs(dice: Random): number {
-  return dice.chance(0.1) ? dice.between(1, DELAY_MS_MAX) : 0
+/** Some messages are delayed. */
+export function drawDelayMs(rng: Random): number {
+  return rng.chance(0.1) ? rng.between(1, DELAY_MS_MAX) : 0
 }
 
 export interface RoundsOptions {
@@ -59,11 +59,11 @@ export interface RoundsOptions {
   /** The queue that messages are sent to comes first. */
   readonly queues: readonly [string, ...string[]]
   readonly holdMs?: (id: Json) => number
-  /** What the history shall say of a delivery besides the usual. */
+  /** Further fields to record for a delivery. */
   readonly seen?: (message: Message) => { readonly [name: string]: Json }
   /**
-   * Accepts messages of a queue in another way than by an ack. `from` names the queue, the round and the attempt. Undefined:
-   * by an ack.
+   * Returns a function that replaces the ack for messages of a queue, or undefined for a plain ack. `from` names the
+   * queue, the round and the attempt.
    */
   readonly acceptOf?: (queue: string) => ((client: Client, message: Message, from: string) => Promise<void>) | undefined
 }
@@ -115,18 +115,18 @@ export class RoundsClient implements WorkloadClient {
     return this.#client.close()
   }
 
-  /** Sends dead letters back until all queues stay empty. From now on the consumers accept every message. */
+  /** Redrives dead letters until all queues stay empty. From now on the consumers accept every message. */
   async #drain(): Promise<Completion> {
     const { letters, queues } = this.#options
-    let emptyLooks = 0
-    for (let look = 0; look < LOOKS_MAX; look++) {
+    let emptyPolls = 0
+    for (let poll = 0; poll < POLLS_MAX; poll++) {
       const dead = await this.#messagesIn(letters)
       let left = dead
       for (const queue of queues) left += await this.#messagesIn(queue)
       if (dead > 0) await this.#client.queue(letters).redrive()
-      emptyLooks = left > 0 ? 0 : emptyLooks + 1
-      if (emptyLooks === LOOKS_IN_A_ROW) return { type: 'ok' }
-      await sleep(LOOK_MS)
+      emptyPolls = left > 0 ? 0 : emptyPolls + 1
+      if (emptyPolls === EMPTY_POLLS_MIN) return { type: 'ok' }
+      await sleep(POLL_MS)
     }
     return { type: 'fail', error: 'NotEmpty: there are still messages' }
   }
@@ -136,7 +136,10 @@ export class RoundsClient implements WorkloadClient {
     return ready + unsettled + delayed
   }
 
-  /** Settles a message as its body says for this round, and records each step before it happens, like taker.ts. */
+  /**
+   * Settles a message as its body specifies for this round, and records each step before it happens, like
+   * recording-consumer.ts.
+   */
   async #handle(queue: string, message: Message): Promise<void> {
     const { acceptOf, holdMs, seen } = this.#options
     const { emit, process } = this.#context
@@ -144,14 +147,14 @@ export class RoundsClient implements WorkloadClient {
     const body = message.body as Json
     const { id = null, fates } = fields(body)
     const round = message.deadLetters.reduce((deaths, { count }) => deaths + count, 0)
-    // A message that has come back is a new one as far as attempts are concerned.
+    // Attempts count from 1 again after a redrive, so each round is recorded as another queue.
     const which = { queue: `${queue} ${round}`, message: message.id, attempt: message.attempt }
     await emit(consumer, 'deliver', { ...which, id, topic: message.topic, ...corruptionOf(body), ...seen?.(message) })
     if (holdMs !== undefined) await sleep(holdMs(id))
-    const fate = this.#isDraining ? undefined : (fates as readonly Json[])[round]
-    const isFailing = fate === 'fail' || (fate === 'fail once' && message.attempt === 1)
+    const disposition = this.#isDraining ? undefined : (fates as readonly Json[])[round]
+    const isFailing = disposition === 'fail' || (disposition === 'fail once' && message.attempt === 1)
     const accept = acceptOf?.(queue)
-    const as = fate === 'reject' ? 'reject' : isFailing ? 'nack' : accept === undefined ? 'ack' : 'move'
+    const as = disposition === 'reject' ? 'reject' : isFailing ? 'nack' : accept === undefined ? 'ack' : 'move'
     await emit(consumer, 'settle', { ...which, as })
     try {
       if (as === 'move') await accept!(this.#client, message, `${which.queue} ${which.attempt}`)

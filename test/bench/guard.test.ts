@@ -35,8 +35,8 @@ describe('the guard on the costs per message', () => {
 
   it('counts each character of a file as often as the innermost block around it ran', () => {
     const range = (startOffset: number, endOffset: number, count: number) => ({ startOffset, endOffset, count })
-    // A file of 100 characters ran once. It begins with a function that ran 7 times. Another one ran 3 times, with a loop,
-    // and the last one never.
+    // A file of 100 characters ran once. It begins with a function that ran 7 times. Another one ran 3 times, with a
+    // loop, and the last one never.
     const functions = [[range(0, 5, 7)], [range(0, 100, 1)], [range(10, 40, 3), range(20, 30, 50)], [range(60, 80, 0)]]
     expect(charactersRun(functions)).toEqual([5 * 7, 45 * 1, 20 * 3 + 10 * 50, 0])
   })

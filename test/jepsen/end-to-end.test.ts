@@ -69,7 +69,7 @@ describe('a whole run', { timeout: 120_000 }, () => {
     expect(output).toMatch(/only \d+ of at least \d+ publish succeeded/)
   })
 
-  it('that is interrupted is still healed, drained and judged, and is unknown', async () => {
+  it('that is interrupted is still healed, drained and checked, and is unknown', async () => {
     const { run } = start('interrupted', '--nemesis', 'pause', '--seconds', '600', '--seed', '1')
     await run.printed(/ [1-9]\d* operations/)
     run.child.kill('SIGINT')

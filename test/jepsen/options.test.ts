@@ -8,7 +8,7 @@ function nemesis(name: string, why?: string): Nemesis {
   const draw = () => {
     throw new Error('not asked')
   }
-  return { name, about: '', draw, bite: () => undefined, unavailable: async () => why }
+  return { name, about: '', draw, checkEffect: () => undefined, unavailable: async () => why }
 }
 
 /** One network cannot delay, and the other is not available on this machine. */
@@ -17,7 +17,7 @@ const networks: readonly NetworkKind[] = [
     name: 'proxies',
     about: '',
     unavailable: async () => undefined,
-    cannot: (type) => (type === 'delay' ? 'it has no patience' : undefined),
+    cannot: (type) => (type === 'delay' ? 'it cannot delay packets' : undefined),
   },
   { name: 'namespaces', about: '', unavailable: async () => 'needs root', cannot: () => undefined },
 ]
@@ -76,7 +76,7 @@ describe('the options of a run', () => {
     [{ workload: 'nothing' }, "there is no workload 'nothing'"],
     [{ nemesis: 'kill,flood' }, "there is no nemesis 'flood'"],
     [{ nemesis: 'kill,tc' }, 'tc is not available here: needs root'],
-    [{ nemesis: 'kill,late' }, 'late is not available here: it has no patience'],
+    [{ nemesis: 'kill,late' }, 'late is not available here: it cannot delay packets'],
     [{ network: 'pigeons' }, "there is no network 'pigeons': see --list"],
     [{ network: 'namespaces' }, "the network 'namespaces' is not available here: needs root"],
   ])('refuse %o in one sentence', async (change, message) => {

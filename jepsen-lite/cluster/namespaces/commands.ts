@@ -10,11 +10,11 @@ const run = promisify(execFile)
 /** Where iproute2 keeps the names of namespaces. */
 const NAMES = '/var/run/netns'
 
-/** None of these commands waits for anything. One that takes longer than this hangs. */
+/** None of these commands blocks, so one that takes longer than this is hung. */
 const COMMAND_MS_MAX = 20_000
 
 /** Resolves with the standard output. Rejects with the command's error message. */
-export async function tell(command: readonly string[], input = ''): Promise<string> {
+export async function runTool(command: readonly string[], input = ''): Promise<string> {
   const [program, ...args] = command as [string, ...string[]]
   const running = run(program, args, { timeout: COMMAND_MS_MAX })
   // The command may fail before it has read its whole input. Its exit then explains more than the write error.
@@ -25,12 +25,12 @@ export async function tell(command: readonly string[], input = ''): Promise<stri
 }
 
 /** Does the same synchronously, for a process that is about to end. Errors are ignored. */
-export function tellAtOnce(command: readonly string[], input: string): void {
+export function runToolSync(command: readonly string[], input: string): void {
   const [program, ...args] = command as [string, ...string[]]
   try {
     execFileSync(program, args, { input, stdio: ['pipe', 'ignore', 'ignore'], timeout: COMMAND_MS_MAX })
   } catch {
-    // The next run sweeps what is left.
+    // The next run removes any leftovers.
   }
 }
 

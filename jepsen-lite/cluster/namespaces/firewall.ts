@@ -3,10 +3,10 @@
  * must pass all of them. The counters count packets, with headers and retransmissions.
  */
 import { type Impairment, type ImpairmentEffect, resetting } from '../../nemesis.ts'
-import { inside, tell } from './commands.ts'
+import { inside, runTool } from './commands.ts'
 
 /** One direction of a link, as this namespace sees its packets: incoming or outgoing. */
-export interface FilteredWay {
+export interface FilteredDirection {
   readonly hook: 'input' | 'output'
   readonly source: string
   readonly destination: string
@@ -15,7 +15,7 @@ export interface FilteredWay {
 /** Impairments that delay data. The filter drops packets, and TCP sends them again later. */
 const held: ReadonlySet<Impairment['type']> = new Set(['stall', 'rate'])
 
-/** The order of the tables, as nft priorities. Rules that drop a packet come before rules that answer it. */
+/** The order of the tables, as nft priorities. Rules that drop a packet come before rules that reject it. */
 const PRIORITIES: Readonly<Record<Impairment['type'], number>> = {
   blackhole: -3,
   stall: -2,
@@ -52,22 +52,22 @@ export class Firewall {
   }
 
   /** Resolves when the impairment is active. */
-  add(name: string, way: FilteredWay, impairment: Impairment): Promise<void> {
-    return this.#alone(async () => {
-      await tell([...this.#nft, '-f', '-'], tableOf(name, way, impairment))
+  add(name: string, direction: FilteredDirection, impairment: Impairment): Promise<void> {
+    return this.#exclusive(async () => {
+      await runTool([...this.#nft, '-f', '-'], tableOf(name, direction, impairment))
     })
   }
 
   /** Ends the impairment and resolves with its effect. */
   remove(name: string, { type }: Impairment): Promise<ImpairmentEffect> {
-    return this.#alone(async () => {
-      const listed = JSON.parse(await tell([...this.#nft, '-j', 'list', 'table', 'inet', name])) as Listed
-      await tell([...this.#nft, 'delete', 'table', 'inet', name])
+    return this.#exclusive(async () => {
+      const listed = JSON.parse(await runTool([...this.#nft, '-j', 'list', 'table', 'inet', name])) as Listed
+      await runTool([...this.#nft, 'delete', 'table', 'inet', name])
       return effectOf(type, listed)
     })
   }
 
-  #alone<T>(work: () => Promise<T>): Promise<T> {
+  #exclusive<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#busy.then(work)
     this.#busy = done.catch(() => {})
     return done
@@ -75,15 +75,15 @@ export class Firewall {
 }
 
 /** The table in nft's language. nft applies it in one transaction. */
-function tableOf(name: string, { hook, source, destination }: FilteredWay, impairment: Impairment): string {
+function tableOf(name: string, { hook, source, destination }: FilteredDirection, impairment: Impairment): string {
   const other = hook === 'input' ? 'output' : 'input'
-  const isOnWay = `ip saddr ${source} ip daddr ${destination}`
-  const isOnWayBack = `ip saddr ${destination} ip daddr ${source}`
+  const forward = `ip saddr ${source} ip daddr ${destination}`
+  const backward = `ip saddr ${destination} ip daddr ${source}`
   const verdict = verdictOf(impairment)
   const priority = PRIORITIES[impairment.type]
-  const chains = [chainOf(hook, priority, `${isOnWay} ${verdict}`)]
-  // A sender gets its reset at once. The same rule on the way back resets the other end too when it sends first.
-  if (resetting.has(impairment.type)) chains.push(chainOf(other, priority, `${isOnWayBack} ${verdict}`))
+  const chains = [chainOf(hook, priority, `${forward} ${verdict}`)]
+  // A sender gets its reset at once. The same rule in the reverse direction resets the other end when it sends first.
+  if (resetting.has(impairment.type)) chains.push(chainOf(other, priority, `${backward} ${verdict}`))
   return `table inet ${name} {\n${chains.join('\n')}\n}\n`
 }
 
@@ -98,7 +98,7 @@ function verdictOf(impairment: Impairment): string {
       return 'counter drop'
     case 'reset':
     case 'refuse':
-      // Resets themselves must pass, since they tell the other end.
+      // RST packets must pass, or the other end would not notice the reset.
       return 'tcp flags & rst == 0 counter reject with tcp reset'
     case 'rate':
       return `limit rate over ${impairment.bytesPerSecond} bytes/second burst ${BURST_BYTES} bytes counter drop`

@@ -6,8 +6,8 @@
 import { type Impairment, type ImpairmentEffect, resetting } from '../../nemesis.ts'
 import type { NetworkLinks } from '../network.ts'
 import { CLIENTS } from '../proxy/links.ts'
-import { type FilteredWay, Firewall } from './firewall.ts'
-import type { Wires } from './wires.ts'
+import { type FilteredDirection, Firewall } from './firewall.ts'
+import type { Topology } from './topology.ts'
 
 export class NamespaceLinks implements NetworkLinks {
   readonly clients = CLIENTS
@@ -15,15 +15,15 @@ export class NamespaceLinks implements NetworkLinks {
   bytesDropped = 0
   bytesDelayed = 0
   socketsReset = 0
-  readonly #wires: Wires
+  readonly #topology: Topology
   readonly #firewalls: ReadonlyMap<string, Firewall>
   /** The active impairments, by the functions that end them. */
   readonly #active = new Map<() => Promise<ImpairmentEffect>, Impairment>()
   #count = 0
 
-  constructor(wires: Wires) {
-    this.#wires = wires
-    this.#firewalls = new Map([...wires.places.values()].map(({ id, name }) => [id, new Firewall(name)]))
+  constructor(topology: Topology) {
+    this.#topology = topology
+    this.#firewalls = new Map([...topology.namespaces.values()].map(({ id, name }) => [id, new Firewall(name)]))
   }
 
   /** Resolves when the impairment is active. */
@@ -31,7 +31,7 @@ export class NamespaceLinks implements NetworkLinks {
     const [node, hook] = to === CLIENTS ? ([from, 'output'] as const) : ([to, 'input'] as const)
     const firewall = this.#firewalls.get(node)
     if (firewall === undefined || from === to) throw new Error(`there is no link from ${from} to ${to}`)
-    const way: FilteredWay = { hook, source: this.#addressOf(from), destination: this.#addressOf(to) }
+    const direction: FilteredDirection = { hook, source: this.#addressOf(from), destination: this.#addressOf(to) }
     const name = `impairment${++this.#count}`
     let ended: Promise<ImpairmentEffect> | undefined
     const end = () => {
@@ -40,7 +40,7 @@ export class NamespaceLinks implements NetworkLinks {
     }
     this.#active.set(end, impairment)
     try {
-      await firewall.add(name, way, impairment)
+      await firewall.add(name, direction, impairment)
     } catch (error) {
       this.#active.delete(end)
       throw error
@@ -66,9 +66,9 @@ export class NamespaceLinks implements NetworkLinks {
   }
 
   #addressOf(name: string): string {
-    if (name === CLIENTS) return this.#wires.clientAddress
-    const place = this.#wires.places.get(name)
-    if (place === undefined) throw new Error(`no node ${name}`)
-    return place.address
+    if (name === CLIENTS) return this.#topology.clientAddress
+    const namespace = this.#topology.namespaces.get(name)
+    if (namespace === undefined) throw new Error(`no node ${name}`)
+    return namespace.address
   }
 }

@@ -1,12 +1,12 @@
 /**
  * Names of network namespaces: `meshmq-PID-START-RANDOM-PART`. They hold the id and the start time of the process that
- * made them. So a stale namespace can be told from one of a running test, even if another process has the same id by
- * now.
+ * made them. So a stale namespace can be distinguished from that of a running test, even if the process id has been
+ * reused.
  */
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
-import { tell } from './commands.ts'
+import { runTool } from './commands.ts'
 
 const NAME = /^(meshmq-(\d+)-(\d+)-[0-9a-f]{6})-\w+$/
 
@@ -29,9 +29,9 @@ export function nameOf(prefix: string, part: string): string {
 export async function sweep(): Promise<string[]> {
   const stale = (await listNames()).filter(isStale)
   for (const name of stale) {
-    for (const pid of (await tell(['ip', 'netns', 'pids', name])).split('\n').filter(Boolean)) kill(Number(pid))
+    for (const pid of (await runTool(['ip', 'netns', 'pids', name])).split('\n').filter(Boolean)) kill(Number(pid))
     // Another run may sweep at the same time.
-    await tell(['ip', 'netns', 'delete', name]).catch(async (error: unknown) => {
+    await runTool(['ip', 'netns', 'delete', name]).catch(async (error: unknown) => {
       if ((await listNames()).includes(name)) throw error
     })
   }
@@ -40,7 +40,7 @@ export async function sweep(): Promise<string[]> {
 
 export async function listNames(): Promise<string[]> {
   // `NAME` or `NAME (id: 3)`.
-  const lines = (await tell(['ip', 'netns', 'list'])).split('\n').filter(Boolean)
+  const lines = (await runTool(['ip', 'netns', 'list'])).split('\n').filter(Boolean)
   return lines.map((line) => line.split(' ')[0]!)
 }
 

@@ -10,7 +10,7 @@ import type { Network } from '../network.ts'
 import { CLIENTS } from '../proxy/links.ts'
 import { inside } from './commands.ts'
 import { NamespaceLinks } from './links.ts'
-import { type Place, Wires } from './wires.ts'
+import { type NodeNamespace, Topology } from './topology.ts'
 
 /** Each node has its own address, so all nodes use the same port. */
 const PORT = 7100
@@ -22,23 +22,23 @@ export class NamespaceNetwork implements Network {
   /** Outside of loopback, nodes require a secret from each other and a token from clients. */
   readonly nodeOptions = { secret: randomBytes(16).toString('hex'), tokens: [randomBytes(16).toString('hex')] }
   readonly isOpen = true
-  readonly #wires: Wires
+  readonly #topology: Topology
 
   static async open({ folder, nodes }: { readonly folder: string; readonly nodes: number }): Promise<NamespaceNetwork> {
     const ids = Array.from({ length: nodes }, (_, i) => `n${i + 1}`)
-    return new NamespaceNetwork(folder, await Wires.lay(ids))
+    return new NamespaceNetwork(folder, await Topology.create(ids))
   }
 
-  private constructor(folder: string, wires: Wires) {
-    this.#wires = wires
-    this.links = new NamespaceLinks(wires)
-    this.layout = layOutIn(path.resolve(folder), [...wires.places.values()])
+  private constructor(folder: string, topology: Topology) {
+    this.#topology = topology
+    this.links = new NamespaceLinks(topology)
+    this.layout = layOutIn(path.resolve(folder), [...topology.namespaces.values()])
   }
 
   commandFor(node: string): readonly string[] {
-    const place = this.#wires.places.get(node)
-    if (place === undefined) throw new Error(`no node ${node}`)
-    return inside(place.name)
+    const namespace = this.#topology.namespaces.get(node)
+    if (namespace === undefined) throw new Error(`no node ${node}`)
+    return inside(namespace.name)
   }
 
   nodeEnded(): void {
@@ -46,12 +46,12 @@ export class NamespaceNetwork implements Network {
   }
 
   close(): void {
-    this.#wires.remove()
+    this.#topology.remove()
   }
 }
 
-function layOutIn(root: string, places: readonly Place[]): Layout {
-  const nodes = places.map(({ id, address, harnessAddress }) => ({
+function layOutIn(root: string, namespaces: readonly NodeNamespace[]): Layout {
+  const nodes = namespaces.map(({ id, address, harnessAddress }) => ({
     ...nodeFiles(root, id),
     port: PORT,
     // Listens on both addresses.
@@ -60,8 +60,8 @@ function layOutIn(root: string, places: readonly Place[]): Layout {
     ownUrl: `ws://${address}:${PORT}`,
     url: `ws://${harnessAddress}:${PORT}`,
   }))
-  const links = places.flatMap(({ id: to, address: host }) =>
-    [CLIENTS, ...places.map(({ id }) => id)]
+  const links = namespaces.flatMap(({ id: to, address: host }) =>
+    [CLIENTS, ...namespaces.map(({ id }) => id)]
       .filter((from) => from !== to)
       .map((from) => ({ from, to, host, port: PORT })),
   )

@@ -1,12 +1,12 @@
 /**
- * Finds out whether this machine can run nodes in namespaces. The check tries it out, since rights and kernels differ
- * in more ways than a program can ask for.
+ * Checks whether this machine can run nodes in namespaces, by creating one: permissions and kernel features vary too
+ * much to be queried.
  */
 import process from 'node:process'
 import type { Impairment } from '../../nemesis.ts'
-import { tell } from './commands.ts'
+import { runTool } from './commands.ts'
 import { NamespaceLinks } from './links.ts'
-import { Wires } from './wires.ts'
+import { Topology } from './topology.ts'
 
 const TOOLS = [
   ['ip', '-Version'],
@@ -28,7 +28,7 @@ export async function namespacesUnavailable(
   if (platform !== 'linux') return 'network namespaces need Linux'
   if (uid !== 0) return 'network namespaces need root'
   for (const tool of TOOLS) {
-    const missing = await tell(tool).then(
+    const missing = await runTool(tool).then(
       () => false,
       () => true,
     )
@@ -39,13 +39,13 @@ export async function namespacesUnavailable(
 
 async function tryOut(): Promise<string | undefined> {
   try {
-    const wires = await Wires.lay(['n1'])
+    const topology = await Topology.create(['n1'])
     try {
-      const links = new NamespaceLinks(wires)
+      const links = new NamespaceLinks(topology)
       for (const sample of SAMPLES) await links.impair(links.clients, 'n1', sample)
       await links.heal()
     } finally {
-      wires.remove()
+      topology.remove()
     }
     return undefined
   } catch (error) {

@@ -6,22 +6,28 @@
  * the blackhole ends.
  */
 import { connect, type Socket } from 'node:net'
-import type { Traveller, Way } from './direction.ts'
+import type { Direction, DirectionObserver } from './direction.ts'
 import { Pipe } from './pipe.ts'
 import { resetSocket } from './reset.ts'
 import type { Target } from './target.ts'
 
-export class Connection implements Traveller {
+export class Connection implements DirectionObserver {
   readonly #client: Socket
-  readonly #up: Way
-  readonly #down: Way
+  readonly #up: Direction
+  readonly #down: Direction
   readonly #onClose: () => void
   #server: Socket | undefined
   #pipes: readonly [Pipe, Pipe] | undefined
   #closed = false
 
   /** `up` carries the bytes that the dialer sends, `down` those that it receives. */
-  constructor(client: Socket, target: Target, up: Way, down: Way, onClose: (connection: Connection) => void) {
+  constructor(
+    client: Socket,
+    target: Target,
+    up: Direction,
+    down: Direction,
+    onClose: (connection: Connection) => void,
+  ) {
     this.#client = client
     this.#up = up
     this.#down = down
@@ -30,11 +36,11 @@ export class Connection implements Traveller {
     up.join(this)
     down.join(this)
     if (up.resetting || down.resetting) this.#refuse()
-    else if (up.blackholed || down.blackholed) this.#swallow()
-    else this.#lead(target)
+    else if (up.blackholed || down.blackholed) this.#discard()
+    else this.#forward(target)
   }
 
-  wayChanged(): void {
+  directionChanged(): void {
     if (this.#closed) return
     if (this.#up.resetting || this.#down.resetting) return this.#refuse()
     for (const pipe of this.#pipes ?? []) pipe.pump()
@@ -42,7 +48,7 @@ export class Connection implements Traveller {
     if (hasLost && !this.#up.blackholed && !this.#down.blackholed) this.reset()
   }
 
-  /** Resets both sockets, so that both ends learn of the end at once. */
+  /** Resets both sockets, so that both ends notice at once. */
   reset(): void {
     resetSocket(this.#client)
     if (this.#server !== undefined) resetSocket(this.#server)
@@ -50,23 +56,23 @@ export class Connection implements Traveller {
   }
 
   #refuse(): void {
-    for (const way of [this.#up, this.#down]) if (way.resetting) way.countReset()
+    for (const direction of [this.#up, this.#down]) if (direction.resetting) direction.countReset()
     this.reset()
   }
 
-  #swallow(): void {
+  #discard(): void {
     this.#client.on('error', () => {})
     this.#client.on('data', (bytes) => (this.#up.blackholed ? this.#up : this.#down).countDropped(bytes.length))
   }
 
-  #lead(target: Target): void {
+  #forward(target: Target): void {
     const server = connect({ host: '127.0.0.1', port: target.port, allowHalfOpen: true, noDelay: true })
     this.#server = server
     server.on('close', () => this.#settle())
     // A client may dial again as soon as its socket ends. If the target is dead, the listener must be closed by then.
     // So check the target first.
-    const look = () => target.check()
-    this.#pipes = [new Pipe(this.#client, server, this.#up), new Pipe(server, this.#client, this.#down, look)]
+    const checkTarget = () => target.check()
+    this.#pipes = [new Pipe(this.#client, server, this.#up), new Pipe(server, this.#client, this.#down, checkTarget)]
   }
 
   /** The connection is over when both sockets are closed. */

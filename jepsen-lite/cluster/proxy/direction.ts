@@ -1,18 +1,18 @@
 /**
- * One direction of one link: from a node to another, or between the clients and a node. The impairments of a way apply
- * to all bytes that flow in that direction, on any socket. Several impairments add up: delays are summed, the slowest
- * rate counts, and any loss is a loss.
+ * One direction of one link: from a node to another, or between the clients and a node. Its impairments apply to all
+ * bytes that flow in that direction, on any socket. Several impairments add up: delays are summed, the slowest rate
+ * counts, and bytes are lost if any impairment drops them.
  *
- * A way does not know the sockets. The connections on it (connection.ts) ask when their bytes may leave, and are told
- * when that changes.
+ * A direction does not know the sockets. Its connections (connection.ts) query when their bytes may be sent, and are
+ * notified when the impairments change.
  */
 import { performance } from 'node:perf_hooks'
 import { type Impairment, type ImpairmentEffect, resetting } from '../../nemesis.ts'
 
-/** An object that uses a way and must know when it changes. */
-export interface Traveller {
+/** An object that must be notified when the impairments of a direction change. */
+export interface DirectionObserver {
   /** Called when an impairment has begun or ended. */
-  wayChanged(): void
+  directionChanged(): void
 }
 
 const losing: ReadonlySet<Impairment['type']> = new Set(['blackhole', ...resetting])
@@ -24,7 +24,7 @@ interface Active {
   passedAtMs: number
 }
 
-export class Way {
+export class Direction {
   readonly from: string
   readonly to: string
   bytesDropped = 0
@@ -32,7 +32,7 @@ export class Way {
   socketsReset = 0
   readonly #random: () => number
   readonly #active = new Set<Active>()
-  readonly #travellers = new Set<Traveller>()
+  readonly #observers = new Set<DirectionObserver>()
 
   constructor(from: string, to: string, random: () => number) {
     this.from = from
@@ -47,18 +47,18 @@ export class Way {
     const effect = { bytesDropped: 0, bytesDelayed: 0, socketsReset: 0 }
     const active = { impairment, effect, passedAtMs: 0 }
     this.#active.add(active)
-    this.#tell()
+    this.#notify()
     return () => {
-      if (this.#active.delete(active)) this.#tell()
+      if (this.#active.delete(active)) this.#notify()
       return effect
     }
   }
 
-  /** Ends all impairments. Their starters still learn of the effects. */
+  /** Ends all impairments. The functions that `impair` returned still report their effects. */
   clear(): void {
     if (this.#active.size === 0) return
     this.#active.clear()
-    this.#tell()
+    this.#notify()
   }
 
   get blackholed(): boolean {
@@ -83,13 +83,13 @@ export class Way {
     return this.#holds('delay') || this.#holds('rate')
   }
 
-  /** Whether a rate is limited. Then ask for bytes in small parts, so that they trickle. */
+  /** Whether a rate limit is active. Callers should then send small chunks, so that bytes flow evenly. */
   get rated(): boolean {
     return this.#holds('rate')
   }
 
   /**
-   * When this many new bytes may leave, in monotonic milliseconds. Ask only once, since the bytes then count as sent.
+   * When this many new bytes may be sent, in monotonic milliseconds. Call it only once: the bytes then count as sent.
    */
   dueMs(bytes: number): number {
     const nowMs = performance.now()
@@ -124,12 +124,12 @@ export class Way {
     for (const { effect, impairment } of this.#active) if (resetting.has(impairment.type)) effect.socketsReset++
   }
 
-  join(traveller: Traveller): void {
-    this.#travellers.add(traveller)
+  join(observer: DirectionObserver): void {
+    this.#observers.add(observer)
   }
 
-  leave(traveller: Traveller): void {
-    this.#travellers.delete(traveller)
+  leave(observer: DirectionObserver): void {
+    this.#observers.delete(observer)
   }
 
   #holds(type: Impairment['type']): boolean {
@@ -137,8 +137,8 @@ export class Way {
     return false
   }
 
-  #tell(): void {
-    // Iterates over a copy, since a traveller may leave during the call.
-    for (const traveller of [...this.#travellers]) traveller.wayChanged()
+  #notify(): void {
+    // Iterates over a copy, since an observer may unregister during the call.
+    for (const observer of [...this.#observers]) observer.directionChanged()
   }
 }

@@ -1,11 +1,11 @@
 /**
  * All links of a cluster: a proxy for each ordered pair of nodes, through which the first dials the second, and one for
  * the clients of each node. Bytes from A to B flow on two sockets: the one that A opened to B, and the one that B
- * opened to A. Both sockets belong to the same way, so a fault in one direction affects both.
+ * opened to A. Both sockets belong to the same `Direction`, so a fault in one direction affects both.
  */
 import type { Impairment, ImpairmentEffect, Links } from '../../nemesis.ts'
 import type { Random } from '../../random.ts'
-import { Way } from './direction.ts'
+import { Direction } from './direction.ts'
 import { LinkProxy } from './proxy.ts'
 import type { Target } from './target.ts'
 
@@ -20,7 +20,7 @@ export interface LinkPlan {
 
 export class ClusterLinks implements Links {
   readonly clients = CLIENTS
-  readonly #ways = new Map<string, Way>()
+  readonly #directions = new Map<string, Direction>()
   readonly #proxies: LinkProxy[]
 
   constructor(plans: readonly LinkPlan[], targets: ReadonlyMap<string, Target>, random: Random) {
@@ -32,9 +32,9 @@ export class ClusterLinks implements Links {
   }
 
   impair(from: string, to: string, impairment: Impairment): () => ImpairmentEffect {
-    const way = this.#ways.get(nameOf(from, to))
-    if (way === undefined) throw new Error(`there is no link from ${from} to ${to}`)
-    return way.impair(impairment)
+    const direction = this.#directions.get(nameOf(from, to))
+    if (direction === undefined) throw new Error(`there is no link from ${from} to ${to}`)
+    return direction.impair(impairment)
   }
 
   get bytesDropped(): number {
@@ -56,22 +56,22 @@ export class ClusterLinks implements Links {
 
   /** Ends all impairments. */
   heal(): void {
-    for (const way of this.#ways.values()) way.clear()
+    for (const direction of this.#directions.values()) direction.clear()
   }
 
   close(): void {
     for (const proxy of this.#proxies) proxy.close()
   }
 
-  #open(from: string, to: string, random: Random): Way {
+  #open(from: string, to: string, random: Random): Direction {
     const name = nameOf(from, to)
-    const way = this.#ways.get(name) ?? new Way(from, to, random.fork(name).next)
-    this.#ways.set(name, way)
-    return way
+    const direction = this.#directions.get(name) ?? new Direction(from, to, random.fork(name).next)
+    this.#directions.set(name, direction)
+    return direction
   }
 
-  #sum(figure: (way: Way) => number): number {
-    return [...this.#ways.values()].reduce((sum, way) => sum + figure(way), 0)
+  #sum(counter: (direction: Direction) => number): number {
+    return [...this.#directions.values()].reduce((sum, direction) => sum + counter(direction), 0)
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Carries the bytes that one socket reads to another socket, in order. The way (direction.ts) decides whether bytes are held
- * back, slowed down or lost. The end and the reset of the stream travel like bytes.
+ * Forwards the bytes of one socket to another, in order. The link direction (direction.ts) decides whether bytes are
+ * held back, slowed down or lost. The end and the reset of the stream are treated like bytes.
  *
  * Invariants:
  * 1. After a lost byte no later byte passes, since TCP has no gaps. The owner of the pipe resets both sockets when it
@@ -10,33 +10,33 @@
  */
 import type { Socket } from 'node:net'
 import { performance } from 'node:perf_hooks'
-import type { Way } from './direction.ts'
+import type { Direction } from './direction.ts'
 import { resetSocket } from './reset.ts'
 
 const HELD_BYTES_MAX = 1024 * 1024
 
-/** With a limited rate, bytes leave in parts of this size, so that a slow link trickles. */
+/** With a limited rate, bytes are sent in chunks of this size, so that they flow evenly. */
 const RATED_PART_BYTES = 4096
-/** Shorter delays are not counted: with a limited rate each byte is a little late, and that harms nobody. */
+/** Shorter delays are not counted: with a limited rate each byte is a little late, which has no effect. */
 const DELAYED_MS_MIN = 10
 
-type Parcel = { readonly what: Buffer | 'end' | 'reset'; dueMs: number }
+type Chunk = { readonly what: Buffer | 'end' | 'reset'; dueMs: number }
 
 export class Pipe {
   readonly #source: Socket
   readonly #sink: Socket
-  readonly #way: Way
-  #held: Parcel[] = []
+  readonly #direction: Direction
+  #held: Chunk[] = []
   #heldBytes = 0
   #lost = false
   #closed = false
   #timer: NodeJS.Timeout | undefined
 
-  /** When the source has ended in any way, the sink learns of it only after `beforeEnd` has resolved. */
-  constructor(source: Socket, sink: Socket, way: Way, beforeEnd?: () => Promise<unknown>) {
+  /** The end or reset of the source is forwarded only after `beforeEnd` has resolved. */
+  constructor(source: Socket, sink: Socket, direction: Direction, beforeEnd?: () => Promise<unknown>) {
     this.#source = source
     this.#sink = sink
-    this.#way = way
+    this.#direction = direction
     const last = async (what: 'end' | 'reset') => {
       if (beforeEnd !== undefined) await beforeEnd()
       this.#take(what)
@@ -56,43 +56,43 @@ export class Pipe {
   close(): void {
     this.#closed = true
     clearTimeout(this.#timer)
-    if (this.#way.resetting || this.#way.blackholed || this.#lost) this.#drop()
+    if (this.#direction.resetting || this.#direction.blackholed || this.#lost) this.#drop()
     this.#held = []
   }
 
-  /** Passes on everything that may pass by now. Call this when the way has changed. */
+  /** Forwards everything that is due. Call this when the impairments have changed. */
   pump(): void {
     if (this.#closed) return
     clearTimeout(this.#timer)
-    if (this.#way.blackholed) this.#drop()
-    if (!this.#way.slowed) for (const parcel of this.#held) parcel.dueMs = 0
+    if (this.#direction.blackholed) this.#drop()
+    if (!this.#direction.slowed) for (const chunk of this.#held) chunk.dueMs = 0
     this.#passDue()
-    this.#steer()
+    this.#applyBackpressure()
   }
 
   #takeBytes(bytes: Buffer): void {
-    const partBytes = this.#way.rated ? RATED_PART_BYTES : bytes.length
+    const partBytes = this.#direction.rated ? RATED_PART_BYTES : bytes.length
     for (let at = 0; at < bytes.length; at += partBytes) this.#take(bytes.subarray(at, at + partBytes))
   }
 
-  #take(what: Parcel['what']): void {
+  #take(what: Chunk['what']): void {
     if (this.#closed) return
-    if (this.#way.blackholed || this.#lost) {
+    if (this.#direction.blackholed || this.#lost) {
       this.#lost = true
-      this.#way.countDropped(sizeOf(what))
+      this.#direction.countDropped(sizeOf(what))
       return
     }
-    const { slowed, stalled } = this.#way
+    const { slowed, stalled } = this.#direction
     const previousMs = this.#held.at(-1)?.dueMs ?? 0
-    const dueMs = slowed ? Math.max(previousMs, this.#way.dueMs(sizeOf(what))) : previousMs
-    if (stalled || dueMs - performance.now() >= DELAYED_MS_MIN) this.#way.countDelayed(sizeOf(what))
+    const dueMs = slowed ? Math.max(previousMs, this.#direction.dueMs(sizeOf(what))) : previousMs
+    if (stalled || dueMs - performance.now() >= DELAYED_MS_MIN) this.#direction.countDelayed(sizeOf(what))
     this.#held.push({ what, dueMs })
     this.#heldBytes += sizeOf(what)
     this.pump()
   }
 
   #passDue(): void {
-    if (this.#way.stalled) return
+    if (this.#direction.stalled) return
     const nowMs = performance.now()
     let passed = 0
     for (const { what, dueMs } of this.#held) {
@@ -108,7 +108,7 @@ export class Pipe {
     if (passed > 0) this.#held = this.#held.slice(passed)
   }
 
-  #pass(what: Parcel['what']): void {
+  #pass(what: Chunk['what']): void {
     if (this.#sink.destroyed) return
     if (what === 'end') this.#sink.end()
     else if (what === 'reset') resetSocket(this.#sink)
@@ -116,9 +116,9 @@ export class Pipe {
   }
 
   /** Pauses or resumes the source (invariant 2). Bytes that will be lost are read in any case. */
-  #steer(): void {
+  #applyBackpressure(): void {
     const isFull = this.#heldBytes >= HELD_BYTES_MAX || this.#sink.writableNeedDrain
-    if (isFull && !this.#way.blackholed && !this.#lost) this.#source.pause()
+    if (isFull && !this.#direction.blackholed && !this.#lost) this.#source.pause()
     else this.#source.resume()
   }
 
@@ -126,12 +126,12 @@ export class Pipe {
     clearTimeout(this.#timer)
     if (this.#held.length === 0) return
     this.#lost = true
-    this.#way.countDropped(this.#heldBytes)
+    this.#direction.countDropped(this.#heldBytes)
     this.#held = []
     this.#heldBytes = 0
   }
 }
 
-function sizeOf(what: Parcel['what']): number {
+function sizeOf(what: Chunk['what']): number {
   return typeof what === 'string' ? 0 : what.length
 }

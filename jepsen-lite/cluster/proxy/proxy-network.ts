@@ -1,6 +1,6 @@
 /**
  * Nodes on loopback, with a proxy on every link between nodes and clients (links.ts). This network needs no special
- * rights and runs on every system.
+ * privileges and runs on every system.
  */
 import type { Random } from '../../random.ts'
 import { type Layout, layOut } from '../layout.ts'

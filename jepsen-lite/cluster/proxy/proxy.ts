@@ -6,11 +6,11 @@
  */
 import { createServer, type Server } from 'node:net'
 import { Connection } from './connection.ts'
-import type { Way } from './direction.ts'
+import type { Direction } from './direction.ts'
 import type { Target } from './target.ts'
 
 /** Milliseconds between two tries to listen while another process has the port. */
-const LISTEN_AGAIN_MS = 50
+const LISTEN_BACKOFF_MS = 50
 
 /** The most connections at a time. Further ones are dropped, as the kernel would do. */
 const CONNECTIONS_MAX = 4096
@@ -18,22 +18,22 @@ const CONNECTIONS_MAX = 4096
 export class LinkProxy {
   readonly port: number
   readonly #target: Target
-  readonly #up: Way
-  readonly #down: Way
+  readonly #up: Direction
+  readonly #down: Direction
   readonly #connections = new Set<Connection>()
   #server: Server | undefined
   #timer: NodeJS.Timeout | undefined
   #closed = false
 
-  constructor(port: number, target: Target, up: Way, down: Way) {
+  constructor(port: number, target: Target, up: Direction, down: Direction) {
     this.port = port
     this.#target = target
     this.#up = up
     this.#down = down
-    target.onChange(() => this.wayChanged())
+    target.onChange(() => this.directionChanged())
     up.join(this)
     down.join(this)
-    this.wayChanged()
+    this.directionChanged()
   }
 
   get listening(): boolean {
@@ -44,7 +44,7 @@ export class LinkProxy {
     return this.#connections.size
   }
 
-  wayChanged(): void {
+  directionChanged(): void {
     const isLost = this.#up.blackholed || this.#down.blackholed
     const isRefused = this.#up.refusing || this.#down.refusing
     const wanted = !this.#closed && !isRefused && (this.#target.up || isLost)
@@ -70,7 +70,7 @@ export class LinkProxy {
     server.maxConnections = CONNECTIONS_MAX
     server.on('error', () => {
       this.#unlisten()
-      this.#timer = setTimeout(() => this.wayChanged(), LISTEN_AGAIN_MS)
+      this.#timer = setTimeout(() => this.directionChanged(), LISTEN_BACKOFF_MS)
     })
     server.listen(this.port, '127.0.0.1')
     this.#server = server

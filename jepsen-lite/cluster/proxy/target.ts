@@ -1,18 +1,18 @@
 /**
- * The port that proxies lead to, and whether a process listens there. The target finds that out by dialing the port:
- * often while nobody listens, and each time that a socket to the port ends. All proxies of one node share one target,
- * so that they agree.
+ * The port that proxies forward to, and whether a process listens there. The port is probed with a connection:
+ * frequently while it is closed, and whenever a socket to it ends. All proxies of one node share one target, so that
+ * they agree.
  */
 import { connect } from 'node:net'
 
-/** Milliseconds between two checks while nobody listens. */
-const LOOK_MS = 20
+/** Milliseconds between two probes while the port is closed. */
+const POLL_MS = 20
 
 export class Target {
   readonly port: number
   #up = false
   #closed = false
-  #look: Promise<boolean> | undefined
+  #probe: Promise<boolean> | undefined
   #timer: NodeJS.Timeout | undefined
   readonly #listeners = new Set<() => void>()
 
@@ -35,12 +35,12 @@ export class Target {
    * from a check that began after the call.
    */
   async check(): Promise<boolean> {
-    await this.#look
-    this.#look ??= this.#dial().then((up) => {
-      this.#look = undefined
-      return this.#learn(up)
+    await this.#probe
+    this.#probe ??= this.#dial().then((up) => {
+      this.#probe = undefined
+      return this.#update(up)
     })
-    return this.#look
+    return this.#probe
   }
 
   close(): void {
@@ -48,9 +48,9 @@ export class Target {
     clearTimeout(this.#timer)
   }
 
-  #learn(up: boolean): boolean {
+  #update(up: boolean): boolean {
     clearTimeout(this.#timer)
-    if (!up && !this.#closed) this.#timer = setTimeout(() => void this.check(), LOOK_MS)
+    if (!up && !this.#closed) this.#timer = setTimeout(() => void this.check(), POLL_MS)
     if (up !== this.#up) {
       this.#up = up
       for (const listener of this.#listeners) listener()
@@ -65,7 +65,7 @@ export class Target {
         socket.destroy()
         resolve(true)
       })
-      // Only a refused connection proves that nobody listens.
+      // Only a refused connection proves that the port is closed.
       socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED' ? false : this.#up))
     })
   }

@@ -8,7 +8,7 @@ import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { flipLogBits, flipStoreBits } from '../../files/damage.ts'
 import type { FaultTarget, Nemesis, OwnEndings } from '../../nemesis.ts'
-import { wounding } from './damage.ts'
+import { damageFault } from './damage.ts'
 import { smallFiles } from './full-disk.ts'
 
 const HOLD_MS_MIN = 50
@@ -16,9 +16,9 @@ const HOLD_MS_MAX = 4_000
 const FLIPS_MAX = 8
 /** Time limit for a start to open its store. */
 const OPENING_MS = 10_000
-const LOOK_MS = 50
-/** The endings to expect when LevelDB's files are damaged: LevelDB itself crashes, or reports the damage. */
-const rottenStore: OwnEndings = { codes: ['StorageFailed', 'StoreDamaged'], signals: ['SIGABRT', 'SIGSEGV'] }
+const POLL_MS = 50
+/** The exits to expect when LevelDB's files are corrupt: LevelDB itself crashes, or reports the corruption. */
+const corruptStore: OwnEndings = { codes: ['StorageFailed', 'StoreDamaged'], signals: ['SIGABRT', 'SIGSEGV'] }
 
 export const bitFlip: Nemesis = {
   name: 'bit-flip',
@@ -26,35 +26,42 @@ export const bitFlip: Nemesis = {
   // Small files, so that even a short run has old segments and checkpoints.
   launch: { nodeOptions: smallFiles },
   draw(random, nodes) {
-    const dice = random.fork(`flips ${random.next()}`)
+    const rng = random.fork(`flips ${random.next()}`)
     const node = random.pick(nodes)
     const flips = random.between(1, FLIPS_MAX)
     const isLog = random.chance(0.7)
     const holdMs = random.between(HOLD_MS_MIN, HOLD_MS_MAX)
-    const figure = 'flippedBits'
+    const counter = 'flippedBits'
     if (!isLog) {
-      const hurt = (dataDir: string) => flipStoreBits(dataDir, flips, dice)
-      return wounding({ name: `${flips} bits in the store of`, node, holdMs, figure, hurt, start: startWithoutStore })
+      const inflict = (dataDir: string) => flipStoreBits(dataDir, flips, rng)
+      return damageFault({
+        name: `${flips} bits in the store of`,
+        node,
+        holdMs,
+        counter,
+        inflict,
+        start: startWithoutStore,
+      })
     }
     const whileRunning = random.chance(0.5)
-    const hurt = (dataDir: string) => flipLogBits(dataDir, flips, dice)
+    const inflict = (dataDir: string) => flipLogBits(dataDir, flips, rng)
     const name = `${flips} bits in the log of${whileRunning ? ' the running' : ''}`
-    return wounding({ name, node, holdMs, figure, hurt, whileRunning })
+    return damageFault({ name, node, holdMs, counter, inflict, whileRunning })
   },
-  bite: ({ flippedBits = 0 }) => (flippedBits > 0 ? undefined : 'no bit was flipped'),
+  checkEffect: ({ flippedBits = 0 }) => (flippedBits > 0 ? undefined : 'no bit was flipped'),
 }
 
 /**
- * Starts a node whose store is damaged. Damaged files may make LevelDB crash at each start. Then this function does
- * what docs/OPERATIONS.md tells an operator to do: it moves the store aside.
+ * Starts a node whose store is corrupt. LevelDB may then crash at each start. In that case this function follows the
+ * procedure in docs/OPERATIONS.md: it moves the store aside.
  */
 async function startWithoutStore(target: FaultTarget, node: string): Promise<string> {
   // This stays expected as long as the node has that store, since LevelDB may read the damaged part at any time.
-  const expected = target.expectEnd(node, rottenStore)
+  const expected = target.expectEnd(node, corruptStore)
   await target.start(node)
   const deadline = performance.now() + OPENING_MS
   while (performance.now() < deadline && target.isRunning(node)) {
-    if (await target.ready(node, LOOK_MS)) break
+    if (await target.ready(node, POLL_MS)) break
   }
   if (expected.count === 0) return ''
   await target.whileDown(node, async () => {
@@ -63,7 +70,7 @@ async function startWithoutStore(target: FaultTarget, node: string): Promise<str
     if (existsSync(store)) await rename(store, `${store}-aside-${Date.now()}`)
     expected.over()
   })
-  await sleep(LOOK_MS)
+  await sleep(POLL_MS)
   await target.start(node)
   return ', which crashed in LevelDB and was started again without its store'
 }

@@ -1,13 +1,12 @@
 /**
- * Breaks the disks of nodes, which must then stop themselves: with an error message, at once, and without a new try,
- * since a failed sync may have lost its data. The faults that use this class let the nodes end by themselves, and start
- * them again.
+ * Injects disk errors, after which a node must fail-stop: exit at once with an error message and without a retry, since
+ * a failed sync may have lost its data. The faults that use this class wait for the nodes to exit, and restart them.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { EndFileFault, ExpectedEnd, FaultTarget, FileFault, Totals } from '../../nemesis.ts'
 import { sumOf } from './stats.ts'
 
-const LOOK_MS = 20
+const POLL_MS = 20
 /** Time limit for a node to notice the broken disk and end. */
 const END_MS = 5_000
 
@@ -27,7 +26,7 @@ export class BreakingDisks {
   readonly #expected: ReadonlyMap<string, ExpectedEnd>
   readonly #ends = new Map<string, EndFileFault>()
 
-  /** From now on these nodes may end by themselves. */
+  /** Allows these nodes to exit from now on. */
   constructor({ target, nodes, code, isLasting = false }: BreakingOptions) {
     this.nodes = nodes
     this.#target = target
@@ -35,7 +34,7 @@ export class BreakingDisks {
     this.#expected = new Map(nodes.map((node) => [node, target.expectEnd(node, { codes: [code] })]))
   }
 
-  /** The nodes that ended by themselves, even if they were started again since. */
+  /** The nodes that exited, even if they were restarted since. */
   get ended(): string[] {
     return this.nodes.filter((node) => this.#expected.get(node)!.count > 0)
   }
@@ -48,29 +47,30 @@ export class BreakingDisks {
   /** Resolves when all of them are down, or after a time limit. */
   async waitForEnd(): Promise<void> {
     const deadline = performance.now() + END_MS
-    while (this.nodes.some((node) => this.#target.isRunning(node)) && performance.now() < deadline) await sleep(LOOK_MS)
+    while (this.nodes.some((node) => this.#target.isRunning(node)) && performance.now() < deadline) await sleep(POLL_MS)
   }
 
   /**
    * Repairs the disks. A node that had a failed write or sync must end now if it has not yet. Nodes that ended are
    * started again. Resolves with the effects of the faults, and with `ownEnds`.
    */
-  async mended(): Promise<Totals> {
-    const mending = this.nodes.map((node) => this.#mend(node))
+  async repair(): Promise<Totals> {
+    const repairs = this.nodes.map((node) => this.#repair(node))
     try {
-      return sumOf([...(await Promise.all(mending)), { ownEnds: this.ended.length }])
+      return sumOf([...(await Promise.all(repairs)), { ownEnds: this.ended.length }])
     } finally {
       // If one repair fails, the other nodes may still have to end.
-      await Promise.allSettled(mending)
-      for (const expected of this.#expected.values()) this.#isLasting ? expected.overWithItsLife() : expected.over()
+      await Promise.allSettled(repairs)
+      for (const expected of this.#expected.values())
+        this.#isLasting ? expected.overAfterThisProcess() : expected.over()
       await Promise.all(this.ended.map((node) => this.#target.start(node)))
     }
   }
 
-  async #mend(node: string): Promise<Totals | undefined> {
+  async #repair(node: string): Promise<Totals | undefined> {
     const done = await this.#ends.get(node)?.()
-    // This runs in the same turn as the answer of the node's process, so that this process must end, not one that
-    // follows it.
+    // This runs in the same event-loop turn as the shim's response, so that the requirement applies to this process
+    // and not to a later one.
     if (failures(done) > 0) await this.#target.mustEnd(node)
     return done
   }
@@ -82,8 +82,8 @@ function failures({ failedWrites = 0, failedSyncs = 0, writesWithoutRoom = 0, re
 
 /** How many of these nodes report that their disks are full. */
 export async function countFull(target: FaultTarget, nodes: readonly string[]): Promise<number> {
-  const told = await Promise.all(nodes.map((node) => target.metric(node, 'meshmq_disk_full')))
-  return told.filter((isFull) => isFull === 1).length
+  const values = await Promise.all(nodes.map((node) => target.metric(node, 'meshmq_disk_full')))
+  return values.filter((isFull) => isFull === 1).length
 }
 
 export function didFill({ toldFull = 0, ownEnds = 0 }: Totals): string | undefined {

@@ -21,7 +21,7 @@ export const failingSync: Nemesis = {
     const victims = drawVictims(random, nodes)
     return faultOf(victims, { type: 'fail', on, times }, random.chance(0.5), random.between(HOLD_MS_MIN, HOLD_MS_MAX))
   },
-  bite: ({ ownEnds = 0 }) => (ownEnds > 0 ? undefined : 'no node stopped because of a failing disk'),
+  checkEffect: ({ ownEnds = 0 }) => (ownEnds > 0 ? undefined : 'no node stopped because of a failing disk'),
 }
 
 function faultOf(victims: Victims, failure: FileFault & { type: 'fail' }, losesPower: boolean, holdMs: number): Fault {
@@ -38,13 +38,13 @@ function faultOf(victims: Victims, failure: FileFault & { type: 'fail' }, losesP
       await hit.waitForEnd()
       const { ended } = hit
       const done = sumOf(losesPower ? await Promise.all(ended.map((node) => target.cutPower(node))) : [])
-      const what = `${failure.on}s fail on ${nodes.join(',') || 'nobody'}; stopped: ${ended.join(',') || 'nobody'}`
+      const what = `${failure.on}s fail on ${nodes.join(',') || 'no node'}; stopped: ${ended.join(',') || 'no node'}`
       return { what: losesPower ? `${what}; then no power: ${textOf(done)}` : what, done }
     },
     async end() {
       if (disks === undefined) return { what: '', done: {} }
-      const done = await disks.mended()
-      return { what: `disks of ${disks.nodes.join(',') || 'nobody'} are well: ${textOf(done)}`, done }
+      const done = await disks.repair()
+      return { what: `disks of ${disks.nodes.join(',') || 'no node'} are repaired: ${textOf(done)}`, done }
     },
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Makes a disk full, or nearly full. The shim lets files grow only by the room that is left, and reports that room when
- * the node asks. A leader must then refuse publishes and do everything else. A node that cannot write necessary data
+ * Makes a disk full, or nearly full. The shim lets files grow only by the remaining space, and reports that space in
+ * statfs. A leader must then reject publishes and keep serving everything else. A node that cannot write necessary data
  * must stop itself.
  */
 import type { Fault, Nemesis } from '../../nemesis.ts'
@@ -29,27 +29,27 @@ export const fullDisk: Nemesis = {
       random.pick([0, MIB, 3 * MIB, 8 * MIB, 11 * MIB]),
       random.between(HOLD_MS_MIN, HOLD_MS_MAX),
     ),
-  bite: didFill,
+  checkEffect: didFill,
 }
 
-function faultOf(victims: Victims, roomBytes: number, holdMs: number): Fault {
+function faultOf(victims: Victims, freeBytes: number, holdMs: number): Fault {
   let disks: BreakingDisks | undefined
   return {
-    name: `${roomBytes / MIB} MiB left on ${victims.name}`,
+    name: `${freeBytes / MIB} MiB left on ${victims.name}`,
     holdMs,
     async begin(target) {
       const found = await victims.find(target)
       const nodes = found.filter((node) => target.isRunning(node))
       disks = new BreakingDisks({ target, nodes, code: 'NoSpace' })
-      await disks.break({ type: 'full', roomBytes })
-      return { what: `little room on ${nodes.join(',') || 'no node'}`, done: {} }
+      await disks.break({ type: 'full', freeBytes })
+      return { what: `little disk space on ${nodes.join(',') || 'no node'}`, done: {} }
     },
     async end(target) {
       if (disks === undefined) return { what: '', done: {} }
       const { nodes } = disks
       const toldFull = await countFull(target, nodes)
-      const done = sumOf([{ toldFull }, await disks.mended()])
-      return { what: `room again on ${nodes.join(',') || 'no node'}: ${textOf(done)}`, done }
+      const done = sumOf([{ toldFull }, await disks.repair()])
+      return { what: `disk space restored on ${nodes.join(',') || 'no node'}: ${textOf(done)}`, done }
     },
   }
 }

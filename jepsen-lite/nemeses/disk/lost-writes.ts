@@ -23,7 +23,8 @@ export const lostWrites: Nemesis = {
       afterMs: random.between(SYNC_MS_MIN, 4 * SYNC_MS_MAX),
       downMs: random.between(DOWN_MS_MIN, DOWN_MS_MAX),
     }),
-  bite: ({ rolledBackBytes = 0 }) => (rolledBackBytes > 0 ? undefined : 'nothing was lost: all was synced in time'),
+  checkEffect: ({ rolledBackBytes = 0 }) =>
+    rolledBackBytes > 0 ? undefined : 'nothing was lost: all was synced in time',
 }
 
 interface Times {
@@ -44,11 +45,11 @@ function faultOf(victims: Victims, { syncMs, afterMs, downMs }: Times): Fault {
       await sleep(afterMs)
       hit = found.filter((node) => target.isRunning(node))
       const done = sumOf(await Promise.all(hit.map((node) => target.cutPower(node))))
-      return { what: `${hit.join(',') || 'nobody'} without power: ${textOf(done)}`, done }
+      return { what: `${hit.join(',') || 'no node'} without power: ${textOf(done)}`, done }
     },
     async end(target) {
       await Promise.all(hit.map((node) => target.start(node)))
-      return { what: `started ${hit.join(',') || 'nobody'}`, done: {} }
+      return { what: `started ${hit.join(',') || 'no node'}`, done: {} }
     },
   }
 }

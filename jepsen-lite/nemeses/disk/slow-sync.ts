@@ -5,7 +5,7 @@ import { sumOf, textOf } from './stats.ts'
 
 const HOLD_MS_MIN = 1_000
 const HOLD_MS_MAX = 8_000
-/** From a busy disk to one that stands still for longer than an election takes. */
+/** From a busy disk to one that stalls for longer than an election takes. */
 const SYNC_MS = [3, 20, 100, 400, 1_500]
 
 export const slowSync: Nemesis = {
@@ -15,7 +15,7 @@ export const slowSync: Nemesis = {
   launch: { shim: true },
   draw: (random, nodes) =>
     faultOf(drawVictims(random, nodes), random.pick(SYNC_MS), random.between(HOLD_MS_MIN, HOLD_MS_MAX)),
-  bite: ({ slowSyncs = 0 }) => (slowSyncs > 0 ? undefined : 'no sync was slow'),
+  checkEffect: ({ slowSyncs = 0 }) => (slowSyncs > 0 ? undefined : 'no sync was slow'),
 }
 
 function faultOf(victims: Victims, ms: number, holdMs: number): Fault {

@@ -22,7 +22,7 @@ const LAST_END_MS = 2_000
 export const smallDisk: Nemesis = {
   name: 'small-disk',
   about: 'fill the small file systems of nodes (needs root): publishes are refused, or the node stops itself',
-  // Here the shim only counts the writes that the system refused.
+  // Here the shim only counts the writes that fail in the operating system.
   launch: { smallDisk: DISK_BYTES, shim: true, nodeOptions: smallFiles },
   unavailable: async () => smallDiskUnavailable(),
   draw: (random, nodes) =>
@@ -31,20 +31,20 @@ export const smallDisk: Nemesis = {
       random.pick([0, 0, MIB, 6 * MIB, 11 * MIB]),
       random.between(HOLD_MS_MIN, HOLD_MS_MAX),
     ),
-  bite: didFill,
+  checkEffect: didFill,
 }
 
-function faultOf(victims: Victims, roomBytes: number, holdMs: number): Fault {
+function faultOf(victims: Victims, freeBytes: number, holdMs: number): Fault {
   let disks: BreakingDisks | undefined
   return {
-    name: `${roomBytes / MIB} MiB left on the small disk of ${victims.name}`,
+    name: `${freeBytes / MIB} MiB left on the small disk of ${victims.name}`,
     holdMs,
     async begin(target) {
       const nodes = await victims.find(target)
       const hit = new BreakingDisks({ target, nodes, code: 'NoSpace', isLasting: true })
       disks = hit
       await hit.break({ type: 'watch' })
-      const bytes = await Promise.all(hit.nodes.map((node) => fill(ballastOf(target, node), roomBytes)))
+      const bytes = await Promise.all(hit.nodes.map((node) => fill(ballastOf(target, node), freeBytes)))
       const ballastBytes = bytes.reduce((sum, each) => sum + each, 0)
       return { what: `${Math.round(ballastBytes / MIB)} MiB of ballast on ${hit.nodes}`, done: { ballastBytes } }
     },
@@ -55,8 +55,8 @@ function faultOf(victims: Victims, roomBytes: number, holdMs: number): Fault {
       await Promise.all(nodes.map((node) => rm(ballastOf(target, node), { force: true })))
       // A node whose last write has just failed is about to end.
       await sleep(LAST_END_MS)
-      const done = sumOf([{ toldFull }, await disks.mended()])
-      return { what: `room again on ${nodes}: ${textOf(done)}`, done }
+      const done = sumOf([{ toldFull }, await disks.repair()])
+      return { what: `disk space restored on ${nodes}: ${textOf(done)}`, done }
     },
   }
 }
@@ -65,8 +65,8 @@ function ballastOf(target: FaultTarget, node: string): string {
   return path.join(target.dataDir(node), BALLAST)
 }
 
-/** Fills the disk until only `roomBytes` are left. Returns the length of the file. */
-async function fill(file: string, roomBytes: number): Promise<number> {
+/** Fills the disk until only `freeBytes` are left. Returns the length of the file. */
+async function fill(file: string, freeBytes: number): Promise<number> {
   const handle = await open(file, 'w')
   const chunk = Buffer.alloc(MIB, 1)
   let written = 0
@@ -74,7 +74,7 @@ async function fill(file: string, roomBytes: number): Promise<number> {
     for (;;) written += (await handle.write(chunk)).bytesWritten
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
-    written = Math.max(0, written - roomBytes)
+    written = Math.max(0, written - freeBytes)
     await handle.truncate(written)
   } finally {
     await handle.close()

@@ -1,11 +1,11 @@
-/** Adds up figures by name and leaves out those that are 0. */
+/** Adds up counters by name and leaves out those that are 0. */
 import type { Totals } from '../../nemesis.ts'
 
 export function sumOf(all: readonly (Totals | undefined)[]): Totals {
   const sum: Record<string, number> = {}
   for (const totals of all) {
-    for (const [name, figure] of Object.entries(totals ?? {})) {
-      if (figure !== 0) sum[name] = (sum[name] ?? 0) + figure
+    for (const [name, counter] of Object.entries(totals ?? {})) {
+      if (counter !== 0) sum[name] = (sum[name] ?? 0) + counter
     }
   }
   return sum
@@ -13,6 +13,6 @@ export function sumOf(all: readonly (Totals | undefined)[]): Totals {
 
 /** `12 rolledBackBytes, 1 rolledBackFiles`. */
 export function textOf(totals: Totals): string {
-  const told = Object.entries(totals).map(([name, figure]) => `${figure} ${name}`)
-  return told.join(', ') || 'nothing'
+  const texts = Object.entries(totals).map(([name, counter]) => `${counter} ${name}`)
+  return texts.join(', ') || 'nothing'
 }

@@ -4,7 +4,7 @@
  */
 import { emptyDirectory } from '../../files/damage.ts'
 import type { Nemesis } from '../../nemesis.ts'
-import { wounding } from './damage.ts'
+import { damageFault } from './damage.ts'
 
 const DOWN_MS_MIN = 50
 const DOWN_MS_MAX = 4_000
@@ -13,12 +13,12 @@ export const wipe: Nemesis = {
   name: 'wipe',
   about: 'kill a node, empty its directory and start it under the same id; a minority at a time',
   draw: (random, nodes) =>
-    wounding({
+    damageFault({
       name: 'emptied directory of',
       node: random.pick(nodes),
       holdMs: random.between(DOWN_MS_MIN, DOWN_MS_MAX),
-      figure: 'wipes',
-      hurt: emptyDirectory,
+      counter: 'wipes',
+      inflict: emptyDirectory,
     }),
-  bite: ({ wipes = 0 }) => (wipes > 0 ? undefined : 'no directory was emptied'),
+  checkEffect: ({ wipes = 0 }) => (wipes > 0 ? undefined : 'no directory was emptied'),
 }

@@ -1,6 +1,6 @@
 /**
  * Delays all messages between one follower and the other nodes, in both directions, but not those of its clients. The
- * majority goes on at its own pace. So the follower's state is always a little old, and clients can see both states.
+ * majority is not slowed down. So the follower's state is always slightly stale, and clients can see both states.
  */
 import type { Nemesis } from '../../nemesis.ts'
 import { theLeader } from '../victims.ts'
@@ -29,9 +29,9 @@ export const lag: Nemesis = {
         const follower = order.find((node) => node !== leader) ?? order[0]!
         // A single node only has links to its clients.
         const others = order.length === 1 ? [target.links.clients] : without(order, follower)
-        return { what: `${follower} is behind ${others.join(',')}`, ways: between([follower], others) }
+        return { what: `${follower} is behind ${others.join(',')}`, directions: between([follower], others) }
       },
     })
   },
-  bite: didDelay,
+  checkEffect: didDelay,
 }

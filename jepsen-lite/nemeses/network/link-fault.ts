@@ -1,18 +1,20 @@
 /**
- * A fault of links: one impairment on some ways for some time. Partitions, delays, stalls and slow links share this
- * code.
+ * A link fault: one impairment on some link directions for some time. Partitions, delays, stalls and slow links share
+ * this code.
  */
 import type { EndImpairment, Fault, FaultTarget, Impairment, ImpairmentEffect, Totals } from '../../nemesis.ts'
 
-/** The way of the bytes from one node to another. */
-export type WayName = readonly [from: string, to: string]
+/** One direction of a link. */
+export type LinkDirection = readonly [from: string, to: string]
 
 export interface LinkFaultOptions {
   readonly name: string
   readonly holdMs: number
   readonly impairment: Impairment
-  /** Finds the ways and describes them. Called when the fault begins. */
-  readonly find: (target: FaultTarget) => Promise<{ readonly what: string; readonly ways: readonly WayName[] }>
+  /** Finds the link directions and describes them. Called when the fault begins. */
+  readonly find: (
+    target: FaultTarget,
+  ) => Promise<{ readonly what: string; readonly directions: readonly LinkDirection[] }>
 }
 
 export function linkFault({ name, holdMs, impairment, find }: LinkFaultOptions): Fault {
@@ -21,8 +23,10 @@ export function linkFault({ name, holdMs, impairment, find }: LinkFaultOptions):
     name,
     holdMs,
     async begin(target) {
-      const { what, ways } = await find(target)
-      await Promise.all(ways.map(async ([from, to]) => ends.push(await target.links.impair(from, to, impairment))))
+      const { what, directions } = await find(target)
+      await Promise.all(
+        directions.map(async ([from, to]) => ends.push(await target.links.impair(from, to, impairment))),
+      )
       return { what, done: {} }
     },
     async end() {
@@ -42,9 +46,9 @@ export function didDelay({ bytesDelayed = 0 }: Totals): string | undefined {
 }
 
 /** Both directions between each of `some` and each of `others`. */
-export function between(some: readonly string[], others: readonly string[]): WayName[] {
+export function between(some: readonly string[], others: readonly string[]): LinkDirection[] {
   return some.flatMap((one) =>
-    others.flatMap((other): WayName[] => [
+    others.flatMap((other): LinkDirection[] => [
       [one, other],
       [other, one],
     ]),
@@ -52,8 +56,8 @@ export function between(some: readonly string[], others: readonly string[]): Way
 }
 
 /** From each of `some` to each of `others`. */
-export function towards(some: readonly string[], others: readonly string[]): WayName[] {
-  return some.flatMap((from) => others.map((to): WayName => [from, to]))
+export function towards(some: readonly string[], others: readonly string[]): LinkDirection[] {
+  return some.flatMap((from) => others.map((to): LinkDirection => [from, to]))
 }
 
 export function without(nodes: readonly string[], node: string): string[] {
@@ -66,6 +70,6 @@ function describe({ bytesDropped, bytesDelayed, socketsReset }: ImpairmentEffect
     [bytesDelayed, 'bytes delayed'],
     [socketsReset, 'sockets reset'],
   ] as const
-  const told = parts.filter(([count]) => count > 0).map(([count, what]) => `${count} ${what}`)
-  return told.join(', ') || 'nothing was lost or delayed'
+  const texts = parts.filter(([count]) => count > 0).map(([count, what]) => `${count} ${what}`)
+  return texts.join(', ') || 'nothing was lost or delayed'
 }

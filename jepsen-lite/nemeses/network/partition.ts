@@ -6,7 +6,7 @@
 import type { Fault, FaultTarget, Nemesis } from '../../nemesis.ts'
 import type { Random } from '../../random.ts'
 import { theLeader } from '../victims.ts'
-import { between, linkFault, towards, type WayName, without } from './link-fault.ts'
+import { between, type LinkDirection, linkFault, towards, without } from './link-fault.ts'
 
 const HOLD_MS_MIN = 1_000
 const HOLD_MS_MAX = 10_000
@@ -16,10 +16,10 @@ const CLIENTS_CHANCE = 0.3
 
 type Shape = 'halves' | 'one' | 'leader' | 'majorities ring' | 'bridge' | 'deaf' | 'mute'
 
-/** The ways that are cut, for nodes in a random order. */
+/** The link directions that are cut, for nodes in a random order. */
 interface Cut {
   readonly what: string
-  readonly ways: readonly WayName[]
+  readonly directions: readonly LinkDirection[]
   /** The nodes that clients cannot reach, if clients are cut off too. */
   readonly fromClients: readonly string[]
 }
@@ -30,7 +30,7 @@ export const partition: Nemesis = {
     'cut nodes off: halves, one, the leader, majorities ring, bridge, one-way; blackhole, reset or refusal; sometimes from clients too',
   impairments: ['blackhole', 'reset', 'refuse'],
   draw,
-  bite: ({ bytesDropped = 0, socketsReset = 0 }) =>
+  checkEffect: ({ bytesDropped = 0, socketsReset = 0 }) =>
     bytesDropped + socketsReset > 0 ? undefined : 'no byte was dropped and no socket reset',
 }
 
@@ -39,18 +39,18 @@ function draw(random: Random, nodes: readonly string[]): Fault {
   const shape = random.pick(shapesFor(nodes.length))
   const isLeaderHit = random.chance(0.5)
   const areClientsCut = nodes.length === 1 || random.chance(CLIENTS_CHANCE)
-  // A reset tells both ends, so it cannot affect only one direction.
+  // A reset reaches both ends, so it cannot affect only one direction.
   const isOneWay = shape === 'deaf' || shape === 'mute' || (shape === 'majorities ring' && isRingOneWay(nodes))
   const type = isOneWay ? 'blackhole' : random.pick(['blackhole', 'blackhole', 'blackhole', 'reset', 'refuse'] as const)
   const find = async (target: FaultTarget) => {
     const [leader] = await theLeader(order).find(target)
     const aim = shape === 'leader' || (isLeaderHit && (shape === 'deaf' || shape === 'mute')) ? leader : undefined
     const nodesInOrder = aim === undefined ? order : [aim, ...without(order, aim)]
-    const { what, ways, fromClients } = cutOf(shape, nodesInOrder)
-    if (!areClientsCut) return { what, ways }
+    const { what, directions, fromClients } = cutOf(shape, nodesInOrder)
+    if (!areClientsCut) return { what, directions }
     const { clients } = target.links
-    const withClients = [...ways, ...clientWays(shape, fromClients, clients)]
-    return { what: `${what}; clients cut off from ${fromClients.join(',')}`, ways: withClients }
+    const withClients = [...directions, ...clientDirections(shape, fromClients, clients)]
+    return { what: `${what}; clients cut off from ${fromClients.join(',')}`, directions: withClients }
   }
   const name = `partition ${shape} (${type}${areClientsCut ? ', clients too' : ''})`
   return linkFault({ name, holdMs: random.between(HOLD_MS_MIN, HOLD_MS_MAX), impairment: { type }, find })
@@ -69,20 +69,24 @@ export function cutOf(shape: Shape, order: readonly string[]): Cut {
   switch (shape) {
     case 'one':
     case 'leader':
-      return { what: `${first} | ${others}`, ways: between([first], others), fromClients: [first] }
+      return { what: `${first} | ${others}`, directions: between([first], others), fromClients: [first] }
     case 'halves':
       // Clients are cut off from the larger half, so they only reach the minority.
-      return { what: `${left} | ${right}`, ways: between(left, right), fromClients: right }
+      return { what: `${left} | ${right}`, directions: between(left, right), fromClients: right }
     case 'bridge': {
       const [bridge, ...rest] = right as [string, ...string[]]
-      return { what: `${left} | ${rest}, both see ${bridge}`, ways: between(left, rest), fromClients: [bridge] }
+      return { what: `${left} | ${rest}, both see ${bridge}`, directions: between(left, rest), fromClients: [bridge] }
     }
     case 'majorities ring':
       return ringOf(order)
     case 'deaf':
-      return { what: `${first} does not hear ${others}`, ways: towards(others, [first]), fromClients: [first] }
+      return {
+        what: `${first} receives nothing from ${others}`,
+        directions: towards(others, [first]),
+        fromClients: [first],
+      }
     case 'mute':
-      return { what: `${first} is not heard by ${others}`, ways: towards([first], others), fromClients: [first] }
+      return { what: `${first} cannot send to ${others}`, directions: towards([first], others), fromClients: [first] }
   }
 }
 
@@ -93,21 +97,21 @@ function ringOf(order: readonly string[]): Cut {
   const stepsBetween = (i: number, j: number) => (j - i + count) % count
   const isCut = (i: number, j: number) => {
     const steps = stepsBetween(i, j)
-    // With three nodes each would see all others. So each only hears the node before it.
+    // With three nodes each would see all others. So each only receives from its predecessor.
     return isRingOneWay(order) ? steps !== 1 : Math.min(steps, count - steps) > reach
   }
-  const ways = order.flatMap((from, i) =>
-    order.flatMap((to, j): WayName[] => (i !== j && isCut(i, j) ? [[from, to]] : [])),
+  const directions = order.flatMap((from, i) =>
+    order.flatMap((to, j): LinkDirection[] => (i !== j && isCut(i, j) ? [[from, to]] : [])),
   )
-  const what = isRingOneWay(order) ? 'each hears the one before it' : 'each sees its neighbours'
-  return { what: `ring ${order}: ${what}`, ways, fromClients: order.slice(0, 1) }
+  const what = isRingOneWay(order) ? 'each receives only from its predecessor' : 'each sees its neighbours'
+  return { what: `ring ${order}: ${what}`, directions, fromClients: order.slice(0, 1) }
 }
 
 function isRingOneWay(nodes: readonly string[]): boolean {
   return nodes.length < 4
 }
 
-function clientWays(shape: Shape, nodes: readonly string[], clients: string): WayName[] {
+function clientDirections(shape: Shape, nodes: readonly string[], clients: string): LinkDirection[] {
   if (shape === 'deaf') return towards([clients], nodes)
   if (shape === 'mute') return towards(nodes, [clients])
   return between(nodes, [clients])

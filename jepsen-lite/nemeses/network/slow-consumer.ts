@@ -25,9 +25,9 @@ export const slowConsumer: Nemesis = {
       impairment: isStalled ? { type: 'stall' } : { type: 'rate', bytesPerSecond },
       find: async ({ links }) => ({
         what: `clients read ${how} from ${slowed}`,
-        ways: towards(slowed, [links.clients]),
+        directions: towards(slowed, [links.clients]),
       }),
     })
   },
-  bite: didDelay,
+  checkEffect: didDelay,
 }

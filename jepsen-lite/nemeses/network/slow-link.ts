@@ -1,7 +1,7 @@
 /** Links with little bandwidth, which heartbeats and bulk data have to share (trap 45). */
 import type { Nemesis } from '../../nemesis.ts'
-import { drawWhereabouts } from './client-location.ts'
 import { didDelay, linkFault } from './link-fault.ts'
+import { drawLinkSelection } from './link-selection.ts'
 
 const HOLD_MS_MIN = 2_000
 const HOLD_MS_MAX = 10_000
@@ -13,14 +13,14 @@ export const slowLink: Nemesis = {
   about: 'let only 8 to 512 KB per second pass in each direction',
   impairments: ['rate'],
   draw(random, nodes) {
-    const where = drawWhereabouts(random, nodes)
+    const links = drawLinkSelection(random, nodes)
     const bytesPerSecond = random.pick(BYTES_PER_SECOND)
     return linkFault({
-      name: `slow link ${bytesPerSecond / 1000} KB/s, ${where.name}`,
+      name: `slow link ${bytesPerSecond / 1000} KB/s, ${links.name}`,
       holdMs: random.between(HOLD_MS_MIN, HOLD_MS_MAX),
       impairment: { type: 'rate', bytesPerSecond },
-      find: where.find,
+      find: links.find,
     })
   },
-  bite: didDelay,
+  checkEffect: didDelay,
 }

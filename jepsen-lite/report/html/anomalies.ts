@@ -45,12 +45,12 @@ ${more > 0 ? html`<p class="note">${plural(more, 'anomaly', 'anomalies')} more i
 }
 
 /**
- * Maps the index of each end of an operation to that of the other end, for the operations whose index is in `asked`.
+ * Maps the index of each end of an operation to that of the other end, for the operations whose index is in `wanted`.
  */
-function pairsOf({ spans }: Operations, asked: ReadonlySet<number>): Map<number, number> {
+function pairsOf({ spans }: Operations, wanted: ReadonlySet<number>): Map<number, number> {
   const pairs = new Map<number, number>()
   for (const { invoked, completed } of spans) {
-    if (completed === undefined || !(asked.has(invoked) || asked.has(completed))) continue
+    if (completed === undefined || !(wanted.has(invoked) || wanted.has(completed))) continue
     pairs.set(invoked, completed)
     pairs.set(completed, invoked)
   }
@@ -94,13 +94,15 @@ function linesAround(marked: readonly Event[], operations: Operations, { from, t
   const shows = ({ invoked, completed }: Span) =>
     indexes.has(invoked) || (completed !== undefined && indexes.has(completed))
   const near = operations.spans.filter((span) => span.to >= from && span.from <= to)
-  const told = operations.told.filter(({ time }) => time >= from && time <= to)
-  const processes = [...new Set([...marked, ...near, ...told].map(({ process }) => process))]
+  const emitted = operations.emitted.filter(({ time }) => time >= from && time <= to)
+  const processes = [...new Set([...marked, ...near, ...emitted].map(({ process }) => process))]
   const shown = processes.filter((process) => process !== NEMESIS).slice(0, LINES_MAX)
   const line = (process: number | string, wanted: boolean): Line => ({
     name: String(process),
     spans: near.filter((span) => span.process === process && shows(span) === wanted),
-    told: told.filter((each) => each.process === process && indexes.has(each.index) === wanted).map(({ time }) => time),
+    emitted: emitted
+      .filter((each) => each.process === process && indexes.has(each.index) === wanted)
+      .map(({ time }) => time),
   })
   return [shown.map((process) => line(process, false)), shown.map((process) => line(process, true))]
 }
@@ -130,6 +132,6 @@ function eventRow(event: Event, marked: boolean, faults: readonly FaultWindow[],
   const { index, time, process, type, f, value, error } = event
   const kind = `${marked ? 'marked ' : ''}${process === NEMESIS ? 'of-nemesis' : ''}`.trim()
   const active = [...new Set(activeAt(faults, time).map(({ nemesis }) => nemesis))].join(', ')
-  const told = error === undefined ? '' : html` <span class="error">${shorten(error, VALUE_MAX)}</span>`
-  return html`<tr class="${kind}"><td class="number">${marked ? html`<span aria-label="marked">▶</span> ` : ''}${index}</td><td class="number">${moment(time - run.from)}</td><td>${process}</td><td>${f} <b class="type-${type}">${type}</b></td><td><code>${shortJson(value, VALUE_MAX)}</code>${told}</td><td>${active}</td></tr>`
+  const errorText = error === undefined ? '' : html` <span class="error">${shorten(error, VALUE_MAX)}</span>`
+  return html`<tr class="${kind}"><td class="number">${marked ? html`<span aria-label="marked">▶</span> ` : ''}${index}</td><td class="number">${moment(time - run.from)}</td><td>${process}</td><td>${f} <b class="type-${type}">${type}</b></td><td><code>${shortJson(value, VALUE_MAX)}</code>${errorText}</td><td>${active}</td></tr>`
 }

@@ -2,15 +2,16 @@
  * Cuts the run into equal slices of time, with completions and latency quantiles for each. The curves and the readout
  * under the pointer use them.
  */
-import { quantile } from '../figures.ts'
+
 import type { Operations, Outcome } from '../operations.ts'
+import { quantile } from '../stats.ts'
 import type { Stretch } from '../windows.ts'
 
 export const BUCKETS = 240
 
 export interface Buckets {
   /** Completions per second in each slice. */
-  readonly rate: Readonly<Record<Outcome | 'told', Float64Array>>
+  readonly rate: Readonly<Record<Outcome | 'emitted', Float64Array>>
   /**
    * Latencies in milliseconds of the ok operations that were invoked in a slice; NaN if there were none. If there are
    * few operations, there are fewer slices.
@@ -29,9 +30,10 @@ export function bucketsOf(operations: Operations, f: string, { from, to }: Stret
   const place = (time: number, slices: number) =>
     Math.max(0, Math.min(slices - 1, Math.floor(((time - from) / (to - from)) * slices)))
   const row = () => new Float64Array(BUCKETS)
-  const rate = { ok: row(), fail: row(), info: row(), told: row() }
+  const rate = { ok: row(), fail: row(), info: row(), emitted: row() }
   for (const span of spans) rate[span.type][place(span.to, BUCKETS)]! += 1 / seconds
-  for (const told of operations.told) if (told.f === f) rate.told[place(told.time, BUCKETS)]! += 1 / seconds
+  for (const emitted of operations.emitted)
+    if (emitted.f === f) rate.emitted[place(emitted.time, BUCKETS)]! += 1 / seconds
 
   const slices = Math.max(SLICES_MIN, Math.min(BUCKETS, Math.floor(spans.length / QUANTILE_OF)))
   const latencies: number[][] = Array.from({ length: slices }, () => [])

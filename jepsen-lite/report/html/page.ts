@@ -1,12 +1,12 @@
 /**
  * The report of a run as a single HTML file, without network access or libraries. The charts need no script. The
  * verdict comes first, then the anomalies, the run over time, and the tables. The file stays small even for a long run:
- * charts are thinned and lists cut, and the page says so.
+ * charts are downsampled and lists truncated, with a note on the page.
  */
 import type { RunResult } from '../../run/result.ts'
 import { commandOf } from '../command.ts'
-import { type Figures, figuresOf } from '../figures.ts'
 import { type Operations, operationsOf } from '../operations.ts'
+import { type OperationStats, statsOf } from '../stats.ts'
 import { electionsOf, endOfFaults, type Lane, type Leadership, lanesOf, leadershipsOf, spanOfRun } from '../windows.ts'
 import { ANOMALIES_MAX, anomalies } from './anomalies.ts'
 import { BUCKETS, type Buckets, bucketsOf } from './buckets.ts'
@@ -20,20 +20,20 @@ import { consumerPanel } from './rates.ts'
 import { row, type Scale, scaleOf } from './scale.ts'
 import { READOUT_ID, type Readout, script } from './script.ts'
 import { style } from './style.ts'
-import { biteTable, errorTable, faultTable, operationTable, settingsTable, totalsTable } from './tables.ts'
+import { effectTable, errorTable, faultTable, operationTable, settingsTable, totalsTable } from './tables.ts'
 
 /** The most kinds of operations with a panel. The tables show all. */
 const PANELS_MAX = 8
 const REASONS_MAX = 5
 /** The charts mark the operations of this many anomalies, and at most this many of each. */
 const MARKED_MAX = 50
-/** The most faults and leaders that the readout under the pointer knows. */
+/** The most faults and leaders that the readout under the pointer can show. */
 const READOUT_MAX = 1000
 
 interface View {
   readonly result: RunResult
   readonly operations: Operations
-  readonly figures: readonly Figures[]
+  readonly stats: readonly OperationStats[]
   readonly scale: Scale
   readonly lanes: readonly Lane[]
   readonly leaderships: readonly Leadership[]
@@ -44,7 +44,7 @@ export function reportPage(result: RunResult): string {
   const view: View = {
     result,
     operations,
-    figures: figuresOf(result.history, operations, endOfFaults(result)),
+    stats: statsOf(result.history, operations, endOfFaults(result)),
     scale: scaleOf(spanOfRun(result)),
     lanes: lanesOf(result),
     leaderships: leadershipsOf(result.watch),
@@ -71,14 +71,14 @@ const VERDICTS = {
     word: 'Valid',
     mark: '✓',
     kind: 'valid',
-    says: 'Every promise that this workload checks was kept.',
+    says: 'Every guarantee that this workload checks held.',
   },
-  false: { word: 'Invalid', mark: '✗', kind: 'invalid', says: 'A promise was broken:' },
+  false: { word: 'Invalid', mark: '✗', kind: 'invalid', says: 'A guarantee was violated:' },
   unknown: {
     word: 'Unknown',
     mark: '?',
     kind: 'unknown',
-    says: 'Nothing wrong was found, but the run proves nothing:',
+    says: 'No anomaly was found, but the run is inconclusive:',
   },
 } as const
 
@@ -92,11 +92,11 @@ function verdict({ result }: View): Markup {
 <p class="what">Workload <b>${settings.workload}</b> under <b>${settings.nemeses.join(', ') || 'no faults'}</b>, ${settings.seconds} s, ${plural(settings.nodes, 'node')}, seed <b>${settings.seed}</b>; meshmq ${versions.meshmq}${versions.commit !== undefined && ` (${versions.commit.slice(0, 16)})`}, ${startedAt}</p></section>`
 }
 
-function tiles({ result, operations, figures, scale }: View): Markup {
-  const sum = (pick: (each: Figures) => number) => figures.reduce((total, each) => total + pick(each), 0)
+function tiles({ result, operations, stats, scale }: View): Markup {
+  const sum = (pick: (each: OperationStats) => number) => stats.reduce((total, each) => total + pick(each), 0)
   const seconds = (scale.to - scale.from) / 1e9
   const [ok, all] = [sum((each) => each.ok), operations.spans.length]
-  const worst = figures.reduce<Figures | undefined>(
+  const worst = stats.reduce<OperationStats | undefined>(
     (most, each) => (most === undefined || each.gaps.longestMs > most.gaps.longestMs ? each : most),
     undefined,
   )
@@ -105,7 +105,7 @@ function tiles({ result, operations, figures, scale }: View): Markup {
     [count(all), `operations, ${count(Math.round(all / seconds))} per second`],
     [
       all === 0 ? '–' : `${((ok / all) * 100).toFixed(ok === all ? 0 : 2)} %`,
-      `of them ok, ${count(sum((each) => each.info))} unknown`,
+      `of them ok, ${count(sum((each) => each.info))} info (indeterminate)`,
     ],
     [count(result.faults.length), 'faults'],
     [count(result.evidence.elections ?? electionsOf(result.watch)), 'elections'],
@@ -114,25 +114,25 @@ function tiles({ result, operations, figures, scale }: View): Markup {
       `longest time without an ok${worst === undefined ? '' : ` (${worst.f})`}`,
     ],
   ]
-  return html`<ul class="tiles">${list.map(([figure, name]) => html`<li><b>${figure}</b><span>${name}</span></li>`)}</ul>`
+  return html`<ul class="tiles">${list.map(([counter, name]) => html`<li><b>${counter}</b><span>${name}</span></li>`)}</ul>`
 }
 
 function timeline(view: View): Markup {
-  const { result, operations, figures, scale, lanes } = view
+  const { result, operations, stats, scale, lanes } = view
   const marked = new Set(
     result.verdict.anomalies.slice(0, MARKED_MAX).flatMap(({ events }) => events.slice(0, MARKED_MAX)),
   )
-  const invoked = figures.filter(({ ok, fail, info }) => ok + fail + info > 0)
+  const invoked = stats.filter(({ ok, fail, info }) => ok + fail + info > 0)
   const late = lateOnly(view)
-  const slices = (some: readonly Figures[]) =>
-    some.slice(0, PANELS_MAX).map((each): [Figures, Buckets] => [each, bucketsOf(operations, each.f, scale)])
+  const slices = (some: readonly OperationStats[]) =>
+    some.slice(0, PANELS_MAX).map((each): [OperationStats, Buckets] => [each, bucketsOf(operations, each.f, scale)])
   const called = slices(invoked.filter(({ f }) => !late.has(f)))
-  const told = slices(figures.filter((each) => !invoked.includes(each)))
+  const emitted = slices(stats.filter((each) => !invoked.includes(each)))
   const context = { operations, lanes, scale, marked, panels: called.length }
   const panels = called.map(([each, buckets]) => panel(each, buckets, context))
-  const more = figures.length - late.size - called.length - told.length
+  const more = stats.length - late.size - called.length - emitted.length
   return html`<section id="run" aria-labelledby="time"><h2 id="time">The run over time</h2>
-${overview(view)}${legend()}${panels.map(({ markup }) => markup)}${consumerPanel(told, scale)}
+${overview(view)}${legend()}${panels.map(({ markup }) => markup)}${consumerPanel(emitted, scale)}
 ${late.size > 0 && html`<p class="note">The tables show operations after the faults (${[...late].join(', ')}).</p>`}
 ${more > 0 && html`<p class="note">The tables show ${plural(more, 'more kind')} of operations.</p>`}
 ${processes(linesOf(operations, result.settings.concurrency), scale)}
@@ -172,7 +172,10 @@ function anomalyLane({ result, scale }: View): Markup {
   return row('anomalies', 18, marks)
 }
 
-function readoutOf({ result, scale, leaderships }: View, slices: readonly (readonly [Figures, Buckets])[]): Readout {
+function readoutOf(
+  { result, scale, leaderships }: View,
+  slices: readonly (readonly [OperationStats, Buckets])[],
+): Readout {
   const seconds = (time: number) => Math.round((time - scale.from) / 1e7) / 100
   const digits = (values: Iterable<number>) =>
     Array.from(values, (each) => (Number.isNaN(each) ? null : Number(each.toPrecision(3))))
@@ -204,9 +207,9 @@ function stretched(values: Float64Array): Float64Array {
   return Float64Array.from({ length: BUCKETS }, (_, i) => values[Math.floor((i * values.length) / BUCKETS)]!)
 }
 
-function tables({ result, figures, scale }: View): Markup {
-  return html`<h2>Operations and availability</h2>${operationTable(figures, scale.from)}${errorTable(result.history)}
-<h2>Faults</h2>${biteTable(result)}${faultTable(result, scale.from)}
+function tables({ result, stats, scale }: View): Markup {
+  return html`<h2>Operations and availability</h2>${operationTable(stats, scale.from)}${errorTable(result.history)}
+<h2>Faults</h2>${effectTable(result)}${faultTable(result, scale.from)}
 <h2>Counts</h2><div class="two">${totalsTable('By the checker', result.verdict.counts)}${totalsTable('By proxies, processes and nodes', result.evidence)}</div>
 <h2>Repeat this run</h2><p>The command makes the same operations and faults from the same seed. Their exact timing depends on the machine:</p><pre><code>${commandOf(result.settings)}</code></pre>
 ${settingsTable(result)}

@@ -1,16 +1,17 @@
 /**
- * One panel for each kind of operation: the latencies over time on a logarithmic scale, with a sign for each operation,
+ * One panel for each kind of operation: the latencies over time on a logarithmic scale, with a marker per operation,
  * and the number of completions below.
  */
-import type { Figures } from '../figures.ts'
+
 import type { Operations, Outcome, Span } from '../operations.ts'
+import type { OperationStats } from '../stats.ts'
 import { type Point, thin } from '../thinning.ts'
 import type { Lane } from '../windows.ts'
 import type { Buckets } from './buckets.ts'
 import { count, duration } from './format.ts'
 import { faultLabels, shaded, timeAxis } from './lanes.ts'
 import { html, type Markup } from './markup.ts'
-import { OUTCOMES, signs } from './points.ts'
+import { markers, OUTCOMES } from './points.ts'
 import { rateChart } from './rates.ts'
 import { type LogScale, logScaleOf, round, row, type Scale, svg, WIDTH } from './scale.ts'
 
@@ -18,9 +19,9 @@ const HEIGHT = 190
 /** Panels with only a few operations, such as a drain's, are lower. */
 const FEW = 50
 const FEW_HEIGHT = 76
-/** The approximate limits of signs drawn in one panel and in all. PARTS limits the share of each outcome. */
-const PANEL_SIGNS_MAX = 20_000
-const SIGNS_MAX = 40_000
+/** The approximate limits of markers in one panel and in all. PARTS limits the share of each outcome. */
+const PANEL_MARKERS_MAX = 20_000
+const MARKERS_MAX = 40_000
 const PARTS: Readonly<Record<Outcome, number>> = { ok: 0.7, fail: 0.15, info: 0.15 }
 
 export interface PanelContext {
@@ -35,40 +36,40 @@ export interface PanelContext {
 
 export interface Panel {
   readonly markup: Markup
-  /** The number of signs drawn, and of operations. */
+  /** The number of markers drawn, and of operations. */
   readonly drawn: number
   readonly of: number
 }
 
-export function panel(figures: Figures, buckets: Buckets, context: PanelContext): Panel {
-  const spans = context.operations.spans.filter(({ f }) => f === figures.f)
-  const { markup: latency, drawn } = latencyChart(figures, spans, buckets, context)
-  const rate = rateChart(figures, buckets)
-  const markup = html`<section class="panel"><h3>${figures.f} ${summary(figures)}</h3>${latency}${rate}${timeAxis(context.scale)}</section>`
+export function panel(stats: OperationStats, buckets: Buckets, context: PanelContext): Panel {
+  const spans = context.operations.spans.filter(({ f }) => f === stats.f)
+  const { markup: latency, drawn } = latencyChart(stats, spans, buckets, context)
+  const rate = rateChart(stats, buckets)
+  const markup = html`<section class="panel"><h3>${stats.f} ${summary(stats)}</h3>${latency}${rate}${timeAxis(context.scale)}</section>`
   return { markup, drawn, of: spans.length }
 }
 
-function summary({ ok, fail, info, latencyMs }: Figures): Markup {
+function summary({ ok, fail, info, latencyMs }: OperationStats): Markup {
   const parts = [
     `${count(ok)} ok`,
-    fail > 0 && `${count(fail)} failed`,
-    info > 0 && `${count(info)} unknown`,
+    fail > 0 && `${count(fail)} fail`,
+    info > 0 && `${count(info)} info`,
     latencyMs !== undefined &&
       `median ${duration(latencyMs.p50)}, 99 % within ${duration(latencyMs.p99)}, longest ${duration(latencyMs.max)}`,
   ].filter((part) => part !== false)
   return html`<small>${parts.join(' · ')}</small>`
 }
 
-interface Sign extends Point {
+interface Marker extends Point {
   readonly type: Outcome
 }
 
-function latencyChart(figures: Figures, spans: readonly Span[], buckets: Buckets, context: PanelContext) {
+function latencyChart(stats: OperationStats, spans: readonly Span[], buckets: Buckets, context: PanelContext) {
   const { scale, lanes, marked, panels } = context
-  const most = Math.min(PANEL_SIGNS_MAX, SIGNS_MAX / panels)
+  const most = Math.min(PANEL_MARKERS_MAX, MARKERS_MAX / panels)
   const height = spans.length < FEW ? FEW_HEIGHT : HEIGHT
   const log = latencyScale(spans, height)
-  const all = spans.map((span): Sign => {
+  const all = spans.map((span): Marker => {
     const must = marked.has(span.invoked) || (span.completed !== undefined && marked.has(span.completed))
     return { x: scale.x(span.from), y: log.y((span.to - span.from) / 1e6), must, type: span.type }
   })
@@ -87,13 +88,13 @@ function latencyChart(figures: Figures, spans: readonly Span[], buckets: Buckets
     shaded(height),
     grid,
     found,
-    ...OUTCOMES.map((outcome, i) => signs(outcome, drawn[i]!)),
+    ...OUTCOMES.map((outcome, i) => markers(outcome, drawn[i]!)),
     html`<path class="p50" d="${curve(buckets.p50, log)}"/><path class="p99" d="${curve(buckets.p99, log)}"/>`,
   ]
   const labels = log.decades.map(
     (ms) => html`<span style="top:${log.y(ms)}px">${duration(ms).replace(/\.0+ /, ' ')}</span>`,
   )
-  const about = `latency of ${figures.f} over time, logarithmic`
+  const about = `latency of ${stats.f} over time, logarithmic`
   const markup = row(labels, height, svg(height, about, content), faultLabels(lanes, scale))
   return { markup, drawn: drawn.reduce((sum, each) => sum + each.length, 0) }
 }

@@ -1,6 +1,6 @@
 /**
  * Shows operations by process: a line for each client, and a bar from the invocation to the completion of each
- * operation. Bars that touch are drawn as one. A retired process shares its line with those that took its place.
+ * operation. Bars that touch are drawn as one. A retired process shares its line with those that replaced it.
  */
 import type { Operations, Outcome, Span } from '../operations.ts'
 import type { Stretch } from '../windows.ts'
@@ -25,21 +25,21 @@ export interface Line {
   readonly name: string
   readonly spans: readonly Span[]
   /** The times of a consumer's events. */
-  readonly told: readonly number[]
+  readonly emitted: readonly number[]
 }
 
 /** The lines of clients by number, then those of consumers by name. */
 export function linesOf(operations: Operations, concurrency: number): Line[] {
-  const lines = new Map<number | string, { name: string; spans: Span[]; told: number[] }>()
+  const lines = new Map<number | string, { name: string; spans: Span[]; emitted: number[] }>()
   const lineOf = (process: number | string) => {
     // If a consumer's client was lost, the new consumer has the same name with another number.
     const key = typeof process === 'number' ? process % Math.max(1, concurrency) : process.replace(/#\d+$/, '')
-    const line = lines.get(key) ?? { name: String(key), spans: [], told: [] }
+    const line = lines.get(key) ?? { name: String(key), spans: [], emitted: [] }
     lines.set(key, line)
     return line
   }
   for (const span of operations.spans) lineOf(span.process).spans.push(span)
-  for (const { process, time } of operations.told) lineOf(process).told.push(time)
+  for (const { process, time } of operations.emitted) lineOf(process).emitted.push(time)
   const rank = (key: number | string) => (typeof key === 'number' ? key : Number.MAX_SAFE_INTEGER)
   return [...lines].sort(([a], [b]) => rank(a) - rank(b) || (String(a) < String(b) ? -1 : 1)).map(([, line]) => line)
 }
@@ -80,8 +80,8 @@ export function lineBars(lines: readonly Line[], scale: Scale, most: number): Co
     const d = lines.map(({ spans }, i) => barsOf(spans, outcome, scale, cells, middle(i, lines.length))).join('')
     return d === '' ? '' : html`<path class="${outcome}-bar" d="${d}"/>`
   })
-  const told = lines.map(({ told: times }, i) => dotsOf(times, scale, cells, middle(i, lines.length))).join('')
-  return [...outcomes, told === '' ? '' : html`<path class="told" d="${told}"/>`]
+  const emitted = lines.map(({ emitted: times }, i) => dotsOf(times, scale, cells, middle(i, lines.length))).join('')
+  return [...outcomes, emitted === '' ? '' : html`<path class="emitted" d="${emitted}"/>`]
 }
 
 /** Draws bars on a grid of `cells` columns and joins bars that touch. `spans` must be in the order of their start. */

@@ -1,8 +1,7 @@
 /**
- * Charts the completions over time. Ok ones rise above a line. All others are below it: failed ones filled, unknown
- * ones in outline.
+ * Charts the completions over time: :ok above the axis, and below it :fail (filled) and :info (outlined).
  */
-import type { Figures } from '../figures.ts'
+import type { OperationStats } from '../stats.ts'
 import { BUCKETS, type Buckets } from './buckets.ts'
 import { count } from './format.ts'
 import { shaded, timeAxis } from './lanes.ts'
@@ -14,7 +13,7 @@ const HEIGHT = 64
 const BASE = 44
 const CONSUMER_HEIGHT = 34
 
-export function rateChart(figures: Figures, { rate }: Buckets): Markup {
+export function rateChart(stats: OperationStats, { rate }: Buckets): Markup {
   const most = Math.max(...rate.ok, 1e-9)
   const down = Math.max(...rate.fail.map((each, i) => each + rate.info[i]!), most)
   const fail = rate.fail.map((value) => below(value, down))
@@ -27,18 +26,18 @@ export function rateChart(figures: Figures, { rate }: Buckets): Markup {
     html`<path class="info-area" d="${columns(info, (i) => BASE + fail[i]!)}"/>`,
   ]
   const labels = html`<span style="top:4px">${perSecond(most)}</span><span style="top:${BASE}px">0</span>`
-  const about = `completions of ${figures.f} per second: ok above the line, others below`
+  const about = `completions of ${stats.f} per second: ok above the line, others below`
   return row(labels, HEIGHT, svg(HEIGHT, about, content))
 }
 
 /** The events of consumers, such as deliveries, which no client invoked. Each kind has its own chart. */
-export function consumerPanel(all: readonly (readonly [Figures, Buckets])[], scale: Scale): Markup {
+export function consumerPanel(all: readonly (readonly [OperationStats, Buckets])[], scale: Scale): Markup {
   if (all.length === 0) return html``
   const charts = all.map(([{ f, told }, { rate }]) => {
-    const most = Math.max(...rate.told, 1e-9)
+    const most = Math.max(...rate.emitted, 1e-9)
     const content = [
       shaded(CONSUMER_HEIGHT),
-      html`<path class="ok-area" d="${upwards(rate.told, most, CONSUMER_HEIGHT)}"/>`,
+      html`<path class="ok-area" d="${upwards(rate.emitted, most, CONSUMER_HEIGHT)}"/>`,
     ]
     const labels = html`<span style="top:9px"><b>${f}</b></span><span style="top:25px">${perSecond(most)}</span>`
     return row(

@@ -1,5 +1,5 @@
 /**
- * Maps times and latencies to places in a picture. Every picture is 1,000 units wide, and its height in units is its
+ * Maps times and latencies to positions in a picture. Every picture is 1,000 units wide, and its height in units is its
  * height in pixels. The browser stretches only the width; lines and dots keep their size, and all text is HTML beside
  * the picture. So it is readable at any width, and without a script.
  */
@@ -11,7 +11,7 @@ export const WIDTH = 1000
 export interface Scale extends Stretch {
   /** Units from the left, with one decimal. */
   x(time: number): number
-  /** The same place as a CSS value: `12.34%`. */
+  /** The same position as a CSS value: `12.34%`. */
   percent(time: number): string
 }
 

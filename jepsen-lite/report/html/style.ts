@@ -67,8 +67,8 @@ path.found{stroke:var(--bad);stroke-width:13px;opacity:.5}
 .ok-area{fill:var(--ok);opacity:.8}.fail-area{fill:var(--fail)}.info-area{fill:none;stroke:var(--info);stroke-width:1.2px}
 .ok-bar,.fail-bar,.info-bar{stroke-linecap:butt}
 .ok-bar{stroke:var(--ok);stroke-width:3px;opacity:.75}.fail-bar{stroke:var(--fail);stroke-width:7px}.info-bar{stroke:var(--info);stroke-width:5px;stroke-dasharray:3 2}
-.told{stroke:var(--ok);stroke-width:3px}
-.bold .ok-bar{stroke-width:8px;opacity:1}.bold .fail-bar,.bold .info-bar{stroke-width:8px}.bold .told{stroke-width:9px;stroke:var(--bad)}
+.emitted{stroke:var(--ok);stroke-width:3px}
+.bold .ok-bar{stroke-width:8px;opacity:1}.bold .fail-bar,.bold .info-bar{stroke-width:8px}.bold .emitted{stroke-width:9px;stroke:var(--bad)}
 .shade{fill:var(--unsure);opacity:.14}.moment{stroke:var(--bad);stroke-dasharray:2 3}
 .legend{display:flex;flex-wrap:wrap;gap:4px 18px;font-size:.8rem;color:var(--muted);margin:.2rem 0 .8rem}
 .sign{width:14px;height:14px;vertical-align:-2px}

@@ -1,8 +1,8 @@
-/** The tables of the page: figures, faults and their effects, counts, errors, settings. */
+/** The tables of the page: statistics, faults and their effects, counts, errors, settings. */
 import { type Event, NEMESIS } from '../../history.ts'
 import type { Totals } from '../../nemesis.ts'
 import type { RunResult } from '../../run/result.ts'
-import { type Figures, GAP_MS } from '../figures.ts'
+import { GAP_MS, type OperationStats } from '../stats.ts'
 import { count, duration, moment, plural, shorten } from './format.ts'
 import { type Content, html, type Markup } from './markup.ts'
 
@@ -23,8 +23,8 @@ function table(caption: string, head: readonly string[], rows: readonly (readonl
 
 const isNumber = (cell: Content) => typeof cell === 'string' && /^(–|[\d,.]+( m?s| min \d+ s)?)$/.test(cell)
 
-export function operationTable(figures: readonly Figures[], from: number): Markup {
-  const rows = figures.map(({ f, ok, fail, info, told, latencyMs, gaps }) => [
+export function operationTable(stats: readonly OperationStats[], from: number): Markup {
+  const rows = stats.map(({ f, ok, fail, info, told, latencyMs, gaps }) => [
     f,
     count(ok + told),
     count(fail),
@@ -39,8 +39,8 @@ export function operationTable(figures: readonly Figures[], from: number): Marku
   const head = [
     'operation',
     'ok',
-    'failed',
-    'unknown',
+    'fail',
+    'info',
     'median',
     '90th percentile',
     '99th percentile',
@@ -64,10 +64,10 @@ export function faultTable(result: RunResult, from: number): Markup {
   ])
   const left = result.faults.length - shown.length
   const note = left > 0 && html`<p class="note">results.json has ${plural(left, 'more fault')}.</p>`
-  return html`${table('Faults, in the order of their start', ['no.', 'nemesis', 'fault', 'at', 'for', 'effect', 'in figures'], rows)}${note}`
+  return html`${table('Faults, in the order of their start', ['no.', 'nemesis', 'fault', 'at', 'for', 'effect', 'counters'], rows)}${note}`
 }
 
-export function biteTable({ verdict }: RunResult): Markup {
+export function effectTable({ verdict }: RunResult): Markup {
   const rows = verdict.bite.map(({ nemesis, faults, done, problem }) => [
     nemesis,
     count(faults),
@@ -77,11 +77,11 @@ export function biteTable({ verdict }: RunResult): Markup {
   return table('Whether the faults took effect', ['nemesis', 'faults', 'effect', 'total'], rows)
 }
 
-export function totalsTable(caption: string, figures: Totals): Markup {
+export function totalsTable(caption: string, stats: Totals): Markup {
   return table(
     caption,
     ['name', 'count'],
-    Object.entries(figures).map(([name, value]) => [name, count(value)]),
+    Object.entries(stats).map(([name, value]) => [name, count(value)]),
   )
 }
 
@@ -99,12 +99,7 @@ export function errorTable(history: readonly Event[]): Markup {
   if (sorted.length === 0) return html`<p class="note">No operation ended with an error.</p>`
   const rows = sorted
     .slice(0, ERRORS_MAX)
-    .map(({ f, type, error, number }) => [
-      f,
-      type === 'info' ? 'unknown' : type,
-      shorten(error, WHAT_MAX),
-      count(number),
-    ])
+    .map(({ f, type, error, number }) => [f, type, shorten(error, WHAT_MAX), count(number)])
   const caption = `Errors of operations, with one example of each kind${sorted.length > ERRORS_MAX ? `; ${sorted.length - ERRORS_MAX} more kinds are in the history` : ''}`
   return table(caption, ['operation', 'ended', 'error', 'count'], rows)
 }

@@ -4,7 +4,7 @@ import type { Event, Json } from '../../../jepsen-lite/history.ts'
 import { fc } from '../../support/property.ts'
 
 /** Writes histories of publishes, receives, deliveries and the drain. */
-class Tale {
+class HistoryBuilder {
   readonly events: Event[] = []
 
   publish(id: number, type: 'ok' | 'fail' | 'info' = 'ok', message = `m${id}`): this {
@@ -39,97 +39,105 @@ class Tale {
   }
 }
 
-const check = (tale: Tale) => checkAccounting(tale.events, { concurrency: 1 })
-const typesOf = (tale: Tale) => check(tale).anomalies.map(({ type }) => type)
+const check = (builder: HistoryBuilder) => checkAccounting(builder.events, { concurrency: 1 })
+const typesOf = (builder: HistoryBuilder) => check(builder).anomalies.map(({ type }) => type)
 
 describe('the accounting of a queue', () => {
-  it('finds nothing wrong if acknowledged messages come out, in one attempt or several', () => {
-    const tale = new Tale().publish(1).publish(2, 'info').publish(3, 'fail').publish(4, 'info')
-    tale.deliver(1).deliver(1, 2, 'm1', 'd').acked(1, 2, 'm1', 'd').deliver(2).acked(2).drained()
-    const { valid, anomalies, counts } = check(tale)
+  it('finds no anomaly if acknowledged messages are delivered, in one attempt or several', () => {
+    const builder = new HistoryBuilder().publish(1).publish(2, 'info').publish(3, 'fail').publish(4, 'info')
+    builder.deliver(1).deliver(1, 2, 'm1', 'd').acked(1, 2, 'm1', 'd').deliver(2).acked(2).drained()
+    const { valid, anomalies, counts } = check(builder)
     expect({ valid, anomalies }).toEqual({ valid: true, anomalies: [] })
     expect(counts).toMatchObject({ publishOk: 1, publishInfo: 2, publishFail: 1, delivered: 2, deliveries: 3 })
     expect(counts).toMatchObject({ redeliveries: 1, recovered: 1, lost: 0, duplicated: 0 })
   })
 
   it('reports a message as lost if it was acknowledged and never delivered, with its events', () => {
-    const { valid, anomalies } = check(new Tale().publish(1).publish(2).deliver(1).acked(1).drained())
+    const { valid, anomalies } = check(new HistoryBuilder().publish(1).publish(2).deliver(1).acked(1).drained())
     expect(valid).toBe(false)
     expect(anomalies).toEqual([{ type: 'lost', message: '2 was acknowledged and never delivered', events: [2, 3] }])
   })
 
   it('cannot report a message as lost before the queue was seen empty', () => {
-    const { valid, reason } = check(new Tale().publish(1))
+    const { valid, reason } = check(new HistoryBuilder().publish(1))
     expect(valid).toBe('unknown')
     expect(reason).toContain('not drained')
   })
 
   it.each([
-    ['nobody had published it', new Tale().deliver(9).acked(9).drained()],
-    ['its publish had failed', new Tale().publish(1, 'fail').deliver(1).acked(1).drained()],
-  ])('reports a delivered message as unexpected if %s', (_, tale) => {
-    expect(typesOf(tale)).toEqual(['unexpected'])
+    ['it was never published', new HistoryBuilder().deliver(9).acked(9).drained()],
+    ['its publish had failed', new HistoryBuilder().publish(1, 'fail').deliver(1).acked(1).drained()],
+  ])('reports a delivered message as unexpected if %s', (_, builder) => {
+    expect(typesOf(builder)).toEqual(['unexpected'])
   })
 
   it('reports a message as duplicated if it is stored twice, even if the result of its publish is unknown', () => {
-    const tale = new Tale().publish(1, 'info').deliver(1, 1, 'a').acked(1, 1, 'a').deliver(1, 1, 'b').acked(1, 1, 'b')
-    expect(typesOf(tale.drained())).toEqual(['duplicated'])
+    const builder = new HistoryBuilder()
+      .publish(1, 'info')
+      .deliver(1, 1, 'a')
+      .acked(1, 1, 'a')
+      .deliver(1, 1, 'b')
+      .acked(1, 1, 'b')
+    expect(typesOf(builder.drained())).toEqual(['duplicated'])
   })
 
   it('reports a message as misnamed if it was acknowledged with another id than it is delivered with', () => {
-    const tale = new Tale().publish(1, 'ok', 'a').deliver(1, 1, 'b').acked(1, 1, 'b')
-    expect(typesOf(tale.drained())).toEqual(['misnamed'])
+    const builder = new HistoryBuilder().publish(1, 'ok', 'a').deliver(1, 1, 'b').acked(1, 1, 'b')
+    expect(typesOf(builder.drained())).toEqual(['misnamed'])
   })
 
-  it('reports an attempt that was made twice as repeated, and a message that comes after its ack as resurrected', () => {
-    const taken = () => new Tale().publish(1).deliver(1).acked(1)
+  it('reports an attempt that was made twice as repeated, and a message that is delivered after its ack as resurrected', () => {
+    const taken = () => new HistoryBuilder().publish(1).deliver(1).acked(1)
     expect(typesOf(taken().deliver(1, 1, 'm1', 'd').drained())).toEqual(['repeated'])
     expect(typesOf(taken().deliver(1, 2).acked(1, 2).drained())).toEqual(['resurrected'])
   })
 
   it('reports a message as dropped if it is gone although its last attempt was neither acked nor rejected', () => {
-    const told = () => new Tale().publish(1).deliver(1)
-    expect(check(told().drained()).anomalies).toMatchObject([{ type: 'dropped', events: [2] }])
-    expect(typesOf(told().deliver(1, 2, 'm1', 'd').acked(1, 2, 'm1', 'd').drained())).toEqual([])
+    const built = () => new HistoryBuilder().publish(1).deliver(1)
+    expect(check(built().drained()).anomalies).toMatchObject([{ type: 'dropped', events: [2] }])
+    expect(typesOf(built().deliver(1, 2, 'm1', 'd').acked(1, 2, 'm1', 'd').drained())).toEqual([])
   })
 
-  it('reports prefetch if a receive gets more messages than it asked for', () => {
-    expect(typesOf(new Tale().receive(2, 'm1', 'm2').receive(1).drained())).toEqual([])
-    expect(check(new Tale().receive(2, 'm1', 'm2', 'm3').drained()).anomalies).toMatchObject([
+  it('reports prefetch if a receive gets more messages than its max', () => {
+    expect(typesOf(new HistoryBuilder().receive(2, 'm1', 'm2').receive(1).drained())).toEqual([])
+    expect(check(new HistoryBuilder().receive(2, 'm1', 'm2', 'm3').drained()).anomalies).toMatchObject([
       { type: 'prefetch', events: [0, 1] },
     ])
   })
 
-  it('reports a message as corrupt if it comes out with another body', () => {
-    const tale = new Tale().publish(1).deliver(1).acked(1).drained()
-    expect(typesOf(tale)).toEqual([])
-    const { index, value } = tale.events[2]!
-    tale.events[2] = { ...tale.events[2]!, value: { ...(value as { readonly [key: string]: Json }), corrupt: true } }
-    expect(check(tale).anomalies).toMatchObject([{ type: 'corrupt', events: [index] }])
+  it('reports a message as corrupt if it is delivered with another body', () => {
+    const builder = new HistoryBuilder().publish(1).deliver(1).acked(1).drained()
+    expect(typesOf(builder)).toEqual([])
+    const { index, value } = builder.events[2]!
+    builder.events[2] = {
+      ...builder.events[2]!,
+      value: { ...(value as { readonly [key: string]: Json }), corrupt: true },
+    }
+    expect(check(builder).anomalies).toMatchObject([{ type: 'corrupt', events: [index] }])
   })
 
   it('finds exactly the fault that was put into a random good history', () => {
-    const story = fc.array(fc.constantFrom('ok', 'info', 'fail'), { minLength: 1, maxLength: 30 })
+    const builder = fc.array(fc.constantFrom('ok', 'info', 'fail'), { minLength: 1, maxLength: 30 })
     const fault = fc.constantFrom('none', 'lost', 'unexpected', 'duplicated')
     fc.assert(
-      fc.property(story, fault, fc.nat(), (types, kind, pick) => {
-        const tale = new Tale()
+      fc.property(builder, fault, fc.nat(), (types, kind, pick) => {
+        const builder = new HistoryBuilder()
         types.forEach((type, id) => {
-          tale.publish(id, type as 'ok')
+          builder.publish(id, type as 'ok')
         })
         const present = types.flatMap((type, id) => (type === 'ok' || (type === 'info' && id % 2 === 0) ? [id] : []))
         const victims = kind === 'lost' ? present.filter((id) => types[id] === 'ok') : present
         const victim = victims[pick % Math.max(1, victims.length)]
-        for (const id of present) if (kind !== 'lost' || id !== victim) tale.deliver(id).acked(id)
+        for (const id of present) if (kind !== 'lost' || id !== victim) builder.deliver(id).acked(id)
         const refused = types.indexOf('fail')
-        if (kind === 'unexpected' && refused >= 0) tale.deliver(refused).acked(refused)
+        if (kind === 'unexpected' && refused >= 0) builder.deliver(refused).acked(refused)
         if (kind === 'duplicated' && victim !== undefined) {
-          tale.deliver(victim, 1, 'another').acked(victim, 1, 'another')
+          builder.deliver(victim, 1, 'another').acked(victim, 1, 'another')
         }
-        tale.drained()
+        builder.drained()
         const isDone = kind === 'unexpected' ? refused >= 0 : kind !== 'none' && victim !== undefined
         // The copy of an acknowledged message also has another id than the acknowledged one.
-        expect(typesOf(tale).filter((type) => type !== 'misnamed')).toEqual(isDone ? [kind] : [])
+        expect(typesOf(builder).filter((type) => type !== 'misnamed')).toEqual(isDone ? [kind] : [])
       }),
     )
   })

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest'
 import { checkDeadLetters } from '../../../jepsen-lite/check/dead-letters.ts'
 import type { Event, Json } from '../../../jepsen-lite/history.ts'
 
-/** Writes histories of one message that goes round. */
-class Tale {
+/** Builds histories of one message that cycles through the dead-letter queue. */
+class HistoryBuilder {
   readonly events: Event[] = []
 
   constructor() {
@@ -33,21 +33,23 @@ class Tale {
 const anomaliesOf = (events: readonly Event[]) =>
   checkDeadLetters(events, { concurrency: 1 }).anomalies.map(({ type }) => type)
 
-it('A message may go round until it is accepted', () => {
-  const tale = new Tale().round(0, 'nack').round(0, 'nack', 2).round(1, 'reject').round(2, 'ack')
-  expect(checkDeadLetters(tale.drained(), { concurrency: 1 })).toMatchObject({
+it('A message may be redriven until it is accepted', () => {
+  const builder = new HistoryBuilder().round(0, 'nack').round(0, 'nack', 2).round(1, 'reject').round(2, 'ack')
+  expect(checkDeadLetters(builder.drained(), { concurrency: 1 })).toMatchObject({
     valid: true,
     counts: { secondRounds: 1, laterRounds: 1 },
   })
 })
 
-it('A message that is gone before somebody accepts it was dropped', () => {
-  expect(anomaliesOf(new Tale().drained())).toEqual(['lost'])
-  expect(anomaliesOf(new Tale().round(0, 'reject').drained())).toEqual(['dropped'])
-  expect(anomaliesOf(new Tale().round(0, 'reject').round(1, 'nack').drained())).toEqual(['dropped'])
+it('A message that is gone before a consumer accepts it was dropped', () => {
+  expect(anomaliesOf(new HistoryBuilder().drained())).toEqual(['lost'])
+  expect(anomaliesOf(new HistoryBuilder().round(0, 'reject').drained())).toEqual(['dropped'])
+  expect(anomaliesOf(new HistoryBuilder().round(0, 'reject').round(1, 'nack').drained())).toEqual(['dropped'])
 })
 
-it('A dead letter that is there twice, or comes back after it was accepted, is an anomaly', () => {
-  expect(anomaliesOf(new Tale().round(0, 'reject').round(1, 'ack').round(1, 'ack').drained())).toEqual(['repeated'])
-  expect(anomaliesOf(new Tale().round(0, 'ack').round(1, 'ack').drained())).toEqual(['revived'])
+it('A dead letter that is delivered twice, or is redriven after it was accepted, is an anomaly', () => {
+  expect(anomaliesOf(new HistoryBuilder().round(0, 'reject').round(1, 'ack').round(1, 'ack').drained())).toEqual([
+    'repeated',
+  ])
+  expect(anomaliesOf(new HistoryBuilder().round(0, 'ack').round(1, 'ack').drained())).toEqual(['revived'])
 })

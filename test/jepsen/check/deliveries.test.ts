@@ -10,7 +10,7 @@ import {
   unexpectedDeliveries,
 } from '../../../jepsen-lite/check/deliveries.ts'
 import { fields, operationsOf } from '../../../jepsen-lite/check/operations.ts'
-import { Story } from './story.ts'
+import { HistoryBuilder } from './history-builder.ts'
 
 const one = { consumer: '1 q#1', queue: 'q', id: 7 }
 const again = { ...one, consumer: '2 q#1', attempt: 2 }
@@ -21,7 +21,7 @@ function types(anomalies: readonly { readonly type: string; readonly events: rea
 
 describe('events of consumers', () => {
   it('are read as deliveries with their settles', () => {
-    const { history } = new Story().deliver(one).settle(one, 'nack').settled(one).deliver(again).lost(again)
+    const { history } = new HistoryBuilder().deliver(one).settle(one, 'nack').settled(one).deliver(again).lost(again)
     expect(deliveriesOf(history)).toMatchObject([
       { id: 7, attempt: 1, settle: { as: 'nack', event: { index: 1 } }, settled: { index: 2 }, lost: undefined },
       { id: 7, attempt: 2, settle: undefined, settled: undefined, lost: { index: 4 } },
@@ -30,14 +30,14 @@ describe('events of consumers', () => {
 
   it('are assigned by consumer and attempt', () => {
     const second = { ...one, attempt: 2 }
-    const { history } = new Story().deliver(one).deliver(second).deliver(again).settle(second)
+    const { history } = new HistoryBuilder().deliver(one).deliver(second).deliver(again).settle(second)
     expect(deliveriesOf(history).map(({ settle }) => settle?.as)).toEqual([undefined, 'ack', undefined])
   })
 })
 
 describe('attempts', () => {
   it('may be made several times for one message, with rising numbers, and once for each of several messages', () => {
-    const { history } = new Story()
+    const { history } = new HistoryBuilder()
       .take(one, 'nack')
       .take(again)
       .take({ ...one, queue: 'other' })
@@ -45,39 +45,44 @@ describe('attempts', () => {
   })
 
   it('are made only once each', () => {
-    const { history } = new Story().deliver(one).deliver({ ...one, consumer: '2 q#1' })
+    const { history } = new HistoryBuilder().deliver(one).deliver({ ...one, consumer: '2 q#1' })
     expect(types(repeatedAttempts(deliveriesOf(history)))).toEqual([['repeated', 0, 1]])
   })
 
   it.each([0, 1.5, -1])('count from 1, not %s', (attempt) => {
-    const { history } = new Story().deliver({ ...one, attempt })
+    const { history } = new HistoryBuilder().deliver({ ...one, attempt })
     expect(types(repeatedAttempts(deliveriesOf(history)))).toEqual([['attempts', 0]])
   })
 
   it.each(['ack', 'reject'])('end with a confirmed %s', (as) => {
-    const { history } = new Story().take(one, as).deliver(again)
+    const { history } = new HistoryBuilder().take(one, as).deliver(again)
     expect(types(resurrections(deliveriesOf(history)))).toEqual([['resurrected', 0, 1, 2, 3]])
   })
 
   it('end with the ack even if the later attempt was recorded earlier', () => {
-    const { history } = new Story().deliver(again).take(one)
+    const { history } = new HistoryBuilder().deliver(again).take(one)
     expect(types(resurrections(deliveriesOf(history)))).toEqual([['resurrected', 0, 1, 2, 3]])
   })
 
-  it('are early if the former consumer gave the message back only later', () => {
-    const { history } = new Story().deliver(one).deliver(again).settle(one, 'nack').settled(one)
+  it('are early if the former consumer nacked the message only later', () => {
+    const { history } = new HistoryBuilder().deliver(one).deliver(again).settle(one, 'nack').settled(one)
     expect(types(earlyAttempts(deliveriesOf(history)))).toEqual([['early', 0, 1, 2, 3]])
   })
 
-  it('are not early if the former attempt was lost, or given back before by the reported time', () => {
-    const lost = new Story().deliver(one).deliver(again).settle(one, 'nack').lost(one)
+  it('are not early if the former attempt was lost, or requeued before by the reported time', () => {
+    const lost = new HistoryBuilder().deliver(one).deliver(again).settle(one, 'nack').lost(one)
     expect(earlyAttempts(deliveriesOf(lost.history))).toEqual([])
-    const heardLate = new Story().deliver(one).deliver(again).settle(one, 'nack').heardLate(5).settled(one)
-    expect(earlyAttempts(deliveriesOf(heardLate.history))).toEqual([])
+    const recordedLate = new HistoryBuilder()
+      .deliver(one)
+      .deliver(again)
+      .settle(one, 'nack')
+      .recordedLate(5)
+      .settled(one)
+    expect(earlyAttempts(deliveriesOf(recordedLate.history))).toEqual([])
   })
 
   it('may continue after a nack or an unconfirmed ack, and may be recorded late', () => {
-    const { history } = new Story()
+    const { history } = new HistoryBuilder()
       .take(one, 'nack')
       .deliver(again)
       .settle(again)
@@ -89,45 +94,45 @@ describe('attempts', () => {
 })
 
 describe('a message of an emptied queue', () => {
-  const dropped = (story: Story, isAcknowledged = true, from = Number.POSITIVE_INFINITY) =>
-    types(drops(deliveriesOf(story.history), { from, isAcknowledged: () => isAcknowledged }))
+  const dropped = (builder: HistoryBuilder, isAcknowledged = true, from = Number.POSITIVE_INFINITY) =>
+    types(drops(deliveriesOf(builder.history), { from, isAcknowledged: () => isAcknowledged }))
 
   it.each(['ack', 'reject'])('is not dropped if an %s of its last attempt was begun', (as) => {
-    expect(dropped(new Story().take(one, 'nack').deliver(again).settle(again, as))).toEqual([])
-    expect(dropped(new Story().take(one, 'nack').deliver(again).lost(again))).toEqual([['dropped', 0, 3]])
-    expect(dropped(new Story().take(one, 'nack').take(again, 'nack'))).toEqual([['dropped', 0, 3]])
+    expect(dropped(new HistoryBuilder().take(one, 'nack').deliver(again).settle(again, as))).toEqual([])
+    expect(dropped(new HistoryBuilder().take(one, 'nack').deliver(again).lost(again))).toEqual([['dropped', 0, 3]])
+    expect(dropped(new HistoryBuilder().take(one, 'nack').take(again, 'nack'))).toEqual([['dropped', 0, 3]])
   })
 
   it('is dropped if only an earlier attempt was acked, in any order of the history', () => {
-    expect(dropped(new Story().deliver(one).settle(one).lost(one).deliver(again))).toEqual([['dropped', 0, 3]])
-    expect(dropped(new Story().deliver(again).deliver(one).settle(one))).toEqual([['dropped', 0, 1]])
-    expect(dropped(new Story().take(again).deliver(one))).toEqual([])
+    expect(dropped(new HistoryBuilder().deliver(one).settle(one).lost(one).deliver(again))).toEqual([['dropped', 0, 3]])
+    expect(dropped(new HistoryBuilder().deliver(again).deliver(one).settle(one))).toEqual([['dropped', 0, 1]])
+    expect(dropped(new HistoryBuilder().take(again).deliver(one))).toEqual([])
   })
 
   it('is dropped if its consumer recorded a settle but never sent it', () => {
     const lost = (more: object) =>
-      new Story()
+      new HistoryBuilder()
         .deliver(one)
         .settle(one)
-        .tell(one.consumer, 'lost', { queue: 'q', message: 'm7', attempt: 1, ...more })
+        .emit(one.consumer, 'lost', { queue: 'q', message: 'm7', attempt: 1, ...more })
     expect(dropped(lost({ error: 'LeaseLost' }))).toEqual([])
     expect(dropped(lost({ error: 'LeaseLost', unsent: true }))).toEqual([['dropped', 0]])
   })
 
   it('is checked in each queue separately', () => {
-    expect(dropped(new Story().take(one).deliver({ ...one, queue: 'other' }))).toEqual([['dropped', 3]])
+    expect(dropped(new HistoryBuilder().take(one).deliver({ ...one, queue: 'other' }))).toEqual([['dropped', 3]])
   })
 
-  it('may have come after the last look, if the time of its publish is unknown', () => {
-    expect(dropped(new Story().deliver(one), false, -1)).toEqual([])
-    expect(dropped(new Story().deliver(one), true, -1)).toEqual([['dropped', 0]])
-    expect(dropped(new Story().deliver(one), false, 1)).toEqual([['dropped', 0]])
+  it('may have been stored after the last poll, if the time of its publish is unknown', () => {
+    expect(dropped(new HistoryBuilder().deliver(one), false, -1)).toEqual([])
+    expect(dropped(new HistoryBuilder().deliver(one), true, -1)).toEqual([['dropped', 0]])
+    expect(dropped(new HistoryBuilder().deliver(one), false, 1)).toEqual([['dropped', 0]])
   })
 })
 
 describe('a message that was published once', () => {
   it('may be in several queues, once in each', () => {
-    const { history } = new Story()
+    const { history } = new HistoryBuilder()
       .take(one, 'nack')
       .take(again)
       .take({ ...one, queue: 'other', message: 'another' })
@@ -135,12 +140,12 @@ describe('a message that was published once', () => {
   })
 
   it('may not be in one queue twice', () => {
-    const { history } = new Story().take(one).take({ ...one, message: 'another' })
+    const { history } = new HistoryBuilder().take(one).take({ ...one, message: 'another' })
     expect(types(duplicates(deliveriesOf(history)))).toEqual([['duplicated', 0, 3]])
   })
 
   it('must have been published, and not refused', () => {
-    const { history } = new Story()
+    const { history } = new HistoryBuilder()
       .invoke(0, 'publish', { id: 7 })
       .fail(0)
       .did(0, 'publish', { id: 8 })
@@ -156,11 +161,11 @@ describe('a message that was published once', () => {
 })
 
 describe('the order of a queue', () => {
-  /** Deliveries of 0, 1, … with the places of their publishes. */
+  /** Deliveries of 0, 1, … with the positions of their publishes. */
   const rows = (placed: { from: number; to: number; place?: number }[]) => {
-    const story = new Story()
-    for (const id of placed.keys()) story.deliver({ ...one, id })
-    return deliveriesOf(story.history).map((delivery, i) => ({ delivery, placed: { place: 0, ...placed[i]! } }))
+    const builder = new HistoryBuilder()
+    for (const id of placed.keys()) builder.deliver({ ...one, id })
+    return deliveriesOf(builder.history).map((delivery, i) => ({ delivery, placed: { place: 0, ...placed[i]! } }))
   }
   const kinds = (placed: { from: number; to: number; place?: number }[]) =>
     reorderings(rows(placed)).map(({ type }) => type)

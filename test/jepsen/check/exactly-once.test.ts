@@ -2,40 +2,40 @@ import { describe, expect, it } from 'vitest'
 import { checkExactlyOnce } from '../../../jepsen-lite/check/exactly-once.ts'
 import type { Json } from '../../../jepsen-lite/history.ts'
 import { fc } from '../../support/property.ts'
-import { bad, found, good, Story } from './story.ts'
+import { bad, found, good, HistoryBuilder } from './history-builder.ts'
 
-const verdict = (story: Story) => found(checkExactlyOnce(story.history, { concurrency: 1 }))
+const verdict = (builder: HistoryBuilder) => found(checkExactlyOnce(builder.history, { concurrency: 1 }))
 
-const stored = (id: number, message = `m${id}`) => ({ consumer: '0 taker#1', queue: 'q', id, message })
+const stored = (id: number, message = `m${id}`) => ({ consumer: '0 consumer#1', queue: 'q', id, message })
 const acked = (id: number): Json => ({ id, type: 'ok', message: `m${id}` })
 const unknown = (id: number): Json => ({ id, type: 'info', error: 'SessionLost: gone' })
 const refused = (id: number): Json => ({ id, type: 'fail', error: 'Connection: not sent' })
 /** Process 0 has published 1 and 2 in one operation, and 3 in the next. */
 const published = () =>
-  new Story()
+  new HistoryBuilder()
     .did(0, 'publish', { ids: [1, 2] }, { messages: [acked(1), acked(2)] })
     .did(0, 'publish', { ids: [3] }, { messages: [acked(3)] })
 
 describe('publishes are right', () => {
   it('when each acknowledged one is stored once, in the order of the calls', () => {
-    const story = published().take(stored(1), 'nack').take(stored(2)).take(stored(3))
-    expect(verdict(story.take({ ...stored(1), attempt: 2 }).drained())).toEqual(good)
+    const builder = published().take(stored(1), 'nack').take(stored(2)).take(stored(3))
+    expect(verdict(builder.take({ ...stored(1), attempt: 2 }).drained())).toEqual(good)
   })
 
   it('when a message with an unknown result is stored or not', () => {
-    const story = new Story().invoke(0, 'publish', { ids: [1, 2, 3] })
-    story.info(0, { messages: [acked(1), unknown(2), unknown(3)] })
-    expect(verdict(story.take(stored(1)).take(stored(3)).drained(1))).toEqual(good)
+    const builder = new HistoryBuilder().invoke(0, 'publish', { ids: [1, 2, 3] })
+    builder.info(0, { messages: [acked(1), unknown(2), unknown(3)] })
+    expect(verdict(builder.take(stored(1)).take(stored(3)).drained(1))).toEqual(good)
   })
 
   it('when the worker of the publisher was killed', () => {
-    const story = new Story().invoke(0, 'publish', { ids: [1, 2] }).info(0)
-    expect(verdict(story.take(stored(1)).drained(1))).toEqual(good)
+    const builder = new HistoryBuilder().invoke(0, 'publish', { ids: [1, 2] }).info(0)
+    expect(verdict(builder.take(stored(1)).drained(1))).toEqual(good)
   })
 
   it('when one message of an operation was refused and is not stored', () => {
-    const story = new Story().did(0, 'publish', { ids: [1, 2] }, { messages: [acked(1), refused(2)] })
-    expect(verdict(story.take(stored(1)).drained())).toEqual(good)
+    const builder = new HistoryBuilder().did(0, 'publish', { ids: [1, 2] }, { messages: [acked(1), refused(2)] })
+    expect(verdict(builder.take(stored(1)).drained())).toEqual(good)
   })
 
   it('is not decided before the queue is drained', () => {
@@ -55,31 +55,31 @@ describe('publishes are wrong', () => {
   })
 
   it('when a message with an unknown result is stored twice', () => {
-    const story = new Story().invoke(0, 'publish', { ids: [1] }).info(0, { messages: [unknown(1)] })
-    expect(verdict(story.take(stored(1)).take(stored(1, 'm2')).drained(1))).toEqual(bad('duplicated'))
+    const builder = new HistoryBuilder().invoke(0, 'publish', { ids: [1] }).info(0, { messages: [unknown(1)] })
+    expect(verdict(builder.take(stored(1)).take(stored(1, 'm2')).drained(1))).toEqual(bad('duplicated'))
   })
 
   it('when a message is in the queue twice with the same id', () => {
     expect(
       verdict(
         all()
-          .deliver({ ...stored(3), consumer: '1 taker#1' })
+          .deliver({ ...stored(3), consumer: '1 consumer#1' })
           .drained(),
       ),
     ).toEqual(bad('repeated'))
   })
 
   it('when a message is stored with another id than its publisher got', () => {
-    const story = published().take(stored(1)).take(stored(2)).take(stored(3, 'other'))
-    expect(verdict(story.drained())).toEqual(bad('misnamed'))
+    const builder = published().take(stored(1)).take(stored(2)).take(stored(3, 'other'))
+    expect(verdict(builder.drained())).toEqual(bad('misnamed'))
   })
 
   it('when a message is stored although it was refused', () => {
-    const story = new Story().did(0, 'publish', { ids: [1, 2] }, { messages: [acked(1), refused(2)] })
-    expect(verdict(story.take(stored(1)).take(stored(2)).drained())).toEqual(bad('unexpected'))
+    const builder = new HistoryBuilder().did(0, 'publish', { ids: [1, 2] }, { messages: [acked(1), refused(2)] })
+    expect(verdict(builder.take(stored(1)).take(stored(2)).drained())).toEqual(bad('unexpected'))
   })
 
-  it('when a message is stored that nobody published', () => {
+  it('when a message is stored that was never published', () => {
     expect(verdict(all().take(stored(9)).drained())).toEqual(bad('unexpected'))
   })
 
@@ -91,7 +91,7 @@ describe('publishes are wrong', () => {
     expect(verdict(published().take(stored(1)).take(stored(3)).take(stored(2)).drained())).toEqual(bad('reordered'))
   })
 
-  it('when a message comes again after its ack was confirmed', () => {
+  it('when a message is redelivered after its ack was confirmed', () => {
     expect(
       verdict(
         all()
@@ -101,25 +101,25 @@ describe('publishes are wrong', () => {
     ).toEqual(bad('resurrected'))
   })
 
-  it('when a message comes out with another body', () => {
+  it('when a message is delivered with another body', () => {
     const { consumer, queue, id, message } = stored(3)
-    const told = { queue, id, message, attempt: 1, topic: 't' }
-    const story = (more: { readonly [key: string]: Json }) =>
+    const built = { queue, id, message, attempt: 1, topic: 't' }
+    const builder = (more: { readonly [key: string]: Json }) =>
       published()
         .take(stored(1))
         .take(stored(2))
-        .tell(consumer, 'deliver', { ...told, ...more })
+        .emit(consumer, 'deliver', { ...built, ...more })
         .settle(stored(3))
-    expect(verdict(story({ corrupt: true }).drained())).toEqual(bad('corrupt'))
-    expect(verdict(story({}).drained())).toEqual(good)
+    expect(verdict(builder({ corrupt: true }).drained())).toEqual(bad('corrupt'))
+    expect(verdict(builder({}).drained())).toEqual(good)
   })
 
-  it('when a message is gone after it was given back, or while its consumer held it', () => {
-    const story = () => published().take(stored(1)).take(stored(2))
-    expect(verdict(story().take(stored(3), 'nack').drained())).toEqual(bad('dropped'))
-    expect(verdict(story().deliver(stored(3)).drained())).toEqual(bad('dropped'))
-    const again = { ...stored(3), consumer: '1 taker#1', attempt: 2 }
-    expect(verdict(story().deliver(stored(3)).take(again).drained())).toEqual(good)
+  it('when a message is gone after it was requeued, or while its consumer held it', () => {
+    const builder = () => published().take(stored(1)).take(stored(2))
+    expect(verdict(builder().take(stored(3), 'nack').drained())).toEqual(bad('dropped'))
+    expect(verdict(builder().deliver(stored(3)).drained())).toEqual(bad('dropped'))
+    const again = { ...stored(3), consumer: '1 consumer#1', attempt: 2 }
+    expect(verdict(builder().deliver(stored(3)).take(again).drained())).toEqual(good)
   })
 })
 
@@ -130,30 +130,30 @@ describe('any run of a correct cluster', () => {
   )
 
   /** Makes one batch after another, each by its own process. `there` lists the stored messages in order. */
-  function told(all: readonly (readonly string[])[]): { story: Story; there: number[] } {
-    const story = new Story()
+  function built(all: readonly (readonly string[])[]): { builder: HistoryBuilder; there: number[] } {
+    const builder = new HistoryBuilder()
     const there: number[] = []
     let next = 0
     for (const [process, kinds] of all.entries()) {
       const ids = kinds.map(() => next++)
-      story.invoke(process, 'publish', { ids })
+      builder.invoke(process, 'publish', { ids })
       const messages = ids.map((id, i) => {
         if (kinds[i] === 'ok' || kinds[i] === 'stored') there.push(id)
         if (kinds[i] === 'fail') return refused(id)
         return kinds[i] === 'ok' ? acked(id) : unknown(id)
       })
-      if (kinds.some((kind) => kind === 'stored' || kind === 'gone')) story.info(process, { messages })
-      else story.ok(process, { messages })
+      if (kinds.some((kind) => kind === 'stored' || kind === 'gone')) builder.info(process, { messages })
+      else builder.ok(process, { messages })
     }
-    return { story, there }
+    return { builder, there }
   }
 
   it('is valid', () => {
     fc.assert(
       fc.property(batches, (all) => {
-        const { story, there } = told(all)
-        for (const id of there) story.take(stored(id))
-        expect(verdict(story.drained(1_000))).toEqual(good)
+        const { builder, there } = built(all)
+        for (const id of there) builder.take(stored(id))
+        expect(verdict(builder.drained(1_000))).toEqual(good)
       }),
     )
   })
@@ -161,11 +161,11 @@ describe('any run of a correct cluster', () => {
   it('is invalid when any message is stored twice', () => {
     fc.assert(
       fc.property(batches, fc.nat(), (all, n) => {
-        const { story, there } = told(all)
+        const { builder, there } = built(all)
         fc.pre(there.length > 0)
-        for (const id of there) story.take(stored(id))
-        story.take(stored(there[n % there.length]!, 'again'))
-        expect(verdict(story.drained(1_000)).types).toContain('duplicated')
+        for (const id of there) builder.take(stored(id))
+        builder.take(stored(there[n % there.length]!, 'again'))
+        expect(verdict(builder.drained(1_000)).types).toContain('duplicated')
       }),
     )
   })

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { checkFanout } from '../../../jepsen-lite/check/fanout.ts'
 import type { Event, Json } from '../../../jepsen-lite/history.ts'
 import { fc } from '../../support/property.ts'
-import { bad, found, good, Story } from './story.ts'
+import { bad, found, good, HistoryBuilder } from './history-builder.ts'
 
 const options = {
   concurrency: 1,
@@ -12,14 +12,14 @@ const options = {
 const RED = 't.1.red'
 const BLUE = 't.1.blue'
 
-const verdict = (story: Story) => found(checkFanout(story.history, options))
+const verdict = (builder: HistoryBuilder) => found(checkFanout(builder.history, options))
 const copy = (queue: string, id: number, topic = RED) => ({ consumer: `0 ${queue}#1`, queue, id, topic })
-const published = (topic = RED) => new Story().did(0, 'publish', { id: 1, topic })
+const published = (topic = RED) => new HistoryBuilder().did(0, 'publish', { id: 1, topic })
 
 describe('fan-out is right', () => {
   it('when each bound queue has one copy, however often it is delivered', () => {
-    const story = published().take(copy('all', 1), 'nack').take(copy('red', 1))
-    expect(verdict(story.take({ ...copy('all', 1), attempt: 2 }).drained())).toEqual(good)
+    const builder = published().take(copy('all', 1), 'nack').take(copy('red', 1))
+    expect(verdict(builder.take({ ...copy('all', 1), attempt: 2 }).drained())).toEqual(good)
   })
 
   it('when only the queues with matching patterns have the message', () => {
@@ -33,19 +33,22 @@ describe('fan-out is right', () => {
   })
 
   it('when a message that is not acknowledged is in all its queues or in none', () => {
-    const unknown = () => new Story().invoke(0, 'publish', { id: 1, topic: RED }).info(0)
+    const unknown = () => new HistoryBuilder().invoke(0, 'publish', { id: 1, topic: RED }).info(0)
     expect(verdict(unknown().drained(1))).toEqual(good)
     expect(verdict(unknown().take(copy('all', 1)).take(copy('red', 1)).drained(1))).toEqual(good)
   })
 
   it('when an unacknowledged message is stored so late that it is found only in the queue that was read last', () => {
-    const unknown = new Story().invoke(0, 'publish', { id: 1, topic: RED }).info(0)
+    const unknown = new HistoryBuilder().invoke(0, 'publish', { id: 1, topic: RED }).info(0)
     expect(verdict(unknown.drained(1).take(copy('red', 1)))).toEqual(good)
   })
 
   it('when a queue lacks a message that was published while its binding was uncertain', () => {
-    const story = new Story().invoke(1, 'bind', { pattern: RED }).did(0, 'publish', { id: 1, topic: RED }).ok(1)
-    expect(verdict(story.take(copy('all', 1)).take(copy('red', 1)).drained())).toEqual(good)
+    const builder = new HistoryBuilder()
+      .invoke(1, 'bind', { pattern: RED })
+      .did(0, 'publish', { id: 1, topic: RED })
+      .ok(1)
+    expect(verdict(builder.take(copy('all', 1)).take(copy('red', 1)).drained())).toEqual(good)
   })
 
   it('is not decided while a queue was not drained', () => {
@@ -63,73 +66,73 @@ describe('fan-out is wrong', () => {
   })
 
   it('when an unacknowledged message is in half of its queues', () => {
-    const story = new Story().invoke(0, 'publish', { id: 1, topic: RED }).info(0)
-    const result = checkFanout(story.take(copy('red', 1)).drained(1).history, options)
+    const builder = new HistoryBuilder().invoke(0, 'publish', { id: 1, topic: RED }).info(0)
+    const result = checkFanout(builder.take(copy('red', 1)).drained(1).history, options)
     expect(found(result)).toEqual(bad('partial'))
     expect(result.anomalies[0]).toMatchObject({ events: [0, 1, 2], message: expect.stringContaining('not in all') })
   })
 
-  it('when a queue lacks a message though it was surely bound', () => {
-    const story = new Story().did(1, 'bind', { pattern: RED }).did(0, 'publish', { id: 1, topic: RED })
-    expect(verdict(story.take(copy('all', 1)).take(copy('red', 1)).drained())).toEqual(bad('partial'))
+  it('when a queue lacks a message though it was certainly bound', () => {
+    const builder = new HistoryBuilder().did(1, 'bind', { pattern: RED }).did(0, 'publish', { id: 1, topic: RED })
+    expect(verdict(builder.take(copy('all', 1)).take(copy('red', 1)).drained())).toEqual(bad('partial'))
   })
 
   it('when a queue has a message though it is not bound to the topic', () => {
-    const story = published(BLUE)
+    const builder = published(BLUE)
       .take(copy('all', 1, BLUE))
       .take(copy('red', 1, BLUE))
-    expect(verdict(story.drained())).toEqual(bad('misrouted'))
+    expect(verdict(builder.drained())).toEqual(bad('misrouted'))
   })
 
-  it('when a queue has a message though it was surely unbound before', () => {
-    const story = new Story().did(1, 'bind', { pattern: RED }).did(1, 'unbind', { pattern: RED })
-    story.did(0, 'publish', { id: 1, topic: RED }).take(copy('all', 1)).take(copy('red', 1)).take(copy('own.1', 1))
-    expect(verdict(story.drained())).toEqual(bad('misrouted'))
+  it('when a queue has a message though it was certainly unbound before', () => {
+    const builder = new HistoryBuilder().did(1, 'bind', { pattern: RED }).did(1, 'unbind', { pattern: RED })
+    builder.did(0, 'publish', { id: 1, topic: RED }).take(copy('all', 1)).take(copy('red', 1)).take(copy('own.1', 1))
+    expect(verdict(builder.drained())).toEqual(bad('misrouted'))
   })
 
   it('when a queue has a message though it was never bound to anything', () => {
-    const story = published().take(copy('all', 1)).take(copy('red', 1)).take(copy('own.7', 1))
-    expect(verdict(story.drained())).toEqual(bad('misrouted'))
+    const builder = published().take(copy('all', 1)).take(copy('red', 1)).take(copy('own.7', 1))
+    expect(verdict(builder.drained())).toEqual(bad('misrouted'))
   })
 
   it('when the topic of a message has changed', () => {
-    const story = published()
+    const builder = published()
       .take(copy('all', 1, BLUE))
       .take(copy('red', 1))
-    expect(verdict(story.drained())).toEqual(bad('misrouted'))
+    expect(verdict(builder.drained())).toEqual(bad('misrouted'))
   })
 
-  it('when nobody published the message', () => {
-    expect(verdict(new Story().take(copy('all', 9)).drained())).toEqual(bad('unexpected'))
+  it('when the message was never published', () => {
+    expect(verdict(new HistoryBuilder().take(copy('all', 9)).drained())).toEqual(bad('unexpected'))
   })
 
   it('when the message was refused', () => {
-    const story = new Story().invoke(0, 'publish', { id: 1, topic: RED }).fail(0)
-    expect(verdict(story.take(copy('all', 1)).take(copy('red', 1)).drained())).toEqual(bad('unexpected'))
+    const builder = new HistoryBuilder().invoke(0, 'publish', { id: 1, topic: RED }).fail(0)
+    expect(verdict(builder.take(copy('all', 1)).take(copy('red', 1)).drained())).toEqual(bad('unexpected'))
   })
 
   it('when a queue has the message twice, as two messages or as one', () => {
-    const story = () => published().take(copy('all', 1)).take(copy('red', 1))
+    const builder = () => published().take(copy('all', 1)).take(copy('red', 1))
     const other = { ...copy('red', 1), message: 'other' }
-    expect(verdict(story().take(other).drained())).toEqual(bad('duplicated'))
+    expect(verdict(builder().take(other).drained())).toEqual(bad('duplicated'))
     const same = { ...copy('red', 1), consumer: '5 red#1' }
-    expect(verdict(story().deliver(same).drained())).toEqual(bad('repeated'))
+    expect(verdict(builder().deliver(same).drained())).toEqual(bad('repeated'))
   })
 
-  it('when the message comes again after a confirmed ack', () => {
-    const story = published()
+  it('when the message is redelivered after a confirmed ack', () => {
+    const builder = published()
       .take(copy('all', 1))
       .take(copy('red', 1))
       .take({ ...copy('red', 1), attempt: 2 })
-    expect(verdict(story.drained())).toEqual(bad('resurrected'))
+    expect(verdict(builder.drained())).toEqual(bad('resurrected'))
   })
 
-  it('when a copy is gone after it was given back, or after its consumer went away', () => {
-    const story = () => published().take(copy('all', 1))
-    expect(verdict(story().take(copy('red', 1), 'nack').drained())).toEqual(bad('dropped'))
-    expect(verdict(story().deliver(copy('red', 1)).drained())).toEqual(bad('dropped'))
+  it('when a copy is gone after it was requeued, or after its consumer closed', () => {
+    const builder = () => published().take(copy('all', 1))
+    expect(verdict(builder().take(copy('red', 1), 'nack').drained())).toEqual(bad('dropped'))
+    expect(verdict(builder().deliver(copy('red', 1)).drained())).toEqual(bad('dropped'))
     const again = { ...copy('red', 1), attempt: 2 }
-    expect(verdict(story().take(copy('red', 1), 'nack').take(again).drained())).toEqual(good)
+    expect(verdict(builder().take(copy('red', 1), 'nack').take(again).drained())).toEqual(good)
   })
 })
 
@@ -146,31 +149,31 @@ describe('any run of a correct cluster', () => {
    * A correct cluster: process 0 publishes, process 1 binds and unbinds. Publishes with an unknown result have their
    * own processes.
    */
-  function run(steps: readonly Step[]): Story {
-    const story = new Story()
+  function run(steps: readonly Step[]): HistoryBuilder {
+    const builder = new HistoryBuilder()
     const bound = new Set<string>()
     let unknowns = 100
     const copies: { queue: string; id: number; topic: string }[] = []
     for (const [id, { what, topic, stored, known }] of steps.entries()) {
       if (what !== 'publish') {
-        story.did(1, what, { pattern: topic })
+        builder.did(1, what, { pattern: topic })
         if (what === 'bind') bound.add(topic)
         else bound.delete(topic)
         continue
       }
       const isKnown = known > 0
       const process = isKnown ? 0 : unknowns++
-      story.invoke(process, 'publish', { id, topic })
-      if (isKnown && stored) story.ok(process)
-      else if (isKnown) story.fail(process)
-      else story.info(process)
+      builder.invoke(process, 'publish', { id, topic })
+      if (isKnown && stored) builder.ok(process)
+      else if (isKnown) builder.fail(process)
+      else builder.info(process)
       if (!stored) continue
       copies.push({ queue: 'all', id, topic })
       if (topic === RED) copies.push({ queue: 'red', id, topic })
       if (bound.has(topic)) copies.push({ queue: 'own.1', id, topic })
     }
-    for (const each of copies) story.take(copy(each.queue, each.id, each.topic))
-    return story.drained()
+    for (const each of copies) builder.take(copy(each.queue, each.id, each.topic))
+    return builder.drained()
   }
 
   const idOf = (value: Json) => (value as { id: number }).id

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { checkJourney } from '../../../jepsen-lite/check/journey.ts'
 import type { Json } from '../../../jepsen-lite/history.ts'
-import { bad, found, good, Story } from './story.ts'
+import { bad, found, good, HistoryBuilder } from './history-builder.ts'
 
 interface Step {
   readonly id: number
@@ -14,25 +14,25 @@ interface Step {
   readonly from?: string
 }
 
-/** Tells the journeys of messages that all have the same key. */
+/** Builds histories of messages that all have the same key. */
 class Journey {
-  readonly story = new Story()
+  readonly builder = new HistoryBuilder()
 
   publish(id: number, fields: { readonly [key: string]: Json } = {}): this {
-    this.story.did(0, 'publish', { id, key: 'k', delayMs: 0, ttlMs: 0, ...fields })
+    this.builder.did(0, 'publish', { id, key: 'k', delayMs: 0, ttlMs: 0, ...fields })
     return this
   }
 
   deliver(step: Step): this {
     const { id, place = 'first', expired = false, from = place === 'first' ? null : 'first 0 1' } = step
     const facts = { id, topic: 'first', key: 'k', from, expired, corrupt: false }
-    this.story.tell(step.consumer ?? 'c', 'deliver', { ...which(step), ...facts })
+    this.builder.emit(step.consumer ?? 'c', 'deliver', { ...which(step), ...facts })
     return this
   }
 
   settle(step: Step, as = step.place === 'second' ? 'ack' : 'move'): this {
-    this.story.tell(step.consumer ?? 'c', 'settle', { ...which(step), as })
-    this.story.tell(step.consumer ?? 'c', 'settled', which(step))
+    this.builder.emit(step.consumer ?? 'c', 'settle', { ...which(step), as })
+    this.builder.emit(step.consumer ?? 'c', 'settled', which(step))
     return this
   }
 
@@ -41,13 +41,13 @@ class Journey {
   }
 
   refuse(step: Step): this {
-    this.deliver(step).story.tell('c', 'settle', { ...which(step), as: 'move' })
-    this.story.tell('c', 'lost', { ...which(step), error: 'LimitExceeded', unsent: true })
+    this.deliver(step).builder.emit('c', 'settle', { ...which(step), as: 'move' })
+    this.builder.emit('c', 'lost', { ...which(step), error: 'LimitExceeded', unsent: true })
     return this
   }
 
   get result() {
-    const { history } = this.story.drained()
+    const { history } = this.builder.drained()
     return found(checkJourney(history, { concurrency: 1, first: 'first', second: 'second' }))
   }
 }
@@ -58,11 +58,11 @@ function which({ id, place = 'first', round = 0, attempt = 1 }: Step) {
 
 const second = 'second' as const
 
-it('A message may fail, die and come back before it travels on and ends', () => {
+it('A message may fail, become a dead letter and be redriven before it is moved and acked', () => {
   const journey = new Journey().publish(1).publish(2)
   journey.take({ id: 1 }, 'nack').take({ id: 1, attempt: 2 }, 'reject').take({ id: 2 })
   journey.take({ id: 2, place: second })
-  // The redriven message comes behind the younger one.
+  // The redriven message is enqueued after the newer one.
   journey.refuse({ id: 1, round: 1 }).take({ id: 1, round: 1, attempt: 2 })
   journey.take({ id: 1, place: second, from: 'first 1 2' })
   expect(journey.result).toEqual(good)
@@ -76,7 +76,7 @@ it('A transaction that did only half of its work is an anomaly', () => {
   expect(left.result.types).toContain('halved')
 })
 
-it('Two messages with the same key in hand at the same time are an anomaly', () => {
+it('Two messages with the same key in flight at the same time are an anomaly', () => {
   const journey = new Journey().publish(1).publish(2).deliver({ id: 1 }).deliver({ id: 2, consumer: 'd' })
   journey.settle({ id: 1 }).settle({ id: 2, consumer: 'd' })
   expect(journey.take({ id: 1, place: second }).take({ id: 2, place: second }).result).toEqual(bad('overlapping'))

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { countOf, eventsOf, fields, isDrained, operationsOf, resultOf } from '../../../jepsen-lite/check/operations.ts'
-import { Story } from './story.ts'
+import { HistoryBuilder } from './history-builder.ts'
 
 describe('operations of a history', () => {
-  const { history } = new Story()
+  const { history } = new HistoryBuilder()
     .invoke(0, 'publish', 'a')
     .invoke(1, 'publish', 'b')
-    .tell('consumer', 'deliver', {})
+    .emit('consumer', 'deliver', {})
     .ok(1)
     .info(0)
     .did(1, 'drain', null)

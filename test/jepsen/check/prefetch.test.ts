@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest'
 import { checkPrefetch } from '../../../jepsen-lite/check/prefetch.ts'
-import { Story } from './story.ts'
+import { HistoryBuilder } from './history-builder.ts'
 
-const subscribed = () => new Story().tell('c#1', 'subscribe', { queue: 'q', prefetch: 2 })
+const subscribed = () => new HistoryBuilder().emit('c#1', 'subscribe', { queue: 'q', prefetch: 2 })
 const m = (id: number) => ({ consumer: 'c#1', queue: 'q', id })
-const check = (story: Story) => checkPrefetch(story.history).map(({ type, events }) => [type, ...events])
+const check = (builder: HistoryBuilder) => checkPrefetch(builder.history).map(({ type, events }) => [type, ...events])
 
-it('lets a consumer hold as many messages as it asked for', () => {
+it('lets a consumer hold as many messages as its prefetch', () => {
   expect(check(subscribed().deliver(m(1)).deliver(m(2)))).toEqual([])
 })
 
-it('names all messages in hand if there is one too many', () => {
+it('names all messages in flight if there is one too many', () => {
   expect(check(subscribed().deliver(m(1)).deliver(m(2)).deliver(m(3)))).toEqual([['prefetch', 1, 2, 3]])
 })
 
@@ -25,10 +25,10 @@ it('does not count messages held for so long that their lease may be over', () =
 })
 
 it('counts each consumer separately', () => {
-  const story = subscribed().tell('c#2', 'subscribe', { queue: 'q', prefetch: 1 })
+  const builder = subscribed().emit('c#2', 'subscribe', { queue: 'q', prefetch: 1 })
   expect(
     check(
-      story
+      builder
         .deliver(m(1))
         .deliver(m(2))
         .deliver({ ...m(3), consumer: 'c#2' }),

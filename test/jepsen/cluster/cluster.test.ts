@@ -49,7 +49,7 @@ async function seenBy(node: string, other: string): Promise<{ connected: boolean
 }
 
 async function leaderOf(target: Cluster): Promise<string> {
-  return eventually(() => target.leader(), { what: 'somebody leads' })
+  return eventually(() => target.leader(), { what: 'a leader is elected' })
 }
 
 function othersOf(node: string): string[] {
@@ -92,7 +92,7 @@ it('lets clients reach the nodes only through the proxies', async () => {
   await heal()
 })
 
-it('replaces a leader that the others cannot hear, though no node knows about the cut', async () => {
+it('replaces a leader that the others receive nothing from, though no node knows about the cut', async () => {
   const leader = await leaderOf(cluster)
   const before = cluster.evidence()
   for (const other of othersOf(leader)) cluster.links.impair(leader, other, { type: 'blackhole' })
@@ -155,7 +155,7 @@ it('reads the time and the metrics of a node', async () => {
   ])
 })
 
-it("stops a node in order, and runs the users' CLI", async () => {
+it("stops a node gracefully, and runs the users' CLI", async () => {
   await cluster.stop('n2')
   expect(cluster.isRunning('n2')).toBe(false)
   const { code, stdout } = await cluster.cli(['cluster', 'status', '--json'])

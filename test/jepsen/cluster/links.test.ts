@@ -109,7 +109,7 @@ describe('a blackhole of one direction', () => {
     const [one, two] = [await connected(toN2, n2), await connected(toN1, n1)]
     const client = await connected(fromClients, n1)
     links.impair('n1', 'n2', blackhole)
-    // n1 speaks on the socket that it opened, and on the one that it accepted.
+    // n1 sends on the socket that it opened, and on the one that it accepted.
     one.dialer.socket.write('lost')
     two.server.socket.write('lost too')
     one.server.socket.write('n2 is heard')
@@ -314,7 +314,7 @@ describe('a rate', () => {
     expect(bytesDelayed).toBeLessThanOrEqual(30_000)
   })
 
-  it('is shared by the sockets of a way, whose bytes trickle', async () => {
+  it('is shared by the sockets of a direction, whose bytes arrive in small chunks', async () => {
     const [one, two] = [await connected(toN2, n2), await connected(toN1, n1)]
     links.impair('n1', 'n2', { type: 'rate', bytesPerSecond: 200_000 })
     const sentAtMs = performance.now()

@@ -16,11 +16,11 @@ const stubborn = `process.on('SIGTERM', () => {}); setInterval(() => {}, 1_000)`
 
 let folder: string
 let node: NodeProcess
-let wrongs: string[]
+let anomalies: string[]
 
 beforeEach(() => {
   folder = realDiskFolder()
-  wrongs = []
+  anomalies = []
   writeFileSync(path.join(folder, 'log'), '')
   node = new NodeProcess({
     id: 'n1',
@@ -33,7 +33,7 @@ beforeEach(() => {
     ownEndMs: 300,
     onStart: () => {},
     onExit: () => {},
-    onWrong: (wrong, how) => wrongs.push(`${wrong}: ${how}`),
+    onAnomaly: (anomaly, how) => anomalies.push(`${anomaly}: ${how}`),
   })
 })
 
@@ -46,8 +46,8 @@ function becomes(program: string): void {
   writeFileSync(path.join(folder, 'bin.mjs'), program)
 }
 
-function saysAndEnds(lastWord: string, code: number): string {
-  return `console.error(${JSON.stringify(lastWord)}); process.exitCode = ${code}`
+function saysAndEnds(lastLine: string, code: number): string {
+  return `console.error(${JSON.stringify(lastLine)}); process.exitCode = ${code}`
 }
 
 async function startAndEnd(program: string): Promise<void> {
@@ -90,20 +90,20 @@ describe('an end that is expected', () => {
   ])('is only an exit %s', async (_, program, count, told) => {
     const expected = node.expectEnd(noSpace)
     await startAndEnd(program)
-    expect([expected.count, wrongs]).toEqual([count, told])
+    expect([expected.count, anomalies]).toEqual([count, told])
   })
 
   it('may be a crash in native code', async () => {
     const expected = node.expectEnd({ codes: [], signals: ['SIGABRT'] })
     await startAndEnd('process.abort()')
-    expect([expected.count, wrongs]).toEqual([1, []])
+    expect([expected.count, anomalies]).toEqual([1, []])
   })
 
-  it('is judged by the messages of the process that ends, not of an earlier one', async () => {
+  it('is recognized by the messages of the process that ends, not of an earlier one', async () => {
     const expected = node.expectEnd(noSpace)
     await startAndEnd(saysAndEnds('meshmq: NoSpace: no space is left', 1))
     await startAndEnd('process.exitCode = 1')
-    expect([expected.count, wrongs]).toEqual([1, ['crashed: ended by itself with exit code 1']])
+    expect([expected.count, anomalies]).toEqual([1, ['crashed: ended by itself with exit code 1']])
   })
 
   it('may also come when the node was asked to stop', async () => {
@@ -117,7 +117,7 @@ describe('an end that is expected', () => {
       await eventually(() => node.tail().slice(before.length).includes('here'), { what: 'it is there' })
       await node.stop()
     }
-    expect([expected.count, wrongs]).toEqual([1, ['crashed: ended with exit code 1 after it was asked to stop']])
+    expect([expected.count, anomalies]).toEqual([1, ['crashed: ended with exit code 1 after it was asked to stop']])
   })
 
   it('stays expected until it is over, or until the present process has ended', async () => {
@@ -126,11 +126,11 @@ describe('an end that is expected', () => {
     const [first, second] = [node.expectEnd(noSpace), node.expectEnd(noSpace)]
     await node.start()
     first.over()
-    second.overWithItsLife()
+    second.overAfterThisProcess()
     await eventually(() => !node.running, { what: 'it is gone' })
-    expect([first.count, second.count, wrongs]).toEqual([0, 1, []])
+    expect([first.count, second.count, anomalies]).toEqual([0, 1, []])
     await startAndEnd(ends)
-    expect([second.count, wrongs]).toEqual([1, ['crashed: ended by itself with exit code 1']])
+    expect([second.count, anomalies]).toEqual([1, ['crashed: ended by itself with exit code 1']])
   })
 })
 
@@ -146,7 +146,7 @@ it('reports a crash even if the node is killed before its exit event arrives', a
   const isOver = () => execFileSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).startsWith('Z')
   for (const beganMs = performance.now(); !isOver(); ) if (performance.now() - beganMs > 10_000) expect.unreachable()
   expect(await node.kill()).toBe(true)
-  expect(wrongs).toEqual(['crashed: ended by itself with exit code 3'])
+  expect(anomalies).toEqual(['crashed: ended by itself with exit code 3'])
 })
 
 describe('a node that must end', () => {
@@ -155,11 +155,11 @@ describe('a node that must end', () => {
     node.pause()
     const ended = node.mustEnd()
     await new Promise((resolve) => setTimeout(resolve, 700))
-    expect([node.running, wrongs]).toEqual([true, []])
+    expect([node.running, anomalies]).toEqual([true, []])
     node.resume()
     await ended
     expect(node.running).toBe(false)
-    expect(wrongs).toEqual(['survived: kept running for 300 ms after a write or a sync of its log had failed'])
+    expect(anomalies).toEqual(['survived: kept running for 300 ms after a write or a sync of its log had failed'])
   })
 
   it('is not reported if it ends, or if another fault has killed it', async () => {
@@ -168,7 +168,7 @@ describe('a node that must end', () => {
     const ended = node.mustEnd()
     await node.kill()
     await ended
-    expect(wrongs).toEqual([])
+    expect(anomalies).toEqual([])
   })
 })
 

@@ -60,7 +60,7 @@ export class Peer {
 
   /** The end that has received this text. */
   heard(text: string): Promise<End> {
-    return eventually(() => this.ends.find((end) => end.text === text), { what: `somebody says '${text}'` })
+    return eventually(() => this.ends.find((end) => end.text === text), { what: `a connection has received '${text}'` })
   }
 
   /** Ends like a killed process: without a listener or sockets. */

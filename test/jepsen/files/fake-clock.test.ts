@@ -7,7 +7,7 @@ import { eventually } from '../../support/eventually.ts'
 import { realDiskFolder } from '../../support/place.ts'
 
 /** Sends the time of both clocks repeatedly. */
-const teller = `setInterval(() => process.send({ wall: Date.now(), steady: performance.now() }), 20)`
+const reporter = `setInterval(() => process.send({ wall: Date.now(), steady: performance.now() }), 20)`
 
 let folder: string
 let child: ChildProcess | undefined
@@ -29,7 +29,7 @@ describe('a fake clock', () => {
       return void expect(() => fakeClockLaunch(file)).toThrow('libfaketime is not installed')
     const { env } = fakeClockLaunch(file)
     const startedAt = Date.now()
-    child = spawn(process.execPath, ['-e', teller], {
+    child = spawn(process.execPath, ['-e', reporter], {
       env: { ...process.env, ...env },
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })
@@ -47,13 +47,13 @@ describe('a fake clock', () => {
       last = now
     })
     const isOff = (byMs: number) => Math.abs(seen.offMs - byMs) < 5_000
-    const look = { withinMs: 15_000 }
-    await eventually(() => seen.steady > 0 && isOff(0), look)
+    const polling = { withinMs: 15_000 }
+    await eventually(() => seen.steady > 0 && isOff(0), polling)
     setFakeClock(file, { offsetMs: 3_600_000, rate: 1, startedAt })
-    await eventually(() => isOff(3_600_000), look)
+    await eventually(() => isOff(3_600_000), polling)
     setFakeClock(file, { offsetMs: -3_600_000, rate: 5, startedAt })
-    await eventually(() => seen.offMs < -3_500_000 && seen.rates.every((rate) => rate > 4 && rate < 6), look)
+    await eventually(() => seen.offMs < -3_500_000 && seen.rates.every((rate) => rate > 4 && rate < 6), polling)
     setFakeClock(file, { offsetMs: 0, rate: 1, startedAt })
-    await eventually(() => isOff(0) && seen.rates.every((rate) => rate > 0.5 && rate < 2), look)
+    await eventually(() => isOff(0) && seen.rates.every((rate) => rate > 0.5 && rate < 2), polling)
   })
 })

@@ -18,19 +18,19 @@ import { compileProduct, compileShim } from './compiled.ts'
 
 const QUEUE = 'orders'
 const MESSAGES = 50
-const merciless: Random = { ...seeded(1), next: () => 0, below: () => 0, chance: () => true }
+const loseAll: Random = { ...seeded(1), next: () => 0, below: () => 0, chance: () => true }
 
 let folder: string
 let shim: string
-let sound: string
-let hasty: string
+let correct: string
+let unsynced: string
 const nodes: ChildProcess[] = []
 
 beforeAll(() => {
   folder = realDiskFolder()
   shim = compileShim(path.join(folder, 'shim'))
-  sound = compileProduct(path.join(folder, 'sound'))
-  hasty = compileProduct(path.join(folder, 'hasty'), {
+  correct = compileProduct(path.join(folder, 'sound'))
+  unsynced = compileProduct(path.join(folder, 'hasty'), {
     file: 'node/storage/files/node-files.ts',
     line: 'return O_RDWR | O_DSYNC | (create',
     instead: 'return O_RDWR | (create',
@@ -43,7 +43,7 @@ afterAll(() => {
 })
 
 /** A cluster of one node that is started again and again. */
-class Lonely {
+class SingleNode {
   readonly #bin: string
   readonly #root: string
   readonly #port: number
@@ -56,10 +56,10 @@ class Lonely {
     this.#port = port
   }
 
-  static async start(bin: string, name: string): Promise<Lonely> {
+  static async start(bin: string, name: string): Promise<SingleNode> {
     const root = path.join(folder, name)
     mkdirSync(root)
-    const node = new Lonely(bin, root, (await freePorts(1))[0]!)
+    const node = new SingleNode(bin, root, (await freePorts(1))[0]!)
     await node.start()
     return node
   }
@@ -84,7 +84,7 @@ class Lonely {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
     nodes.push(this.child)
-    for (const stream of [this.child.stdout!, this.child.stderr!]) stream.on('data', (text) => this.#hear(text))
+    for (const stream of [this.child.stdout!, this.child.stderr!]) stream.on('data', (text) => this.#onOutput(text))
     let ended = false
     this.child.once('exit', () => {
       ended = true
@@ -93,7 +93,7 @@ class Lonely {
     if (ended) throw new Error(this.output)
   }
 
-  #hear(text: Buffer): void {
+  #onOutput(text: Buffer): void {
     this.output += text.toString()
   }
 
@@ -114,7 +114,7 @@ async function publishAll(client: Client): Promise<void> {
 }
 
 /** Counts the stored messages with a new client, since an older one would send lost messages again. */
-async function stored(node: Lonely): Promise<number> {
+async function stored(node: SingleNode): Promise<number> {
   const client = await connect(node.url)
   try {
     return (await client.queue(QUEUE).stats({ consistent: true })).ready
@@ -124,11 +124,11 @@ async function stored(node: Lonely): Promise<number> {
 }
 
 it('keeps all confirmed messages through several power failures, whatever is lost', async () => {
-  const node = await Lonely.start(sound, 'sound-1')
+  const node = await SingleNode.start(correct, 'sound-1')
   const client = await connect(node.url)
   await publishAll(client)
   await client.close()
-  for (const random of [merciless, seeded(1), seeded(2), merciless]) {
+  for (const random of [loseAll, seeded(1), seeded(2), loseAll]) {
     await node.losePower(random)
     await node.start()
     expect(await stored(node)).toBe(MESSAGES)
@@ -136,7 +136,7 @@ it('keeps all confirmed messages through several power failures, whatever is los
 }, 120_000)
 
 it('keeps confirmed messages if the power fails during writes, and stores no extra ones', async () => {
-  const node = await Lonely.start(sound, 'sound-2')
+  const node = await SingleNode.start(correct, 'sound-2')
   const client = await connect(node.url)
   await publishAll(client)
   let confirmed = MESSAGES
@@ -166,11 +166,11 @@ it('keeps confirmed messages if the power fails during writes, and stores no ext
 }, 120_000)
 
 it('loses confirmed messages if its writes are not synced, and the test shows that', async () => {
-  const node = await Lonely.start(hasty, 'hasty-1')
+  const node = await SingleNode.start(unsynced, 'hasty-1')
   const client = await connect(node.url)
   await publishAll(client)
   await client.close()
-  const done = await node.losePower(merciless)
+  const done = await node.losePower(loseAll)
   expect(done.rolledBackBytes).toBeGreaterThan(MESSAGES)
   // So little of the log may be left that the node does not even start.
   const left = await node.start().then(
@@ -183,18 +183,18 @@ it('loses confirmed messages if its writes are not synced, and the test shows th
 it.each(['write', 'sync'] as const)(
   'stops with an error when a %s fails, and keeps all confirmed messages',
   async (on) => {
-    const node = await Lonely.start(sound, `failing-${on}`)
-    const patient = await connect(node.url)
-    await publishAll(patient)
+    const node = await SingleNode.start(correct, `failing-${on}`)
+    const client = await connect(node.url)
+    await publishAll(client)
     const exit = once(node.child, 'exit')
     await beginFileFault(node.child, { type: 'fail', on, times: 'once' })
-    const published = patient.publish(QUEUE, 'once more')
+    const published = client.publish(QUEUE, 'once more')
     expect((await exit)[0]).toBe(1)
     expect(node.output).toContain('StorageFailed')
-    await node.losePower(merciless)
+    await node.losePower(loseAll)
     await node.start()
     await published
-    await patient.close()
+    await client.close()
     expect(await stored(node)).toBe(MESSAGES + 1)
   },
   120_000,

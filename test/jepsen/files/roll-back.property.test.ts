@@ -230,7 +230,7 @@ describe('a loss of power', () => {
   it('may lose, keep or tear data: each case happens', async () => {
     const outcomes = { lost: 0, kept: 0, torn: 0, unnamed: 0 }
     for (let seed = 0; seed < 200; seed++) {
-      const disk = new Disk(join(scratch, `dice-${seed}`))
+      const disk = new Disk(join(scratch, `seed-${seed}`))
       await disk.create('a')
       await disk.create('b')
       if (seed % 2 === 0) await disk.sync('')

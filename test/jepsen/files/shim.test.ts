@@ -85,11 +85,11 @@ async function kill(child: ChildProcess): Promise<void> {
 }
 
 /** Random values with which everything unsynced is lost, and others with which almost nothing is. */
-const merciless: Random = { ...seeded(1), next: () => 0, below: () => 0, chance: () => true }
-const merciful: Random = { ...seeded(1), next: () => 0.5, below: (below) => below - 1, chance: () => false }
+const loseAll: Random = { ...seeded(1), next: () => 0, below: () => 0, chance: () => true }
+const keepMost: Random = { ...seeded(1), next: () => 0.5, below: (below) => below - 1, chance: () => false }
 
-/** Runs the program until its first message, then kills it and cuts its power. Returns the figures. */
-async function losePower(program: string, random = merciless): Promise<Totals> {
+/** Runs the program until its first message, then kills it and cuts its power. Returns the counters. */
+async function losePower(program: string, random = loseAll): Promise<Totals> {
   const { child, what } = await run(`${program}\nawait tell('done')\nawait rest()`)
   expect(what).toBe('done')
   await kill(child)
@@ -115,7 +115,7 @@ describe('written data', () => {
   it('may stay without a sync, except for the last write', async () => {
     await losePower(
       `const a = await create('a'); await syncNames(); await put(a, 'not synced', 0); await put(a, ' at all', 10)`,
-      merciful,
+      keepMost,
     )
     expect(contents('a')?.slice(0, 10)).toBe('not synced')
     expect(contents('a')).not.toContain('at all')
@@ -139,7 +139,7 @@ describe('written data', () => {
     expect(what).toBe('done')
     await kill(child)
     rmSync(join(dataDir, 'b'))
-    expect(rollBack({ dataDir, journal, random: merciless })).toMatchObject({ rolledBackNames: 0 })
+    expect(rollBack({ dataDir, journal, random: loseAll })).toMatchObject({ rolledBackNames: 0 })
     expect(names()).toEqual([])
   })
 
@@ -172,7 +172,7 @@ describe('written data', () => {
       look()
     })
     await kill(child)
-    rollBack({ dataDir, journal, random: merciless })
+    rollBack({ dataDir, journal, random: loseAll })
     expect(contents('a')).toBe('old')
   })
 })
@@ -296,7 +296,7 @@ describe('a disk with faults', () => {
   it('may have several faults at a time, each with its own end and its own effects', async () => {
     const { child } = await run(writer)
     const endSlow = await beginFileFault(child, { type: 'slow', ms: 50, jitterMs: 0 })
-    const endFull = await beginFileFault(child, { type: 'full', roomBytes: 150 })
+    const endFull = await beginFileFault(child, { type: 'full', freeBytes: 150 })
     const endSlower = await beginFileFault(child, { type: 'slow', ms: 100, jitterMs: 0 })
     const startedAt = performance.now()
     expect([await ask(child, 'grow'), await ask(child, 'grow')]).toEqual(['ok', 'ENOSPC'])
@@ -332,7 +332,7 @@ describe('a disk with faults', () => {
     expect(await end()).toMatchObject({ refused: 1, failedWrites: 0 })
   })
 
-  it('reports its figures when a paused process resumes, or ends', async () => {
+  it('reports its counters when a paused process resumes, or ends', async () => {
     const { child } = await run(writer)
     const end = await beginFileFault(child, { type: 'fail', on: 'write', times: 'always' })
     expect(await ask(child, 'x')).toBe('EIO')
@@ -340,9 +340,9 @@ describe('a disk with faults', () => {
     const ended = end()
     child.kill('SIGCONT')
     expect(await ended).toMatchObject({ failedWrites: 1 })
-    const impatient = await beginFileFault(child, { type: 'watch' }, 50)
+    const endWithShortTimeout = await beginFileFault(child, { type: 'watch' }, 50)
     child.kill('SIGSTOP')
-    await expect(impatient()).rejects.toThrow('does not answer')
+    await expect(endWithShortTimeout()).rejects.toThrow('does not answer')
     const late = beginFileFault(child, { type: 'watch' })
     await kill(child)
     expect(await (await late)()).toBeUndefined()
@@ -364,13 +364,13 @@ describe('a disk with faults', () => {
     expect(await ask(child, 'xyz')).toBe('EIO')
     expect(contents('a').slice(0, 3)).toBe('xyz')
     await kill(child)
-    rollBack({ dataDir, journal, random: merciless })
+    rollBack({ dataDir, journal, random: loseAll })
     expect(contents('a').slice(0, 3)).toBe('000')
   })
 
   it('refuses files that grow when it is full, but lets existing data be overwritten', async () => {
     const { child } = await run(writer)
-    const end = await beginFileFault(child, { type: 'full', roomBytes: 2 })
+    const end = await beginFileFault(child, { type: 'full', freeBytes: 2 })
     expect([await ask(child, 'x'), await ask(child, 'grow')]).toEqual(['ok', 'ENOSPC'])
     expect(await end()).toMatchObject({ writesWithoutRoom: 1 })
   })
@@ -379,7 +379,7 @@ describe('a disk with faults', () => {
     const { child } = await run(`process.on('message', async ({ go }) => {
       if (go !== undefined) await statfs(data).then(({ bavail, bsize }) => tell(bavail * bsize))
     }); await tell('ready'); await rest()`)
-    await beginFileFault(child, { type: 'full', roomBytes: 1024 * 1024 })
+    await beginFileFault(child, { type: 'full', freeBytes: 1024 * 1024 })
     expect(await ask(child, 'tell')).toBe(1024 * 1024)
   })
 

@@ -52,7 +52,7 @@ it.each(all.map((nemesis) => [nemesis.name, nemesis] as const))(
       ])
     expect(names()).toEqual(names())
     expect(new Set(names().map(String)).size).toBeGreaterThan(10)
-    expect(nemesis.bite({})).toBeTypeOf('string')
+    expect(nemesis.checkEffect({})).toBeTypeOf('string')
   },
 )
 
@@ -65,18 +65,18 @@ describe('lost-writes', () => {
     await fault.end(target)
     expect(target.calls).toEqual(['break n1 slow', 'break n3 slow', 'cut n1', 'cut n3', 'start n1', 'start n3'])
     expect(done).toEqual({ powerCuts: 2, rolledBackBytes: 20 })
-    expect(lostWrites.bite(done)).toBeUndefined()
+    expect(lostWrites.checkEffect(done)).toBeUndefined()
   })
 })
 
 describe('slow-sync', () => {
   it('makes the disks fast again in the end, and counts the slow syncs', async () => {
     const target = new RecordedTarget(3, 'n2')
-    target.bites = () => ({ slowSyncs: 7 })
+    target.counters = () => ({ slowSyncs: 7 })
     const fault = drawn(slowSync, /leader/)
     await fault.begin(target)
     expect((await fault.end(target)).done).toEqual({ slowSyncs: 7 })
-    expect(target.calls).toEqual(['break n2 slow', 'mend n2 slow'])
+    expect(target.calls).toEqual(['break n2 slow', 'repair n2 slow'])
   })
 })
 
@@ -89,7 +89,7 @@ describe('a disk that fails', () => {
     expect(target.expected).toEqual(new Map([['n2', { codes: ['StorageFailed'] }]]))
     const { done: doneInTheEnd } = await fault.end(target)
     expect([done, doneInTheEnd]).toEqual([{ powerCuts: 1, rolledBackBytes: 10 }, { ownEnds: 1 }])
-    expect(failingSync.bite(doneInTheEnd)).toBeUndefined()
+    expect(failingSync.checkEffect(doneInTheEnd)).toBeUndefined()
     expect(target.calls).toEqual(['break n2 fail', 'cut n2', 'start n2'])
     expect(target.expected).toEqual(new Map())
   })
@@ -105,27 +105,27 @@ describe('a disk that fails', () => {
 
   it.each(['failedWrites', 'failedSyncs', 'writesWithoutRoom', 'refused'])(
     'must end the node that had a failure, and no other: %s',
-    async (figure) => {
+    async (counter) => {
       const target = new RecordedTarget(3)
-      target.bites = (node) => ({ [figure]: Number(node === 'n2'), slowSyncs: 1, spaceDenied: 1 })
+      target.counters = (node) => ({ [counter]: Number(node === 'n2'), slowSyncs: 1, spaceDenied: 1 })
       const disks = new BreakingDisks({ target, nodes, code: 'NoSpace' })
       await disks.break({ type: 'watch' })
       target.endByItself('n3')
-      expect(await disks.mended()).toMatchObject({ [figure]: 1, ownEnds: 1 })
+      expect(await disks.repair()).toMatchObject({ [counter]: 1, ownEnds: 1 })
       expect(target.survivors).toEqual(['n2'])
-      expect(target.calls.slice(3)).toEqual(['mend n1 watch', 'mend n2 watch', 'must end n2', 'start n3'])
+      expect(target.calls.slice(3)).toEqual(['repair n1 watch', 'repair n2 watch', 'must end n2', 'start n3'])
     },
   )
 
   it('ends the expectation and starts the ended nodes, even if a shim does not answer', async () => {
     const target = new RecordedTarget(3)
-    target.bites = () => {
+    target.counters = () => {
       throw new Error('no answer')
     }
     const disks = new BreakingDisks({ target, nodes, code: 'NoSpace' })
     await disks.break({ type: 'watch' })
     target.endByItself('n3')
-    await expect(disks.mended()).rejects.toThrow('no answer')
+    await expect(disks.repair()).rejects.toThrow('no answer')
     expect([target.isRunning('n3'), target.expected]).toEqual([true, new Map()])
   })
 })
@@ -134,21 +134,21 @@ describe('full-disk', () => {
   it('counts nodes that report a full disk and nodes that stopped because of it, and starts the latter', async () => {
     const target = new RecordedTarget(3)
     target.metrics.set('n1', { meshmq_disk_full: 1 }).set('n2', { meshmq_disk_full: 0 })
-    target.bites = () => ({ spaceDenied: 2 })
+    target.counters = () => ({ spaceDenied: 2 })
     const fault = drawn(fullDisk, /^0 MiB left on n1,n2,n3/)
     await fault.begin(target)
     expect([...target.expected.values()]).toEqual(nodes.map(() => ({ codes: ['NoSpace'] })))
     target.endByItself('n3')
     const { done } = await fault.end(target)
     expect(done).toEqual({ spaceDenied: 4, ownEnds: 1, toldFull: 1 })
-    expect(target.calls.slice(3)).toEqual(['mend n1 full', 'mend n2 full', 'start n3'])
+    expect(target.calls.slice(3)).toEqual(['repair n1 full', 'repair n2 full', 'start n3'])
   })
 
   it.each([fullDisk, smallDisk])(
     'takes effect only if a node reported the full disk or stopped because of it',
-    ({ bite }) => {
-      expect(bite({ spaceDenied: 9, ballastBytes: 9, toldFull: 0, ownEnds: 0 })).toBeTypeOf('string')
-      expect([bite({ toldFull: 1 }), bite({ ownEnds: 1 })]).toEqual([undefined, undefined])
+    ({ checkEffect }) => {
+      expect(checkEffect({ spaceDenied: 9, ballastBytes: 9, toldFull: 0, ownEnds: 0 })).toBeTypeOf('string')
+      expect([checkEffect({ toldFull: 1 }), checkEffect({ ownEnds: 1 })]).toEqual([undefined, undefined])
     },
   )
 })
@@ -161,7 +161,7 @@ describe('small-disk', () => {
     await expect(fault.begin(target)).rejects.toThrow('ENOENT')
     expect(target.expected).toEqual(new Map([['n1', { codes: ['NoSpace'] }]]))
     await fault.end(target)
-    expect(target.calls).toEqual(['break n1 watch', 'mend n1 watch'])
+    expect(target.calls).toEqual(['break n1 watch', 'repair n1 watch'])
     expect([target.expected, target.lasting]).toEqual([new Map(), new Set(['n1'])])
   })
 })
@@ -172,15 +172,15 @@ describe('damage of synced data', () => {
     ['bits of a node that is down', bitFlip, /in the log of n2/],
     ['an emptied directory', wipe, /n2/],
   ])(
-    '%s: happens while the node is down, and the node counts as whole only after its start',
+    '%s: happens while the node is down, and the node counts as recovered only after its start',
     async (_, nemesis, name) => {
       const target = new RecordedTarget(3)
       target.dataDirectory = dataDirectory()
       const fault = drawn(nemesis, name)
       const { done } = await fault.begin(target)
-      expect(nemesis.bite(done)).toBeUndefined()
+      expect(nemesis.checkEffect(done)).toBeUndefined()
       await fault.end(target)
-      expect(target.calls).toEqual(['wound n2', 'work on n2', 'start n2', 'healed n2'])
+      expect(target.calls).toEqual(['damage n2', 'work on n2', 'start n2', 'healed n2'])
       if (nemesis === wipe) expect(readdirSync(target.dataDirectory)).toEqual([])
     },
   )
@@ -189,23 +189,23 @@ describe('damage of synced data', () => {
     const target = new RecordedTarget(3)
     target.dataDirectory = dataDirectory()
     const fault = drawn(bitFlip, /the running n2/)
-    expect(bitFlip.bite((await fault.begin(target)).done)).toBeUndefined()
+    expect(bitFlip.checkEffect((await fault.begin(target)).done)).toBeUndefined()
     expect(target.expected).toEqual(new Map([['n2', { codes: ['DamagedLog'] }]]))
     await fault.end(target)
-    expect(target.calls).toEqual(['wound n2', 'kill n2', 'start n2', 'healed n2'])
+    expect(target.calls).toEqual(['damage n2', 'kill n2', 'start n2', 'healed n2'])
     expect(target.expected).toEqual(new Map())
   })
 
   it.each([tornTail, bitFlip, wipe])('spares a node while another one is damaged', async (nemesis) => {
     const target = new RecordedTarget(3)
-    target.isWoundable = false
+    target.allowsDamage = false
     const fault = drawn(nemesis, /n2/)
     expect((await fault.begin(target)).done).toEqual({})
     await fault.end(target)
-    expect(target.calls).toEqual(['wound n2'])
+    expect(target.calls).toEqual(['damage n2'])
   })
 
-  it('moves a store aside if LevelDB crashes on it, as the handbook says', async () => {
+  it('moves a store aside if LevelDB crashes on it, as docs/OPERATIONS.md prescribes', async () => {
     const target = new RecordedTarget(3)
     target.dataDirectory = dataDirectory()
     mkdirSync(path.join(target.dataDirectory, 'store'))
@@ -231,7 +231,7 @@ describe('damage of synced data', () => {
     expect(await fault.begin(target)).toEqual({ what: 'n2: there was nothing to damage', done: {} })
     await fault.end(target)
     expect(target.expected).toEqual(new Map())
-    expect(target.calls).toEqual(['wound n2', 'work on n2', 'start n2', 'healed n2'])
+    expect(target.calls).toEqual(['damage n2', 'work on n2', 'start n2', 'healed n2'])
   })
 })
 
@@ -252,8 +252,8 @@ describe('clock', () => {
   )
 
   it('takes effect only if a node reported a wrong time', () => {
-    expect(clock.bite({ clockSettings: 3, clocksSeenOff: 0 })).toBe('no node reported a wrong time')
-    expect(clock.bite({ clocksSeenOff: 1 })).toBeUndefined()
+    expect(clock.checkEffect({ clockSettings: 3, clocksSeenOff: 0 })).toBe('no node reported a wrong time')
+    expect(clock.checkEffect({ clocksSeenOff: 1 })).toBeUndefined()
   })
 
   it('changes at least one clock of each fault by so much that it can be seen', () => {

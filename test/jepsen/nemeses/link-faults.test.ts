@@ -1,5 +1,5 @@
 /**
- * Partitions and slow links: the ways that they affect, the same faults for the same seed, and no effect that stays.
+ * Partitions and slow links: the affected directions, the same faults for the same seed, and no lasting effect.
  */
 
 import { describe, expect, it } from 'vitest'
@@ -19,7 +19,7 @@ const order = (count: number) => Array.from({ length: count }, (_, i) => `n${i +
 /** For each node: the nodes whose bytes it still receives, including itself. */
 function heardBy(shape: Parameters<typeof cutOf>[0], count: number): Map<string, string[]> {
   const nodes = order(count)
-  const cut = new Set(cutOf(shape, nodes).ways.map(([from, to]) => `${from}>${to}`))
+  const cut = new Set(cutOf(shape, nodes).directions.map(([from, to]) => `${from}>${to}`))
   return new Map(nodes.map((to) => [to, nodes.filter((from) => from === to || !cut.has(`${from}>${to}`))]))
 }
 
@@ -68,7 +68,7 @@ describe('the shape of a partition', () => {
     },
   )
 
-  it('majorities ring of three: each hears the one before it, and no two can talk in both directions', () => {
+  it('majorities ring of three: each receives from its predecessor, and no two can talk in both directions', () => {
     expect([...heardBy('majorities ring', 3).values()]).toEqual([
       ['n1', 'n3'],
       ['n1', 'n2'],
@@ -92,25 +92,25 @@ const draws = fc.record({
 })
 
 describe('every fault of links', () => {
-  it('affects existing ways, each once, and none after its end', async () => {
+  it('affects existing link directions, each once, and none after its end', async () => {
     await fc.assert(
       fc.asyncProperty(draws, async ({ nemesis, seed, count }) => {
         const target = new RecordedTarget(count)
         const fault = nemesis.draw(seeded(seed), target.nodes)
         expect(fault.holdMs).toBeGreaterThan(0)
         await fault.begin(target)
-        const { ways } = target
-        expect(ways.length).toBeGreaterThan(0)
-        expect(new Set(ways).size).toBe(ways.length)
+        const { directions } = target
+        expect(directions.length).toBeGreaterThan(0)
+        expect(new Set(directions).size).toBe(directions.length)
         for (const { from, to } of target.impaired.values()) {
           expect(from).not.toBe(to)
           for (const end of [from, to]) expect([...target.nodes, 'clients']).toContain(end)
         }
         const { done } = await fault.end(target)
-        expect(target.ways).toEqual([])
-        const hit = ways.length
+        expect(target.directions).toEqual([])
+        const hit = directions.length
         expect(done).toEqual({ bytesDropped: 3 * hit, bytesDelayed: 2 * hit, socketsReset: hit })
-        expect(nemesis.bite(done)).toBeUndefined()
+        expect(nemesis.checkEffect(done)).toBeUndefined()
       }),
     )
   })
@@ -130,13 +130,13 @@ describe('every fault of links', () => {
   })
 
   it('has no effect if nothing was lost, reset or delayed', () => {
-    for (const { bite, name } of linkNemeses) {
-      expect(bite({}), name).toBeDefined()
-      expect(bite({ bytesDropped: 0, bytesDelayed: 0, socketsReset: 0 }), name).toBeDefined()
+    for (const { checkEffect, name } of linkNemeses) {
+      expect(checkEffect({}), name).toBeDefined()
+      expect(checkEffect({ bytesDropped: 0, bytesDelayed: 0, socketsReset: 0 }), name).toBeDefined()
     }
-    expect(delay.bite({ bytesDropped: 5 })).toBeDefined()
-    expect(partition.bite({ bytesDelayed: 5 })).toBeDefined()
-    expect(partition.bite({ socketsReset: 1 })).toBeUndefined()
+    expect(delay.checkEffect({ bytesDropped: 5 })).toBeDefined()
+    expect(partition.checkEffect({ bytesDelayed: 5 })).toBeDefined()
+    expect(partition.checkEffect({ socketsReset: 1 })).toBeUndefined()
   })
 })
 
@@ -153,15 +153,17 @@ it('partitions have every shape, by loss, reset and refusal, with and without cl
   }
 })
 
-it('delays one follower, whoever leads, for all other nodes but not for its clients', async () => {
+it('delays one follower, whichever node leads, for all other nodes but not for its clients', async () => {
   const nodes = order(3)
   for (let seed = 0; seed < 50; seed++) {
     const target = new RecordedTarget(3, nodes[seed % 3]!)
     await lag.draw(seeded(seed), nodes).begin(target)
-    const follower = nodes.find((node) => target.ways.every((way) => way.includes(node)))!
+    const follower = nodes.find((node) => target.directions.every((direction) => direction.includes(node)))!
     const others = nodes.filter((node) => node !== follower)
     expect(follower).not.toBe(target.currentLeader)
-    expect(target.ways).toEqual(others.flatMap((other) => [`${follower}>${other}`, `${other}>${follower}`]).sort())
+    expect(target.directions).toEqual(
+      others.flatMap((other) => [`${follower}>${other}`, `${other}>${follower}`]).sort(),
+    )
   }
 })
 
@@ -173,6 +175,6 @@ it('cuts off the leader at the start of the fault, not the one at the draw', asy
     const target = new RecordedTarget(3, leader)
     await partition.draw(seeded(seed), nodes).begin(target)
     const others = nodes.filter((node) => node !== leader)
-    expect(target.ways).toEqual(others.flatMap((other) => [`${leader}>${other}`, `${other}>${leader}`]).sort())
+    expect(target.directions).toEqual(others.flatMap((other) => [`${leader}>${other}`, `${other}>${leader}`]).sort())
   }
 })

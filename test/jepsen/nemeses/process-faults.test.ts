@@ -30,14 +30,14 @@ function drawn(nemesis: Nemesis, name: string | RegExp): Fault {
 describe.each([
   [kill, 'kill', 'start', 'kills'],
   [pause, 'pause', 'resume', 'pauses'],
-] as const)('%s', (nemesis, verb, undo, figure) => {
+] as const)('%s', (nemesis, verb, undo, counter) => {
   it(`hits one, the leader, a majority or all (${verb})`, async () => {
     const names = new Set(Array.from({ length: 200 }, (_, seed) => nemesis.draw(seeded(seed), nodes).name))
     const all = ['n1', 'n2', 'n3', 'leader', 'n1,n2', 'n1,n3', 'n2,n3', 'n1,n2,n3'].map((name) => `${verb} ${name}`)
     expect(names).toEqual(new Set(all))
     const target = new RecordedTarget(3, 'n2')
     const fault = drawn(nemesis, `${verb} leader`)
-    expect((await fault.begin(target)).done).toEqual({ [figure]: 1 })
+    expect((await fault.begin(target)).done).toEqual({ [counter]: 1 })
     await fault.end(target)
     expect(target.calls).toEqual([`${verb} n2`, `${undo} n2`])
   })
@@ -46,7 +46,7 @@ describe.each([
     const target = new RecordedTarget(3)
     target.down.add('n1')
     const fault = drawn(nemesis, `${verb} n1,n2,n3`)
-    expect((await fault.begin(target)).done).toEqual({ [figure]: 2 })
+    expect((await fault.begin(target)).done).toEqual({ [counter]: 2 })
     await fault.end(target)
     expect(target.calls).toEqual([`${verb} n2`, `${verb} n3`, `${undo} n2`, `${undo} n3`])
   })
@@ -68,8 +68,8 @@ describe('rolling', () => {
       await start(node)
       target.late.add('n3')
     }
-    const { what, done: figures } = await fault.begin(target)
-    expect([what, figures]).toEqual(['given up after 1: n3 is not ready', { restarts: 1 }])
+    const { what, done: stats } = await fault.begin(target)
+    expect([what, stats]).toEqual(['given up after 1: n3 is not ready', { restarts: 1 }])
     expect(target.calls).toEqual(['stop n2', 'start n2'])
   })
 
@@ -82,7 +82,7 @@ describe('rolling', () => {
       await promise
     }
     const begun = first.begin(target)
-    expect((await second.begin(target)).what).toBe('nothing: another round is under way')
+    expect((await second.begin(target)).what).toBe('nothing: another rolling restart is in progress')
     reject(new Error('it hangs'))
     await expect(begun).rejects.toThrow('it hangs')
     await first.end(target)
@@ -137,7 +137,7 @@ describe('members', () => {
     expect(readdirSync(folder)).toEqual(['boot', 'wal'])
     expect((await fault.end(target)).done).toEqual({ additions: 1 })
     expect(readdirSync(folder)).toEqual([])
-    const calls = ['wound n2', 'remove n2 --timeout 15', 'work on n2', 'start n2', 'add n2 --promote --timeout 15']
+    const calls = ['damage n2', 'remove n2 --timeout 15', 'work on n2', 'start n2', 'add n2 --promote --timeout 15']
     expect(target.calls).toEqual([...calls, 'healed n2'])
   })
 
@@ -167,15 +167,15 @@ describe('members', () => {
 
   it('does nothing while another disk is damaged or another node is away', async () => {
     const target = clusterWithout()
-    target.isWoundable = false
+    target.allowsDamage = false
     const refused = drawn(members, 'remove the leader')
     expect((await refused.begin(target)).what).toBe('nothing: another disk is damaged')
     await refused.end(target)
-    expect(target.calls).toEqual(['wound n1'])
-    target.isWoundable = true
+    expect(target.calls).toEqual(['damage n1'])
+    target.allowsDamage = true
     const [first, second] = [drawn(members, 'remove n2'), drawn(members, 'remove n3')]
     await first.begin(target)
-    expect((await second.begin(target)).what).toBe('nothing: another change is under way')
+    expect((await second.begin(target)).what).toBe('nothing: another change is in progress')
     await second.end(target)
     await first.end(target)
     expect(target.calls.filter((call) => call.includes('n3'))).toEqual([])
@@ -190,9 +190,10 @@ it('kills a process with clients, and counts them', async () => {
 
 it('every nemesis has its own name, and none takes effect if nothing was done', () => {
   expect(new Set(nemeses.map(({ name }) => name)).size).toBe(nemeses.length)
-  for (const { bite, name } of nemeses) expect(bite({}), name).toEqual(expect.any(String))
-  const bites = { kills: 1, pauses: 1, transfers: 1, removals: 1, restarts: 1, clientsKilled: 1 }
-  for (const { bite } of [kill, pause, transfer, members, rolling, clients]) expect(bite(bites)).toBeUndefined()
+  for (const { checkEffect, name } of nemeses) expect(checkEffect({}), name).toEqual(expect.any(String))
+  const counters = { kills: 1, pauses: 1, transfers: 1, removals: 1, restarts: 1, clientsKilled: 1 }
+  for (const { checkEffect } of [kill, pause, transfer, members, rolling, clients])
+    expect(checkEffect(counters)).toBeUndefined()
 })
 
 function withResolvers(): { readonly promise: Promise<void>; readonly reject: (error: Error) => void } {

@@ -21,13 +21,13 @@ export class RecordedTarget implements FaultTarget {
   readonly nodes: readonly string[]
   readonly calls: string[] = []
   readonly down = new Set<string>()
-  /** The ways that are impaired now, with their impairments. */
+  /** The link directions that are impaired now, with their impairments. */
   readonly impaired = new Map<symbol, { readonly from: string; readonly to: string; readonly impairment: Impairment }>()
   readonly links: FaultTarget['links']
   currentLeader: string | undefined
   /** Nodes that never get ready. */
   readonly late = new Set<string>()
-  isWoundable = true
+  allowsDamage = true
   workersKilled = 0
   dataDirectory = '/nowhere'
   /**
@@ -42,9 +42,9 @@ export class RecordedTarget implements FaultTarget {
   /** The values of /metrics, by node. */
   readonly metrics = new Map<string, Readonly<Record<string, number>>>()
   readonly clocks = new Map<string, { readonly offsetMs: number; readonly rate: number }>()
-  /** `onBreak` is called when the shim breaks files. `bites` gives the effects that the shim reports at the end. */
+  /** `onBreak` is called when the shim breaks files. `counters` gives the effects that the shim reports at the end. */
   onBreak: (node: string, fault: FileFault) => void = () => {}
-  bites: (node: string, fault: FileFault) => Totals = () => ({})
+  counters: (node: string, fault: FileFault) => Totals = () => ({})
   /** Answers each command. */
   answer: (args: readonly string[]) => CliResult = () => done
 
@@ -67,8 +67,8 @@ export class RecordedTarget implements FaultTarget {
     }
   }
 
-  /** The impaired ways as `from>to`, sorted. */
-  get ways(): string[] {
+  /** The impaired link directions as `from>to`, sorted. */
+  get directions(): string[] {
     return [...this.impaired.values()].map(({ from, to }) => `${from}>${to}`).sort()
   }
 
@@ -108,7 +108,7 @@ export class RecordedTarget implements FaultTarget {
         return (ownEnds.get(node) ?? 0) - before
       },
       over: () => void this.expected.delete(node),
-      overWithItsLife: () => {
+      overAfterThisProcess: () => {
         this.expected.delete(node)
         this.lasting.add(node)
       },
@@ -158,9 +158,9 @@ export class RecordedTarget implements FaultTarget {
     return this.dataDirectory
   }
 
-  wound(node: string): boolean {
-    this.calls.push(`wound ${node}`)
-    return this.isWoundable
+  markDamaged(node: string): boolean {
+    this.calls.push(`damage ${node}`)
+    return this.allowsDamage
   }
 
   healed(node: string): void {
@@ -173,8 +173,8 @@ export class RecordedTarget implements FaultTarget {
     this.onBreak(node, fault)
     return async () => {
       if (!this.isRunning(node)) return undefined
-      this.calls.push(`mend ${node} ${fault.type}`)
-      return this.bites(node, fault)
+      this.calls.push(`repair ${node} ${fault.type}`)
+      return this.counters(node, fault)
     }
   }
 

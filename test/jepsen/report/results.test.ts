@@ -36,7 +36,7 @@ describe('A results folder', () => {
     })
   })
 
-  it('has the verdict, the seed, the versions, the faults and the figures as JSON', () => {
+  it('has the verdict, the seed, the versions, the faults and the statistics as JSON', () => {
     const results = JSON.parse(read('results.json'))
     const { verdict, settings, versions, faults, schedule, evidence } = run
     expect(results).toMatchObject({

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { seeded } from '../../../jepsen-lite/random.ts'
 import { Pacing } from '../../../jepsen-lite/run/pacing.ts'
 
-/** The turns of one slot until `untilMs`, if each operation takes `takesMs`. */
-function turns(pacing: Pacing, slot: number, untilMs: number, takesMs: number): number[] {
+/** The start times of one slot until `untilMs`, if each operation takes `takesMs`. */
+function startTimes(pacing: Pacing, slot: number, untilMs: number, takesMs: number): number[] {
   const at: number[] = []
   for (let nowMs = 0; ; ) {
     nowMs += pacing.waitMs(slot, nowMs)
@@ -16,14 +16,14 @@ function turns(pacing: Pacing, slot: number, untilMs: number, takesMs: number): 
 describe('pacing', () => {
   it('has the requested rate on average, for all slots together', () => {
     const pacing = new Pacing(200, 10, seeded(1))
-    const all = Array.from({ length: 10 }, (_, slot) => turns(pacing, slot, 30_000, 1).length)
+    const all = Array.from({ length: 10 }, (_, slot) => startTimes(pacing, slot, 30_000, 1).length)
     const perSecond = all.reduce((sum, count) => sum + count, 0) / 30
     expect(perSecond).toBeGreaterThan(190)
     expect(perSecond).toBeLessThan(210)
   })
 
   it('draws the gaps from the seed, different ones for each slot', () => {
-    const of = (seed: number, slot: number) => turns(new Pacing(100, 4, seeded(seed)), slot, 2_000, 0)
+    const of = (seed: number, slot: number) => startTimes(new Pacing(100, 4, seeded(seed)), slot, 2_000, 0)
     expect(of(5, 1)).toEqual(of(5, 1))
     expect(of(5, 1)).not.toEqual(of(6, 1))
     expect(of(5, 1)).not.toEqual(of(5, 2))

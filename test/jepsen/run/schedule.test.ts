@@ -17,20 +17,20 @@ function nemesis(name: string): Nemesis {
       begin: async () => ({ what: '', done: {} }),
       end: async () => ({ what: '', done: {} }),
     }),
-    bite: () => undefined,
+    checkEffect: () => undefined,
   }
 }
 
 const three = ['kill', 'pause', 'cut'].map(nemesis)
 const plan = (seed: number, nemeses = three, seconds = 60) =>
   planSchedule(seeded(seed), nemeses, nodes, seconds * 1_000)
-const told = (schedule: readonly ScheduledFault[]) => schedule.map(({ fault: _, ...planned }) => planned)
+const withoutFaults = (schedule: readonly ScheduledFault[]) => schedule.map(({ fault: _, ...planned }) => planned)
 const overlap = (a: ScheduledFault, b: ScheduledFault) => a.atMs < b.atMs + b.holdMs && b.atMs < a.atMs + a.holdMs
 
 describe('a schedule', () => {
   it('is a function of the seed', () => {
-    expect(told(plan(7))).toEqual(told(plan(7)))
-    expect(told(plan(7))).not.toEqual(told(plan(8)))
+    expect(withoutFaults(plan(7))).toEqual(withoutFaults(plan(7)))
+    expect(withoutFaults(plan(7))).not.toEqual(withoutFaults(plan(8)))
   })
 
   it('is in order, numbered, and quiet at its start and end, for any seed and length', () => {
@@ -50,10 +50,10 @@ describe('a schedule', () => {
     )
   })
 
-  it('gives each nemesis a turn before any has its second', () => {
+  it('gives each nemesis a fault before any has its second', () => {
     for (let seed = 0; seed < 50; seed++) {
       const first = plan(seed, three, 300).slice(0, 3)
-      // An episode leaves out a second fault of one nemesis, so the first turns may be fewer than three.
+      // An episode leaves out a second fault of one nemesis, so the first faults may be fewer than three.
       const names = first.map(({ nemesis }) => nemesis)
       expect(new Set(names).size).toBeGreaterThanOrEqual(2)
       const counts = three.map(({ name }) => plan(seed, three, 300).filter((each) => each.nemesis === name).length)
@@ -61,7 +61,7 @@ describe('a schedule', () => {
     }
   })
 
-  it('has overlapping faults of different nemeses, and quiet times without any', () => {
+  it('has overlapping faults of different nemeses, and quiet periods without any', () => {
     const schedules = Array.from({ length: 20 }, (_, seed) => plan(seed))
     const pairs = schedules.flatMap((schedule) =>
       schedule.flatMap((a, i) => schedule.slice(i + 1).flatMap((b) => (overlap(a, b) ? [[a, b] as const] : []))),

@@ -46,7 +46,7 @@ let drains: Operation[]
 function slots(hangsMs = 60_000): Slots {
   return new Slots({
     concurrency: CONCURRENCY,
-    plan: {
+    generator: {
       next: (slot) => (left[slot]! > 0 ? { f: 'step', value: left[slot]!-- } : undefined),
       drain: () => drains,
     },
@@ -156,7 +156,7 @@ describe('slots', () => {
     expect(stepsOf('ok').map(({ process }) => process)).toContain(1 + CONCURRENCY)
   })
 
-  it('do not report an operation as hanging if its answer came while this process stood still', async () => {
+  it('do not report an operation as hanging if its answer came while this process was stalled', async () => {
     left = [0, 1, 0]
     clients.answer = () =>
       new Promise((resolve) => {

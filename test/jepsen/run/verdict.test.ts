@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Nemesis } from '../../../jepsen-lite/nemesis.ts'
 import type { FaultWindow } from '../../../jepsen-lite/run/result.ts'
-import { bitesOf, type Evidence, verdictOf } from '../../../jepsen-lite/run/verdict.ts'
+import { type Evidence, effectsOf, verdictOf } from '../../../jepsen-lite/run/verdict.ts'
 
 const window: FaultWindow = {
   number: 0,
@@ -41,7 +41,7 @@ describe('a verdict', () => {
       { bite: [{ ...good.bite[0]!, problem: 'nobody died' }] },
       'the faults of kill had no effect: nobody died',
     ],
-    ['the run did not end in order', { shortcomings: ['3 slots were not drained'] }, '3 slots were not drained'],
+    ['the run did not end gracefully', { shortcomings: ['3 slots were not drained'] }, '3 slots were not drained'],
     ['a fault could not begin', { faults: [{ ...window, error: 'kill n1 could not begin' }] }, 'could not begin'],
     [
       'the checker could not decide',
@@ -75,17 +75,17 @@ describe('a verdict', () => {
 })
 
 describe('the evidence for a verdict', () => {
-  it('has the summed effects of each nemesis, which the nemesis judges', () => {
+  it('has the summed effects of each nemesis, which the nemesis checks', () => {
     const nemesis = (name: string): Nemesis => ({
       name,
       about: '',
       draw: () => {
         throw new Error('not asked')
       },
-      bite: ({ kills = 0 }) => (kills >= 3 ? undefined : `${kills} kills`),
+      checkEffect: ({ kills = 0 }) => (kills >= 3 ? undefined : `${kills} kills`),
     })
     const windows = [window, { ...window, done: { kills: 2 } }, { ...window, nemesis: 'pause', done: { kills: 1 } }]
-    expect(bitesOf([nemesis('kill'), nemesis('pause'), nemesis('cut')], windows)).toEqual([
+    expect(effectsOf([nemesis('kill'), nemesis('pause'), nemesis('cut')], windows)).toEqual([
       { nemesis: 'kill', faults: 2, done: { kills: 3 } },
       { nemesis: 'pause', faults: 1, done: { kills: 1 }, problem: '1 kills' },
       { nemesis: 'cut', faults: 0, done: {}, problem: 'none of its faults was run' },

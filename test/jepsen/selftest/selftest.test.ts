@@ -27,14 +27,14 @@ const verdictOf = (valid: boolean | 'unknown' | 'crashed') => {
 
 describe('a planted bug', () => {
   let packageFolder: string
-  let told: string[]
+  let recorded: string[]
 
   beforeEach(() => {
     packageFolder = realDiskFolder()
     mkdirSync(path.join(packageFolder, 'dist'))
     writeFileSync(path.join(packageFolder, 'package.json'), '{}')
     writeFileSync(path.join(packageFolder, 'dist/a.js'), 'one; other')
-    told = []
+    recorded = []
   })
   afterEach(() => rmSync(packageFolder, { recursive: true, force: true }))
 
@@ -45,7 +45,7 @@ describe('a planted bug', () => {
       seeds.push(seed)
       return verdictOf(verdicts.shift() ?? true)
     },
-    tell: (line: string) => void told.push(line),
+    log: (line: string) => void recorded.push(line),
   })
 
   it('is in the copy of the build and not in the build', () => {
@@ -62,10 +62,10 @@ describe('a planted bug', () => {
     ])
     const [finding] = await findPlantedBugs([bugOf('three')], hooks([false]))
     expect(finding).toMatchObject({ anomaly: undefined, problem: expect.stringContaining('fits 0 times') })
-    expect(told[0]).toMatch(/^NOT FOUND/)
+    expect(recorded[0]).toMatch(/^NOT FOUND/)
   })
 
-  it('fits the present build, for every bug of the suite', () => {
+  it('applies to the present build, for every bug of the suite', () => {
     expect(misfits(plantedBugs, path.resolve(import.meta.dirname, '../../..'))).toEqual([])
   })
 

@@ -12,24 +12,24 @@ it('a receive records its messages, marks changed bodies, and records how each s
   await queue.setup({ client, random: seeded(1), concurrency: 2 })
   await client.publish('jobs.new', padded(1, 10))
   await client.publish('jobs.new', { ...padded(2, 10), padding: 'ccccccccc' })
-  const told: { readonly [key: string]: Json }[] = []
+  const recorded: { readonly [key: string]: Json }[] = []
   const process = await queue.open({
     connectOptions: { servers: mesh.urls },
     // A slot without a subscription.
     slot: 1,
     process: 1,
     concurrency: 2,
-    emit: async (name, f, value) => void told.push({ name, f, ...(value as { readonly [key: string]: Json }) }),
+    emit: async (name, f, value) => void recorded.push({ name, f, ...(value as { readonly [key: string]: Json }) }),
   })
   expect(await process.invoke({ f: 'receive', value: { max: 2, waitMs: 1_000 } })).toMatchObject({ type: 'ok' })
   await process.close()
-  const delivered = told.filter(({ f }) => f === 'deliver')
+  const delivered = recorded.filter(({ f }) => f === 'deliver')
   expect(delivered.map(({ id, corrupt }) => [id, corrupt])).toEqual([
     [1, undefined],
     [2, true],
   ])
   for (const { name, message } of delivered) {
-    const events = told.filter((each) => each.name === name && each.message === message)
+    const events = recorded.filter((each) => each.name === name && each.message === message)
     expect(events.map(({ f }) => f)).toEqual(['deliver', 'settle', 'settled'])
   }
 })

@@ -19,14 +19,14 @@ import { eventually } from '../../support/eventually.ts'
 const CONCURRENCY = 3
 const OPERATIONS = 30
 
-function planOf({ plan }: Workload, seed: number) {
-  return plan({ random: seeded(seed), concurrency: CONCURRENCY })
+function generatorOf({ generator }: Workload, seed: number) {
+  return generator({ random: seeded(seed), concurrency: CONCURRENCY })
 }
 
 function operations(workload: Workload, seed: number, slots: readonly number[]): (Operation | undefined)[][] {
-  const plan = planOf(workload, seed)
+  const generator = generatorOf(workload, seed)
   const drawn: (Operation | undefined)[][] = Array.from({ length: CONCURRENCY }, () => [])
-  for (let i = 0; i < 200; i++) for (const slot of slots) drawn[slot]!.push(plan.next(slot))
+  for (let i = 0; i < 200; i++) for (const slot of slots) drawn[slot]!.push(generator.next(slot))
   return drawn
 }
 
@@ -38,14 +38,14 @@ describe.each(workloads.map((workload) => [workload.name, workload] as const))('
     expect(operations(workload, 8, [0, 1, 2])).not.toEqual(all)
   })
 
-  it('has a floor for its pulse operation, and draws it often', () => {
-    const { floors, pulse } = workload
-    expect(floors[pulse]).toBeGreaterThan(0)
+  it('has a minimum for its liveness operation, and draws it often', () => {
+    const { minSuccesses, livenessOperation } = workload
+    expect(minSuccesses[livenessOperation]).toBeGreaterThan(0)
     const drawn = operations(workload, 7, [0, 1, 2]).flat()
-    expect(drawn.filter((operation) => operation?.f === pulse).length).toBeGreaterThan(drawn.length / 5)
+    expect(drawn.filter((operation) => operation?.f === livenessOperation).length).toBeGreaterThan(drawn.length / 5)
   })
 
-  it('is valid on a node without faults, and reaches every event that has a floor', {
+  it('is valid on a node without faults, and reaches every event that has a minimum', {
     timeout: 60_000,
   }, async () => {
     const mesh = closeAfterTest(await TestMesh.start({ ...workload.nodeOptions }, 1))
@@ -53,7 +53,7 @@ describe.each(workloads.map((workload) => [workload.name, workload] as const))('
     const { valid, anomalies } = workload.check(history, { concurrency: CONCURRENCY, nodes: 1 })
     expect({ valid, anomalies }).toEqual({ valid: true, anomalies: [] })
     const done = new Set(history.filter(({ type }) => type === 'ok').map(({ f }) => f))
-    expect(Object.keys(workload.floors).filter((f) => !done.has(f))).toEqual([])
+    expect(Object.keys(workload.minSuccesses).filter((f) => !done.has(f))).toEqual([])
   })
 })
 
@@ -110,7 +110,7 @@ it('the workload request-reply marks changed bodies of requests and replies', as
   await client.close()
 })
 
-it('the workload linearizable declares queues in advance, and asks for lengths without declaring any', async () => {
+it('the workload linearizable declares queues in advance, and reads lengths without declaring any', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const context = { connectOptions: { servers: mesh.urls }, concurrency: 4, emit: async () => {} }
   const [writer, reader] = await Promise.all(
@@ -137,7 +137,7 @@ async function run(workload: Workload, mesh: TestMesh) {
   await workload.setup({ client: await mesh.clientOf(), random, concurrency: CONCURRENCY })
   const began = performance.now()
   const recorder = new Recorder(() => Math.round((performance.now() - began) * 1e6))
-  const plan = planOf(workload, 11)
+  const generator = generatorOf(workload, 11)
   const slot = async (slot: number) => {
     let process = slot
     const open = () =>
@@ -159,9 +159,9 @@ async function run(workload: Workload, mesh: TestMesh) {
       client = await open()
       return false
     }
-    for (let i = 0; i < OPERATIONS; i++) await invoke(plan.next(slot)!)
+    for (let i = 0; i < OPERATIONS; i++) await invoke(generator.next(slot)!)
     return async () => {
-      for (const operation of plan.drain(slot)) while (!(await invoke(operation)));
+      for (const operation of generator.drain(slot)) while (!(await invoke(operation)));
       await client.close()
     }
   }

@@ -44,7 +44,7 @@ function whatItDoes(): void {
     await cluster?.shutDown()
   })
 
-  it('replaces a leader that nobody hears though it is alive, and agrees when it is healed', async () => {
+  it('replaces a leader that is alive but cannot send, and agrees when it is healed', async () => {
     const leader = await eventually(() => cluster.leader())
     const others = cluster.nodes.filter((node) => node !== leader)
     for (const other of others) await cluster.links.impair(leader, other, { type: 'blackhole' })

@@ -8,11 +8,11 @@ import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { runCli } from '../../../../jepsen-lite/cli.ts'
-import { inside, tell } from '../../../../jepsen-lite/cluster/namespaces/commands.ts'
+import { inside, runTool } from '../../../../jepsen-lite/cluster/namespaces/commands.ts'
 import { NamespaceLinks } from '../../../../jepsen-lite/cluster/namespaces/links.ts'
 import { listNames, sweep } from '../../../../jepsen-lite/cluster/namespaces/names.ts'
+import { Topology } from '../../../../jepsen-lite/cluster/namespaces/topology.ts'
 import { namespacesUnavailable } from '../../../../jepsen-lite/cluster/namespaces/unavailable.ts'
-import { Wires } from '../../../../jepsen-lite/cluster/namespaces/wires.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { NamespacePeer, PORT } from './peer.ts'
 
@@ -39,29 +39,29 @@ async function isRefused(): Promise<void> {
 }
 
 function whatTheyDo(): void {
-  let wires: Wires
+  let topology: Topology
   let links: NamespaceLinks
   let n1: NamespacePeer
   let n2: NamespacePeer
 
   beforeEach(async () => {
-    wires = await Wires.lay(['n1', 'n2'])
-    links = new NamespaceLinks(wires)
-    n1 = await NamespacePeer.start(wires.places.get('n1')!)
-    n2 = await NamespacePeer.start(wires.places.get('n2')!)
+    topology = await Topology.create(['n1', 'n2'])
+    links = new NamespaceLinks(topology)
+    n1 = await NamespacePeer.start(topology.namespaces.get('n1')!)
+    n2 = await NamespacePeer.start(topology.namespaces.get('n2')!)
   })
 
   afterEach(async () => {
     await Promise.all([n1.die(), n2.die()])
-    wires.remove()
+    topology.remove()
   })
 
   it('a process in a namespace is our own child, with its id, its channel and its signals', async () => {
     expect(n1.pid).toBe(n1.child.pid)
     await n2.connectTo(n1)
-    expect(n1.accepted).toEqual([n2.place.address])
+    expect(n1.accepted).toEqual([n2.namespace.address])
     expect(await n1.die()).toBe('SIGKILL')
-    n2.dial(n1.place.address)
+    n2.dial(n1.namespace.address)
     await n2.endsWith('ECONNREFUSED')
   })
 
@@ -79,17 +79,17 @@ function whatTheyDo(): void {
     expect([links.bytesDropped, await end()]).toEqual([effect.bytesDropped, effect])
   })
 
-  it('a blackhole to the clients affects neither the way from them nor other nodes', async () => {
-    const client = await dialed(n1.place.address)
+  it('a blackhole to the clients affects neither the opposite direction nor other nodes', async () => {
+    const client = await dialed(n1.namespace.address)
     await eventually(() => n1.accepted.length === 1)
-    expect(n1.accepted).toEqual([wires.clientAddress])
+    expect(n1.accepted).toEqual([topology.clientAddress])
     const end = await links.impair('n1', links.clients, { type: 'blackhole' })
     let heard = ''
     client.on('data', (bytes) => (heard += bytes))
     n1.say('down')
     client.write('up')
     await n1.hears('up')
-    ;(await dialed(n2.place.address)).destroy()
+    ;(await dialed(n2.namespace.address)).destroy()
     expect(heard).toBe('')
     await end()
     await eventually(() => heard === 'down', { what: 'it comes late' })
@@ -98,10 +98,10 @@ function whatTheyDo(): void {
 
   it('a stall holds up clients but never the harness', async () => {
     const end = await links.impair(links.clients, 'n1', { type: 'stall' })
-    const client = connect(PORT, n1.place.address)
+    const client = connect(PORT, n1.namespace.address)
     let isConnected = false
     client.once('connect', () => (isConnected = true))
-    ;(await dialed(n1.place.harnessAddress)).destroy()
+    ;(await dialed(n1.namespace.harnessAddress)).destroy()
     expect(isConnected).toBe(false)
     await eventually(async () => (await countedIn('n1')) > 0, { what: 'the dial is held up' })
     expect(await end()).toMatchObject({ bytesDropped: 0, socketsReset: 0 })
@@ -119,15 +119,15 @@ function whatTheyDo(): void {
       await n1.endsWith('ECONNRESET')
       n2.say('up')
       await n2.endsWith('ECONNRESET')
-      n2.dial(n1.place.address)
+      n2.dial(n1.namespace.address)
       await n2.endsWith('ECONNREFUSED')
-      n1.dial(n2.place.address)
+      n1.dial(n2.namespace.address)
       await n1.endsWith('ECONNREFUSED')
       expect([n1.text, n2.text]).toEqual(['', ''])
       const { bytesDropped, socketsReset } = await end()
       expect(bytesDropped).toBeGreaterThan(0)
       expect(socketsReset).toBeGreaterThanOrEqual(4)
-      n2.dial(n1.place.address)
+      n2.dial(n1.namespace.address)
       await eventually(() => n2.connected.length === 2, { what: 'it is let in again' })
     },
   )
@@ -146,7 +146,7 @@ function whatTheyDo(): void {
     expect((await end()).bytesDelayed).toBeGreaterThan(0)
   })
 
-  it('faults on one way add up, and healing ends all of them', async () => {
+  it('faults in one direction add up, and healing ends all of them', async () => {
     await n2.connectTo(n1)
     const ends = await Promise.all(
       (['blackhole', 'stall', 'reset'] as const).map((type) => links.impair('n2', 'n1', { type })),
@@ -157,7 +157,7 @@ function whatTheyDo(): void {
     expect(n2.ended).toEqual([])
     await links.heal()
     await n1.hears('up')
-    expect(await tell([...inside(n1.place.name), 'nft', 'list', 'ruleset'])).toBe('')
+    expect(await runTool([...inside(n1.namespace.name), 'nft', 'list', 'ruleset'])).toBe('')
     expect(links.bytesDelayed).toBe((await ends[1]!()).bytesDelayed)
   })
 
@@ -170,39 +170,39 @@ function whatTheyDo(): void {
   })
 
   it('leaves nothing behind when it is removed', async () => {
-    const names = [...wires.places.values()].map(({ name }) => name)
+    const names = [...topology.namespaces.values()].map(({ name }) => name)
     expect(await listNames()).toEqual(expect.arrayContaining(names))
-    expect(addressesHere()).toContain(wires.clientAddress)
-    wires.remove()
+    expect(addressesHere()).toContain(topology.clientAddress)
+    topology.remove()
     const hub = names[0]!.replace(/n1$/, 'hub')
     for (const name of [...names, hub]) expect(await listNames()).not.toContain(name)
-    expect(addressesHere()).not.toContain(wires.clientAddress)
+    expect(addressesHere()).not.toContain(topology.clientAddress)
   })
 
   it('removes what a killed run left, with its processes, but nothing of a running one', async () => {
     const source = pathToFileURL(
-      path.resolve(import.meta.dirname, '../../../../jepsen-lite/cluster/namespaces/wires.ts'),
+      path.resolve(import.meta.dirname, '../../../../jepsen-lite/cluster/namespaces/topology.ts'),
     )
     const program = `
       process.on('disconnect', () => process.exit())
-      import('${source}').then(({ Wires }) => Wires.lay(['n1'])).then((wires) => process.send([...wires.places.values()]))`
+      import('${source}').then(({ Topology }) => Topology.create(['n1'])).then((topology) => process.send([...topology.namespaces.values()]))`
     const run = spawn(process.execPath, ['--import', 'tsx', '-e', program], {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })
     const isOver = once(run, 'exit')
-    const [[place]] = await once(run, 'message')
-    expect(await sweep()).not.toContain(place.name)
-    const left = await NamespacePeer.start(place)
+    const [[namespace]] = await once(run, 'message')
+    expect(await sweep()).not.toContain(namespace.name)
+    const left = await NamespacePeer.start(namespace)
     run.kill('SIGKILL')
     await isOver
     const gone = once(left.child, 'exit')
     // Another test file may sweep at the same time.
     await eventually(async () => {
       await sweep()
-      return !(await listNames()).includes(place.name)
+      return !(await listNames()).includes(namespace.name)
     })
     expect(await gone).toEqual([null, 'SIGKILL'])
-    expect(await listNames()).toEqual(expect.arrayContaining([n1.place.name, n2.place.name]))
+    expect(await listNames()).toEqual(expect.arrayContaining([n1.namespace.name, n2.namespace.name]))
   })
 
   async function dialed(address: string): Promise<Socket> {
@@ -213,7 +213,7 @@ function whatTheyDo(): void {
 
   /** The number of packets that a node's filters have counted. */
   async function countedIn(node: string): Promise<number> {
-    const rules = await tell([...inside(wires.places.get(node)!.name), 'nft', 'list', 'ruleset'])
+    const rules = await runTool([...inside(topology.namespaces.get(node)!.name), 'nft', 'list', 'ruleset'])
     return [...rules.matchAll(/packets (\d+)/g)].reduce((sum, [, packets]) => sum + Number(packets), 0)
   }
 }

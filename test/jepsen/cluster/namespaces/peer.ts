@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import process from 'node:process'
 import { inside } from '../../../../jepsen-lite/cluster/namespaces/commands.ts'
-import type { Place } from '../../../../jepsen-lite/cluster/namespaces/wires.ts'
+import type { NodeNamespace } from '../../../../jepsen-lite/cluster/namespaces/topology.ts'
 import { eventually } from '../../../support/eventually.ts'
 
 export const PORT = 7100
@@ -29,7 +29,7 @@ process.on('message', ({ dial, say }) => {
 process.on('disconnect', () => process.exit())
 `
 
-interface Told {
+interface Report {
   readonly pid?: number
   readonly heard?: string
   readonly accepted?: string
@@ -38,7 +38,7 @@ interface Told {
 }
 
 export class NamespacePeer {
-  readonly place: Place
+  readonly namespace: NodeNamespace
   readonly child: ChildProcess
   /** The process id that the process itself reports. */
   pid = 0
@@ -48,18 +48,18 @@ export class NamespacePeer {
   /** Codes of the errors of its sockets. */
   readonly ended: string[] = []
 
-  static async start(place: Place): Promise<NamespacePeer> {
-    const peer = new NamespacePeer(place)
-    await eventually(() => peer.pid !== 0, { what: `the process in ${place.name} listens` })
+  static async start(namespace: NodeNamespace): Promise<NamespacePeer> {
+    const peer = new NamespacePeer(namespace)
+    await eventually(() => peer.pid !== 0, { what: `the process in ${namespace.name} listens` })
     return peer
   }
 
-  private constructor(place: Place) {
-    this.place = place
-    const command: readonly string[] = [...inside(place.name), process.execPath, '-e', PROGRAM]
+  private constructor(namespace: NodeNamespace) {
+    this.namespace = namespace
+    const command: readonly string[] = [...inside(namespace.name), process.execPath, '-e', PROGRAM]
     const [program, ...args] = command as [string, ...string[]]
     this.child = spawn(program, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
-    this.child.on('message', (told: Told) => this.#hear(told))
+    this.child.on('message', (report: Report) => this.#onReport(report))
   }
 
   say(text: string): void {
@@ -72,18 +72,18 @@ export class NamespacePeer {
 
   /** Connects this process to the other, and waits until both have the socket. */
   async connectTo(other: NamespacePeer): Promise<void> {
-    this.dial(other.place.address)
+    this.dial(other.namespace.address)
     await eventually(() => this.connected.length > 0 && other.accepted.length > 0, { what: 'they are connected' })
   }
 
   async hears(text: string): Promise<void> {
     await eventually(() => this.text === text, {
-      what: `${this.place.id} hears '${text.slice(0, 50)}'`,
+      what: `${this.namespace.id} hears '${text.slice(0, 50)}'`,
     })
   }
 
   async endsWith(code: string): Promise<void> {
-    await eventually(() => this.ended.includes(code), { what: `a socket of ${this.place.id} ends with ${code}` })
+    await eventually(() => this.ended.includes(code), { what: `a socket of ${this.namespace.id} ends with ${code}` })
   }
 
   async die(): Promise<NodeJS.Signals | null> {
@@ -94,7 +94,7 @@ export class NamespacePeer {
     return this.child.signalCode
   }
 
-  #hear({ pid, heard, accepted, connected, ended }: Told): void {
+  #onReport({ pid, heard, accepted, connected, ended }: Report): void {
     if (pid !== undefined) this.pid = pid
     if (heard !== undefined) this.text += heard
     if (accepted !== undefined) this.accepted.push(accepted)

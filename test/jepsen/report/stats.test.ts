@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Event, EventType } from '../../../jepsen-lite/history.ts'
-import { figuresOf, gapsOf, quantilesOf } from '../../../jepsen-lite/report/figures.ts'
 import { operationsOf } from '../../../jepsen-lite/report/operations.ts'
+import { gapsOf, quantilesOf, statsOf } from '../../../jepsen-lite/report/stats.ts'
 
 /** `[milliseconds, process, type, f]` each. */
 function historyOf(...rows: readonly (readonly [number, number | string, EventType, string])[]): Event[] {
@@ -27,7 +27,7 @@ describe('Operations', () => {
   })
 
   it("leave out the nemesis, and list consumers' events separately", () => {
-    const { spans, told, names } = operationsOf(
+    const { spans, emitted, names } = operationsOf(
       historyOf(
         [0, 'nemesis', 'info', 'kill'],
         [1, 'c', 'ok', 'deliver'],
@@ -36,7 +36,7 @@ describe('Operations', () => {
       ),
     )
     expect(spans.map(({ f }) => f)).toEqual(['a'])
-    expect(told.map(({ index }) => index)).toEqual([1, 2])
+    expect(emitted.map(({ index }) => index)).toEqual([1, 2])
     expect(names).toEqual(['a', 'deliver'])
   })
 })
@@ -97,7 +97,7 @@ describe('The time without an ok', () => {
   })
 })
 
-describe('Figures', () => {
+describe('Statistics', () => {
   it('count outcomes, and measure the latency of ok operations', () => {
     const history = historyOf(
       [0, 0, 'invoke', 'a'],
@@ -107,7 +107,7 @@ describe('Figures', () => {
       [906, 0, 'invoke', 'a'],
       [907, 'c', 'ok', 'deliver'],
     )
-    const [a, deliver] = figuresOf(history, operationsOf(history), ALWAYS)
+    const [a, deliver] = statsOf(history, operationsOf(history), ALWAYS)
     expect(a).toMatchObject({ f: 'a', ok: 1, fail: 1, info: 1, told: 0, latencyMs: { p50: 4, max: 4 } })
     expect(deliver).toMatchObject({ f: 'deliver', ok: 0, told: 1, latencyMs: undefined })
   })

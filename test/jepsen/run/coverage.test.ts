@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Event } from '../../../jepsen-lite/history.ts'
-import { countsOf, type Operated, shortfallsOf } from '../../../jepsen-lite/run/floors.ts'
+import { type CoverageInput, countsOf, shortfallsOf } from '../../../jepsen-lite/run/coverage.ts'
 import type { FaultWindow } from '../../../jepsen-lite/run/result.ts'
 
 const S = 1e9
@@ -26,7 +26,7 @@ function publishes(perSecond: number, when: (second: number) => boolean): Event[
   return history
 }
 
-/** Quiet times: 0–5, 10–14, 16–18 and 30–34 s, and 65–70 s before the heal. */
+/** Quiet periods: 0–5, 10–14, 16–18 and 30–34 s, and 65–70 s before the heal. */
 const faults = [
   fault('kill a', 5, 10),
   fault('kill b', 14, 16),
@@ -34,43 +34,44 @@ const faults = [
   fault('kill d', 20, 22),
   fault('kill e', 34, 65),
 ]
-const workload = { floors: { publish: 60 }, pulse: 'publish' }
+const workload = { minSuccesses: { publish: 60 }, livenessOperation: 'publish' }
 
-function operated(change: Partial<Operated> = {}): Operated {
+function input(change: Partial<CoverageInput> = {}): CoverageInput {
   return { history: publishes(2, () => true), workload, from: 0, to: END * S, faults, ...change }
 }
 
 const within = (from: number, to: number) => (second: number) => second >= from && second < to
 
 describe('the shortfall of a run', () => {
-  it('is empty if enough operations succeeded under faults and in every quiet time', () => {
-    expect(shortfallsOf(operated())).toEqual([])
+  it('is empty if enough operations succeeded under faults and in every quiet period', () => {
+    expect(shortfallsOf(input())).toEqual([])
   })
 
-  it('is reported if the floor was reached only before the first fault and after the last one', () => {
+  it('is reported if the minimum was reached only before the first fault and after the last one', () => {
     const isQuiet = (second: number) => within(0, 4.9)(second) || within(65, 70)(second)
     const history = [...publishes(60, isQuiet), ...publishes(1, within(10, 14)), ...publishes(1, within(30, 34))]
-    expect(shortfallsOf(operated({ history }))).toEqual([
+    expect(shortfallsOf(input({ history }))).toEqual([
       'only 8 of at least 60 publish succeeded under faults, in 60.0 s',
     ])
   })
 
   it('is measured over the whole time when there are no faults', () => {
-    expect(shortfallsOf(operated({ faults: [], history: publishes(1, () => true) }))).toEqual([])
+    expect(shortfallsOf(input({ faults: [], history: publishes(1, () => true) }))).toEqual([])
     const few = publishes(1, (second) => second % 2 === 0)
-    expect(shortfallsOf(operated({ faults: [], history: few }))).toEqual([
+    expect(shortfallsOf(input({ faults: [], history: few }))).toEqual([
       'only 35 of at least 70 publish succeeded, in 70.0 s',
     ])
   })
 
   it("counts consumers' events too, but only successes", () => {
-    const told = (process: number | string, type: Event['type']): Event[] =>
+    const events = (process: number | string, type: Event['type']): Event[] =>
       Array.from({ length: 60 }, (_, i) => ({ index: i, time: 20 * S, process, type, f: 'settled', value: null }))
-    const floors = { settled: 60 }
-    const history = operated().history
-    const settled = (more: Event[]) => operated({ history: [...history, ...more], workload: { ...workload, floors } })
-    expect(shortfallsOf(settled(told('c1', 'ok')))).toEqual([])
-    for (const more of [told(1, 'info'), told(1, 'fail'), told(1, 'invoke'), []]) {
+    const minSuccesses = { settled: 60 }
+    const history = input().history
+    const settled = (more: Event[]) =>
+      input({ history: [...history, ...more], workload: { ...workload, minSuccesses } })
+    expect(shortfallsOf(settled(events('c1', 'ok')))).toEqual([])
+    for (const more of [events(1, 'info'), events(1, 'fail'), events(1, 'invoke'), []]) {
       expect(shortfallsOf(settled(more))).toEqual([expect.stringContaining('only 0 of at least 60 settled')])
     }
   })
@@ -80,22 +81,22 @@ describe('the shortfall of a run', () => {
     ['after kill a', 10, 14],
     ['after kill c', 30, 34],
     ['after kill e', 65, 70],
-  ])('includes a quiet time %s without a success', (when, from, to) => {
+  ])('includes a quiet period %s without a success', (when, from, to) => {
     const history = publishes(2, (second) => !within(from, to)(second))
-    expect(shortfallsOf(operated({ history }))).toEqual([
-      `no publish began and succeeded in the quiet time ${when}, from ${from}.0 s to ${to}.0 s`,
+    expect(shortfallsOf(input({ history }))).toEqual([
+      `no publish began and succeeded in the quiet period ${when}, from ${from}.0 s to ${to}.0 s`,
     ])
   })
 
-  it('does not include a quiet time that is too short for the cluster to recover', () => {
+  it('does not include a quiet period that is too short for the cluster to recover', () => {
     const history = publishes(2, (second) => !within(16, 18)(second))
-    expect(shortfallsOf(operated({ history }))).toEqual([])
+    expect(shortfallsOf(input({ history }))).toEqual([])
   })
 
   it.each([
     ['was begun under the fault before', 9.95, 12],
     ['ended under the fault after', 12, 14.5],
-  ])('includes a quiet time whose only success %s', (_, from, to) => {
+  ])('includes a quiet period whose only success %s', (_, from, to) => {
     const rest = publishes(2, (second) => !within(9.9, 14)(second))
     const other = { process: 1, f: 'publish', value: null, index: 0 }
     const history: Event[] = [
@@ -103,14 +104,14 @@ describe('the shortfall of a run', () => {
       { ...other, type: 'invoke', time: from * S },
       { ...other, type: 'ok', time: to * S },
     ]
-    expect(shortfallsOf(operated({ history }))).toEqual([expect.stringContaining('quiet time after kill a')])
+    expect(shortfallsOf(input({ history }))).toEqual([expect.stringContaining('quiet period after kill a')])
   })
 
-  it('includes a quiet time in which only operations succeeded that need no leader', () => {
+  it('includes a quiet period in which only operations succeeded that need no leader', () => {
     const history = publishes(2, (second) => !within(10, 14)(second)).concat(
       publishes(2, within(10, 14)).map((event) => ({ ...event, process: 1, f: 'away' })),
     )
-    expect(shortfallsOf(operated({ history }))).toEqual([expect.stringContaining('quiet time after kill a')])
+    expect(shortfallsOf(input({ history }))).toEqual([expect.stringContaining('quiet period after kill a')])
   })
 })
 

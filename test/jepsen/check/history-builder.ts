@@ -1,8 +1,8 @@
-/** Writes histories by hand: events follow each other by a millisecond unless told otherwise. */
+/** Builds histories. By default, events are one millisecond apart. */
 import type { Event, EventType, Json } from '../../../jepsen-lite/history.ts'
 import type { CheckResult } from '../../../jepsen-lite/workload.ts'
 
-export interface Handed {
+export interface TestDelivery {
   readonly consumer: string
   readonly queue: string
   readonly id: Json
@@ -11,7 +11,7 @@ export interface Handed {
   readonly topic?: string
 }
 
-export class Story {
+export class HistoryBuilder {
   readonly history: Event[] = []
   #time = 0
 
@@ -37,38 +37,38 @@ export class Story {
     return this.#complete(process, 'info', value)
   }
 
-  tell(name: string, f: string, value: Json = {}): this {
+  emit(name: string, f: string, value: Json = {}): this {
     return this.#add(name, 'ok', f, value)
   }
 
-  deliver(handed: Handed): this {
-    const { consumer, queue, id, attempt = 1, topic = queue } = handed
-    return this.tell(consumer, 'deliver', { queue, message: named(handed), attempt, id, topic })
+  deliver(delivery: TestDelivery): this {
+    const { consumer, queue, id, attempt = 1, topic = queue } = delivery
+    return this.emit(consumer, 'deliver', { queue, message: named(delivery), attempt, id, topic })
   }
 
   /** Begins to settle. */
-  settle(handed: Handed, as = 'ack'): this {
-    const { consumer, queue, attempt = 1 } = handed
-    return this.tell(consumer, 'settle', { queue, message: named(handed), attempt, as })
+  settle(delivery: TestDelivery, as = 'ack'): this {
+    const { consumer, queue, attempt = 1 } = delivery
+    return this.emit(consumer, 'settle', { queue, message: named(delivery), attempt, as })
   }
 
-  settled(handed: Handed): this {
-    const { consumer, queue, attempt = 1 } = handed
-    return this.tell(consumer, 'settled', { queue, message: named(handed), attempt })
+  settled(delivery: TestDelivery): this {
+    const { consumer, queue, attempt = 1 } = delivery
+    return this.emit(consumer, 'settled', { queue, message: named(delivery), attempt })
   }
 
-  lost(handed: Handed): this {
-    const { consumer, queue, attempt = 1 } = handed
-    return this.tell(consumer, 'lost', { queue, message: named(handed), attempt })
+  lost(delivery: TestDelivery): this {
+    const { consumer, queue, attempt = 1 } = delivery
+    return this.emit(consumer, 'lost', { queue, message: named(delivery), attempt })
   }
 
   /** A delivery with a confirmed settle. */
-  take(handed: Handed, as = 'ack'): this {
-    return this.deliver(handed).settle(handed, as).settled(handed)
+  take(delivery: TestDelivery, as = 'ack'): this {
+    return this.deliver(delivery).settle(delivery, as).settled(delivery)
   }
 
   /** Moves the time of the last event back: it was reported this long before it was recorded. */
-  heardLate(ms: number): this {
+  recordedLate(ms: number): this {
     const last = this.history.pop()!
     this.history.push({ ...last, at: last.time - ms * 1e6 })
     return this
@@ -97,7 +97,7 @@ export class Story {
   }
 }
 
-function named({ id, message }: Handed): string {
+function named({ id, message }: TestDelivery): string {
   return message ?? `m${JSON.stringify(id)}`
 }
 

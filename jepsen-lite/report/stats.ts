@@ -1,16 +1,16 @@
 /**
- * The figures of a run, by operation: how many, how fast, and how long none succeeded. results.json and the tables of
- * the page use the same plain numbers.
+ * The statistics of a run, by operation: counts, latencies, and periods of unavailability. results.json and the tables
+ * of the report use the same numbers.
  */
 import { type Event, NEMESIS } from '../history.ts'
 import type { Operations } from './operations.ts'
 
-export interface Figures {
+export interface OperationStats {
   readonly f: string
   readonly ok: number
   readonly fail: number
   readonly info: number
-  /** The number of consumer events with this name. */
+  /** The number of consumer events with this name. A key of results.json. */
   readonly told: number
   /** Latencies of the ok operations in milliseconds; undefined if there are none. */
   readonly latencyMs: Quantiles | undefined
@@ -37,8 +37,8 @@ export interface Gaps {
 /** Milliseconds. Shorter times without an ok are normal waiting and not counted. */
 export const GAP_MS = 100
 
-/** `until` is in nanoseconds. Gaps count only before it, while faults were active and clients at work. */
-export function figuresOf(history: readonly Event[], operations: Operations, until: number): Figures[] {
+/** `until` is in nanoseconds. Gaps count only before it, while faults and clients were active. */
+export function statsOf(history: readonly Event[], operations: Operations, until: number): OperationStats[] {
   const gaps = gapsOf(history, until)
   const counts = new Map(operations.names.map((f) => [f, { ok: 0, fail: 0, info: 0, told: 0 }]))
   const latencies = new Map<string, number[]>(operations.names.map((f) => [f, []]))
@@ -46,7 +46,7 @@ export function figuresOf(history: readonly Event[], operations: Operations, unt
     counts.get(span.f)![span.type]++
     if (span.type === 'ok') latencies.get(span.f)!.push((span.to - span.from) / 1e6)
   }
-  for (const { f } of operations.told) counts.get(f)!.told++
+  for (const { f } of operations.emitted) counts.get(f)!.told++
   return operations.names.map((f) => ({
     f,
     ...counts.get(f)!,

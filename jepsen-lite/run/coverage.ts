@@ -1,5 +1,5 @@
 /**
- * Checks whether enough operations succeeded for a run to prove anything: during the faults, and in the quiet times
+ * Checks the minimum coverage of a run: enough operations must succeed during the faults, and in the quiet periods
  * between them, in which the cluster must recover. Operations before the first fault and after the last one prove
  * nothing about faults.
  */
@@ -8,9 +8,9 @@ import type { Event } from '../history.ts'
 import type { Workload } from '../workload.ts'
 import type { FaultWindow } from './result.ts'
 
-export interface Operated {
+export interface CoverageInput {
   readonly history: readonly Event[]
-  readonly workload: Pick<Workload, 'floors' | 'pulse'>
+  readonly workload: Pick<Workload, 'minSuccesses' | 'livenessOperation'>
   /** The time from the first operation until all faults were over, before the heal. */
   readonly from: number
   readonly to: number
@@ -27,23 +27,23 @@ interface Quiet {
 }
 
 /**
- * The time that a cluster gets to recover: nodes start, elect a leader, and clients find them again. Shorter quiet
- * times prove nothing.
+ * The time that a cluster gets to recover: nodes start, elect a leader, and clients reconnect. Shorter quiet periods
+ * are not checked.
  */
 const RECOVERY_MS = 3_000
 
 /** Returns a sentence for each kind of operation of which too few succeeded. */
-export function shortfallsOf(operated: Operated): string[] {
-  return [...missedFloors(operated), ...silences(operated)]
+export function shortfallsOf(input: CoverageInput): string[] {
+  return [...missedMinimums(input), ...missedRecoveries(input)]
 }
 
 /** Checks the time from the start of the first fault to the end of the last one; without faults, the whole time. */
-function missedFloors({ history, workload, faults, ...all }: Operated): string[] {
+function missedMinimums({ history, workload, faults, ...all }: CoverageInput): string[] {
   const from = faults[0]?.from ?? all.from
   const to = faults.length === 0 ? all.to : Math.max(...faults.map((fault) => fault.to))
   const counts = countsOf(history.filter(({ time }) => time >= from && time <= to))
   const seconds = (to - from) / 1e9
-  return Object.entries(workload.floors).flatMap(([f, perMinute]) => {
+  return Object.entries(workload.minSuccesses).flatMap(([f, perMinute]) => {
     const least = Math.floor((perMinute * seconds) / 60)
     const found = counts[`ok.${f}`] ?? 0
     if (found >= least) return []
@@ -52,19 +52,21 @@ function missedFloors({ history, workload, faults, ...all }: Operated): string[]
   })
 }
 
-/** Reports quiet times that were long enough for the cluster to recover, but in which it did not. */
-function silences(operated: Operated): string[] {
-  const { pulse } = operated.workload
-  const beats = operationsOf(operated.history).filter(({ f, type }) => f === pulse && type === 'ok')
-  return quietTimesOf(operated).flatMap(({ from, to, when }) => {
+/** Reports quiet periods that were long enough for the cluster to recover, but in which it did not. */
+function missedRecoveries(input: CoverageInput): string[] {
+  const { livenessOperation } = input.workload
+  const successes = operationsOf(input.history).filter(({ f, type }) => f === livenessOperation && type === 'ok')
+  return quietTimesOf(input).flatMap(({ from, to, when }) => {
     if (to - from <= RECOVERY_MS * 1e6) return []
-    if (beats.some(({ invoke, end }) => invoke.time >= from && end!.time <= to)) return []
+    if (successes.some(({ invoke, end }) => invoke.time >= from && end!.time <= to)) return []
     const seconds = (ns: number) => (ns / 1e9).toFixed(1)
-    return [`no ${pulse} began and succeeded in the quiet time ${when}, from ${seconds(from)} s to ${seconds(to)} s`]
+    return [
+      `no ${livenessOperation} began and succeeded in the quiet period ${when}, from ${seconds(from)} s to ${seconds(to)} s`,
+    ]
   })
 }
 
-function quietTimesOf({ from, to, faults }: Operated): Quiet[] {
+function quietTimesOf({ from, to, faults }: CoverageInput): Quiet[] {
   const quiet: Quiet[] = []
   let since = { at: from, when: 'before the first fault' }
   for (const fault of faults) {

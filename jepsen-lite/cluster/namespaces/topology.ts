@@ -1,11 +1,11 @@
 /**
- * Creates the namespaces and the virtual cables between them. Each node has one namespace, with an address for the
- * other nodes and the clients, and a second address for the harness, which no fault may touch. A hub namespace holds
- * the bridge. The bridge is not in the machine's own namespace, whose firewall could filter forwarded packets. The
- * machine is connected to the hub by a cable, and has an address there.
+ * Creates the namespaces and the veth pairs between them. Each node has one namespace, with an address for the other
+ * nodes and the clients, and a second address for the harness, which no fault may touch. A hub namespace holds the
+ * bridge. The bridge is not in the machine's own namespace, whose firewall could filter forwarded packets. The machine
+ * is connected to the hub by a veth pair, and has an address there.
  */
 import { randomBytes, randomInt } from 'node:crypto'
-import { inside, tell, tellAtOnce } from './commands.ts'
+import { inside, runTool, runToolSync } from './commands.ts'
 import { nameOf, newPrefix, sweep } from './names.ts'
 
 /** The last number of the machine's address, and the offset of the harness addresses from the nodes' own. */
@@ -14,7 +14,7 @@ const HARNESS = 100
 
 const TRIES = 20
 
-export interface Place {
+export interface NodeNamespace {
   readonly id: string
   /** The name of the node's namespace. */
   readonly name: string
@@ -24,65 +24,65 @@ export interface Place {
   readonly harnessAddress: string
 }
 
-export class Wires {
-  readonly places: ReadonlyMap<string, Place>
+export class Topology {
+  readonly namespaces: ReadonlyMap<string, NodeNamespace>
   /** The clients' address, as the nodes see it. */
   readonly clientAddress: string
   readonly #hub: string
-  /** The machine's end of its cable. The name is short, since interface names are limited. */
+  /** The machine's end of its veth pair. The name is short, since interface names are limited. */
   readonly #machineEnd = `mq${randomBytes(5).toString('hex')}`
 
   /**
-   * Sweeps what former runs left, then creates everything. If the system refuses a step, all is removed again and the
-   * promise rejects.
+   * Removes the leftovers of earlier runs, then creates everything. If a step fails, everything is removed again and
+   * the promise rejects.
    */
-  static async lay(ids: readonly string[]): Promise<Wires> {
+  static async create(ids: readonly string[]): Promise<Topology> {
     await sweep()
-    const wires = new Wires(ids, newPrefix(), await freeSubnet())
+    const topology = new Topology(ids, newPrefix(), await freeSubnet())
     try {
-      await wires.#lay()
+      await topology.#create()
     } catch (error) {
-      wires.remove()
+      topology.remove()
       throw error
     }
-    return wires
+    return topology
   }
 
   private constructor(ids: readonly string[], prefix: string, subnet: string) {
     this.#hub = nameOf(prefix, 'hub')
     this.clientAddress = `${subnet}.${MACHINE}`
-    const places = ids.map((id, i): Place => {
+    const namespaces = ids.map((id, i): NodeNamespace => {
       const [address, harnessAddress] = [`${subnet}.${1 + i}`, `${subnet}.${HARNESS + 1 + i}`]
       return { id, name: nameOf(prefix, id), address, harnessAddress }
     })
-    this.places = new Map(places.map((place) => [place.id, place]))
+    this.namespaces = new Map(namespaces.map((namespace) => [namespace.id, namespace]))
   }
 
   /** Removes everything at once. A process that is still in a namespace keeps it until the process ends. */
   remove(): void {
-    const names = [this.#hub, ...[...this.places.values()].map(({ name }) => name)]
-    // Deleting one end of a cable deletes the other end. Deleting a namespace deletes all cables that end there too,
-    // but the kernel does that later.
+    const names = [this.#hub, ...[...this.namespaces.values()].map(({ name }) => name)]
+    // Deleting one end of a veth pair deletes the other end. Deleting a namespace also deletes its veth pairs, but
+    // asynchronously.
     const lines = [`link delete dev ${this.#machineEnd}`, ...names.map((name) => `netns delete ${name}`)]
-    tellAtOnce(['ip', '-force', '-batch', '-'], text(lines))
+    runToolSync(['ip', '-force', '-batch', '-'], text(lines))
   }
 
-  async #lay(): Promise<void> {
-    const places = [...this.places.values()]
-    await tell(
+  async #create(): Promise<void> {
+    const namespaces = [...this.namespaces.values()]
+    await runTool(
       ['ip', '-batch', '-'],
       text([
         `netns add ${this.#hub}`,
-        ...places.map(({ name }) => `netns add ${name}`),
-        ...places.map(
+        ...namespaces.map(({ name }) => `netns add ${name}`),
+        ...namespaces.map(
           ({ id, name }) => `link add name eth0 netns ${name} type veth peer name ${id} netns ${this.#hub}`,
         ),
         `link add name ${this.#machineEnd} type veth peer name machine netns ${this.#hub}`,
         ...enabled(this.#machineEnd, [this.clientAddress]),
       ]),
     )
-    const ports = ['machine', ...places.map(({ id }) => id)]
-    await tell(
+    const ports = ['machine', ...namespaces.map(({ id }) => id)]
+    await runTool(
       [...inside(this.#hub), 'ip', '-batch', '-'],
       text([
         'link add name bridge type bridge',
@@ -90,9 +90,9 @@ export class Wires {
         ...ports.map((port) => `link set dev ${port} master bridge up`),
       ]),
     )
-    for (const { name, address, harnessAddress } of places) {
+    for (const { name, address, harnessAddress } of namespaces) {
       const lines = ['link set dev lo up', ...enabled('eth0', [address, harnessAddress])]
-      await tell([...inside(name), 'ip', '-batch', '-'], text(lines))
+      await runTool([...inside(name), 'ip', '-batch', '-'], text(lines))
     }
   }
 }
@@ -110,7 +110,7 @@ function enabled(device: string, addresses: readonly string[]): string[] {
 async function freeSubnet(): Promise<string> {
   for (let tries = 0; tries < TRIES; tries++) {
     const subnet = `10.${randomInt(256)}.${randomInt(256)}`
-    const found = await tell(['ip', '-4', '-json', 'route', 'show', 'match', `${subnet}.0/24`])
+    const found = await runTool(['ip', '-4', '-json', 'route', 'show', 'match', `${subnet}.0/24`])
     const routes = JSON.parse(found || '[]') as readonly { readonly dst: string }[]
     if (routes.every(({ dst }) => dst === 'default')) return subnet
   }

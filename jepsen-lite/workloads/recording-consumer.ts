@@ -1,5 +1,5 @@
 /**
- * A consumer that records its deliveries and what it does with them, under its own name. check/deliveries.ts reads
+ * A consumer that records its deliveries and their settlements under its own name. check/deliveries.ts reads
  * these events:
  *
  *   subscribe, deliver, settle (about to be sent), settled (confirmed by the cluster), lost, closed, connected,
@@ -7,7 +7,7 @@
  *
  * `lost` with `unsent` means that the message was lost before the recorded settle was sent.
  *
- * workers/open-calls.ts reads how each call ends: `answered` ends subscribe, whatever the answer was; `settled`, or
+ * workers/open-calls.ts reads how each call ends: `answered` ends subscribe, whatever its result; `settled`, or
  * `lost` with an error, ends settle; `closed`, or `ended` (by the cluster), ends `close`.
  *
  * Each step is recorded before it happens. A message is settled only when its delivery is in the history, so that a
@@ -22,12 +22,12 @@ import type { ClientContext } from '../workload.ts'
 import { corruptionOf } from './padding.ts'
 
 /** How a message is settled at one attempt. */
-export type Fate =
+export type Disposition =
   | { readonly as: 'ack' | 'nack' | 'reject'; readonly holdMs?: number; readonly delayMs?: number }
-  /** The message is kept until the consumer goes. */
+  /** The message is held until the consumer closes. */
   | { readonly as: 'keep' }
 
-export interface TakerOptions {
+export interface RecordingConsumerOptions {
   readonly client: Client
   readonly emit: ClientContext['emit']
   /** Unique in the run. Each subscription adds a number. */
@@ -40,18 +40,18 @@ export interface TakerOptions {
    */
   readonly pattern: string | undefined
   readonly prefetch: number
-  readonly decide: (message: Message, id: Json) => Fate
+  readonly decide: (message: Message, id: Json) => Disposition
 }
 
-/** The pause before a refused or ended subscription is made again. */
-const AGAIN_MS = 200
+/** The backoff before a rejected or ended subscription is retried. */
+const BACKOFF_MS = 200
 /** How long a receive waits for a message. */
 const RECEIVE_MS = 1_000
 /** The timeout of a close. It is so short that a leaving consumer does not wait for its messages. */
 const CLOSE_MS = 1
 
-export class Taker {
-  readonly #options: TakerOptions
+export class RecordingConsumer {
+  readonly #options: RecordingConsumerOptions
   #name: string
   #generation = 0
   #subscription: Subscription | undefined
@@ -60,7 +60,7 @@ export class Taker {
   #gate: Promise<void> = Promise.resolve()
   #ended: Promise<void>
 
-  constructor(options: TakerOptions) {
+  constructor(options: RecordingConsumerOptions) {
     this.#options = options
     this.#name = options.name
     this.#followStatus()
@@ -68,18 +68,18 @@ export class Taker {
   }
 
   /**
-   * Closes the consumer with all messages that it holds, and comes back as a new consumer: at once, or when `gate`
-   * resolves.
+   * Closes the consumer with all messages that it holds, and subscribes again as a new consumer: at once, or when
+   * `gate` resolves.
    */
   async renew(gate: Promise<void> = Promise.resolve()): Promise<void> {
     this.#gate = gate
     const subscription = this.#subscription
     if (subscription === undefined) return
-    await this.#tell(this.#name, 'close', { queue: this.#options.queue })
+    await this.#record(this.#name, 'close', { queue: this.#options.queue })
     await subscription.close({ timeoutMs: CLOSE_MS })
   }
 
-  /** Ends the consumer, which gives its messages back. */
+  /** Closes the consumer, which releases its messages. */
   async close(): Promise<void> {
     this.#isOver = true
     await this.renew()
@@ -93,7 +93,7 @@ export class Taker {
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
         if (error.code === 'Closed') return
-        await sleep(AGAIN_MS)
+        await sleep(BACKOFF_MS)
       }
     }
   }
@@ -104,14 +104,14 @@ export class Taker {
     await this.#gate
     const consumer = `${name}#${++this.#generation}`
     this.#name = consumer
-    await this.#tell(consumer, 'subscribe', { queue, prefetch })
+    await this.#record(consumer, 'subscribe', { queue, prefetch })
     if (pattern === undefined) return this.#receive(consumer)
     const handler = (message: Message) => this.#handle(consumer, message)
     const concurrency = 2 * prefetch + 10
     try {
       this.#subscription = await client.subscribe(pattern, handler, { queue, prefetch, concurrency })
     } finally {
-      await this.#tell(consumer, 'answered', { queue })
+      await this.#record(consumer, 'answered', { queue })
     }
     const { closed } = this.#subscription
     if (this.#isOver) await this.renew()
@@ -120,7 +120,7 @@ export class Taker {
       () => 'ended',
     )
     this.#subscription = undefined
-    await this.#tell(consumer, how, { queue })
+    await this.#record(consumer, how, { queue })
     return closed
   }
 
@@ -130,10 +130,10 @@ export class Taker {
     try {
       messages = await client.queue(queue).receive({ max: prefetch, waitMs: RECEIVE_MS })
     } finally {
-      await this.#tell(consumer, 'answered', { queue })
+      await this.#record(consumer, 'answered', { queue })
     }
     await Promise.all(messages.map((message) => this.#handle(consumer, message)))
-    await this.#tell(consumer, 'closed', { queue })
+    await this.#record(consumer, 'closed', { queue })
   }
 
   async #handle(consumer: string, message: Message): Promise<void> {
@@ -141,23 +141,23 @@ export class Taker {
     const { id } = fields(message.body as Json)
     const which = { queue, message: message.id, attempt: message.attempt }
     const isLost = new Promise<void>((resolve) => {
-      message.signal.addEventListener('abort', () => resolve(this.#tell(consumer, 'lost', which)))
+      message.signal.addEventListener('abort', () => resolve(this.#record(consumer, 'lost', which)))
     })
     const corrupt = corruptionOf(message.body as Json)
-    await this.#tell(consumer, 'deliver', { ...which, id: id ?? null, topic: message.topic, ...corrupt })
-    const fate = decide(message, id ?? null)
+    await this.#record(consumer, 'deliver', { ...which, id: id ?? null, topic: message.topic, ...corrupt })
+    const disposition = decide(message, id ?? null)
     // The handler must not return now, since that would ack the message.
-    if (fate.as === 'keep') return isLost
-    await sleep(fate.holdMs ?? 0)
+    if (disposition.as === 'keep') return isLost
+    await sleep(disposition.holdMs ?? 0)
     if (message.signal.aborted) return
-    await this.#tell(consumer, 'settle', { ...which, as: fate.as })
-    if (message.signal.aborted) return this.#tell(consumer, 'lost', { ...which, error: 'LeaseLost', unsent: true })
+    await this.#record(consumer, 'settle', { ...which, as: disposition.as })
+    if (message.signal.aborted) return this.#record(consumer, 'lost', { ...which, error: 'LeaseLost', unsent: true })
     try {
-      await settle(message, fate)
-      await this.#tell(consumer, 'settled', which)
+      await settle(message, disposition)
+      await this.#record(consumer, 'settled', which)
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
-      await this.#tell(consumer, 'lost', { ...which, error: error.code })
+      await this.#record(consumer, 'lost', { ...which, error: error.code })
     }
   }
 
@@ -165,16 +165,16 @@ export class Taker {
     const { client } = this.#options
     for await (const { type } of client.status()) {
       if (type === 'connected' || type === 'disconnected' || type === 'sessionLost')
-        await this.#tell(this.#name, type, {})
+        await this.#record(this.#name, type, {})
     }
   }
 
-  #tell(name: string, f: string, value: Json): Promise<void> {
+  #record(name: string, f: string, value: Json): Promise<void> {
     return this.#options.emit(name, f, value)
   }
 }
 
-function settle(message: Message, { as, ...fate }: Exclude<Fate, { as: 'keep' }>): Promise<void> {
+function settle(message: Message, { as, ...disposition }: Exclude<Disposition, { as: 'keep' }>): Promise<void> {
   if (as === 'ack') return message.ack()
-  return as === 'nack' ? message.nack({ delayMs: fate.delayMs ?? 0 }) : message.reject()
+  return as === 'nack' ? message.nack({ delayMs: disposition.delayMs ?? 0 }) : message.reject()
 }

@@ -4,44 +4,44 @@ import type { Json } from '../../../jepsen-lite/history.ts'
 import { OpenCalls } from '../../../jepsen-lite/workers/open-calls.ts'
 import { Drainer } from '../../../jepsen-lite/workloads/draining.ts'
 import { padded } from '../../../jepsen-lite/workloads/padding.ts'
-import { type Fate, Taker } from '../../../jepsen-lite/workloads/taker.ts'
+import { type Disposition, RecordingConsumer } from '../../../jepsen-lite/workloads/recording-consumer.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 
 let mesh: TestMesh
 let client: Client
-let told: { name: string; f: string; value: Json }[]
+let recorded: { name: string; f: string; value: Json }[]
 /** Called before an event is recorded. */
-let beforeTold: (f: string) => Promise<void>
+let beforeRecorded: (f: string) => Promise<void>
 
 const emit = async (name: string, f: string, value: Json) => {
-  await beforeTold(f)
-  told.push({ name, f, value })
+  await beforeRecorded(f)
+  recorded.push({ name, f, value })
 }
-const names = (f: string) => told.filter((event) => event.f === f).map(({ name }) => name)
+const names = (f: string) => recorded.filter((event) => event.f === f).map(({ name }) => name)
 const attempts = () =>
-  told.filter(({ f }) => f === 'deliver').map(({ value }) => (value as { attempt: number }).attempt)
+  recorded.filter(({ f }) => f === 'deliver').map(({ value }) => (value as { attempt: number }).attempt)
 const stats = () => client.queue('q').stats({ consistent: true })
 
 beforeEach(async () => {
   mesh = closeAfterTest(await TestMesh.start({}, 1))
   client = await mesh.clientOf()
-  told = []
-  beforeTold = async () => {}
+  recorded = []
+  beforeRecorded = async () => {}
   await client.queue('q').declare()
   await client.queue('q').bind('q')
   await client.publish('q', { id: 7 })
 })
 
-function take(decide: () => Fate): Taker {
-  return new Taker({ client, emit, name: 'taker', queue: 'q', pattern: 'q', prefetch: 5, decide })
+function take(decide: () => Disposition): RecordingConsumer {
+  return new RecordingConsumer({ client, emit, name: 'consumer', queue: 'q', pattern: 'q', prefetch: 5, decide })
 }
 
 it('records the delivery and the settle, each before it continues', async () => {
   take(() => ({ as: 'ack' }))
   await eventually(() => names('settled').length > 0)
-  const events = told.filter(({ f }) => f !== 'answered')
+  const events = recorded.filter(({ f }) => f !== 'answered')
   expect(events.map(({ f }) => f)).toEqual(['subscribe', 'deliver', 'settle', 'settled'])
   expect(events[1]!.value).toMatchObject({ queue: 'q', attempt: 1, id: 7, topic: 'q' })
 })
@@ -51,7 +51,7 @@ it('marks changed bodies, and no others', async () => {
   await client.publish('q', { ...padded(9, 10), padding: 'jjjjjjjjjx' })
   take(() => ({ as: 'ack' }))
   await eventually(() => names('settled').length === 3)
-  const delivered = told.filter(({ f }) => f === 'deliver').map(({ value }) => value as Record<string, Json>)
+  const delivered = recorded.filter(({ f }) => f === 'deliver').map(({ value }) => value as Record<string, Json>)
   expect(delivered.slice(1).map(({ id, corrupt }) => [id, corrupt])).toEqual([
     [8, undefined],
     [9, true],
@@ -60,14 +60,14 @@ it('marks changed bodies, and no others', async () => {
 
 it.each(['deliver', 'settle'])('settles nothing before the history contains its %s', async (f) => {
   let pass = () => {}
-  const told = new Promise<void>((resolve) => {
+  const recorded = new Promise<void>((resolve) => {
     pass = resolve
   })
   let isReached = false
-  beforeTold = async (each) => {
+  beforeRecorded = async (each) => {
     if (each !== f) return
     isReached = true
-    await told
+    await recorded
   }
   take(() => ({ as: 'ack' }))
   await eventually(() => isReached)
@@ -77,34 +77,34 @@ it.each(['deliver', 'settle'])('settles nothing before the history contains its 
   await eventually(async () => (await stats()).unsettled === 0)
 })
 
-it('closes with the messages that it keeps, records that, and comes back as a new consumer that gets them again', async () => {
-  const taker = take(() => ({ as: 'keep' }))
+it('closes with the messages that it keeps, records that, and subscribes as a new consumer that gets them again', async () => {
+  const consumer = take(() => ({ as: 'keep' }))
   await eventually(() => names('deliver').length === 1)
-  await taker.renew()
+  await consumer.renew()
   await eventually(() => names('deliver').length === 2)
-  expect(names('subscribe')).toEqual(['taker#1', 'taker#2'])
-  expect([...names('lost'), ...names('closed')]).toEqual(['taker#1', 'taker#1'])
+  expect(names('subscribe')).toEqual(['consumer#1', 'consumer#2'])
+  expect([...names('lost'), ...names('closed')]).toEqual(['consumer#1', 'consumer#1'])
   expect(attempts()).toEqual([1, 2])
 })
 
 it('records the end of each call: of subscriptions, even refused ones, of settles and of closes', async () => {
   const calls = new OpenCalls()
   const seen: string[] = []
-  const tell = async (name: string, f: string, value: Json) => {
+  const record = async (name: string, f: string, value: Json) => {
     await emit(name, f, value)
     calls.see(name, f, value)
     for (const call of calls.all) seen.push(call.split(' of ')[0]!)
   }
-  const decide = ({ attempt }: { readonly attempt: number }): Fate => ({ as: attempt === 1 ? 'keep' : 'ack' })
-  const options = { client, emit: tell, queue: 'q', pattern: 'q', prefetch: 5, decide }
-  const taker = new Taker({ ...options, name: 'taker' })
+  const decide = ({ attempt }: { readonly attempt: number }): Disposition => ({ as: attempt === 1 ? 'keep' : 'ack' })
+  const options = { client, emit: record, queue: 'q', pattern: 'q', prefetch: 5, decide }
+  const consumer = new RecordingConsumer({ ...options, name: 'consumer' })
   await eventually(() => names('deliver').length === 1)
-  await taker.renew()
+  await consumer.renew()
   await eventually(() => names('settled').length === 1)
   // The queue belongs to another session.
   const other = await await mesh.clientOf()
   await other.queue('theirs').declare({ exclusive: true })
-  new Taker({ ...options, name: 'refused', queue: 'theirs' })
+  new RecordingConsumer({ ...options, name: 'refused', queue: 'theirs' })
   await eventually(() => names('subscribe').filter((name) => name.startsWith('refused')).length > 1)
   await client.queue('q').delete()
   await eventually(() => names('ended').length === 1)
@@ -113,11 +113,11 @@ it('records the end of each call: of subscriptions, even refused ones, of settle
   expect([...new Set(seen)].sort()).toEqual(['close', 'settle', 'subscribe'])
 })
 
-it('does not come back before its gate is open', async () => {
-  const taker = take(() => ({ as: 'keep' }))
+it('does not subscribe again before its gate is open', async () => {
+  const consumer = take(() => ({ as: 'keep' }))
   await eventually(() => names('deliver').length === 1)
   let open = () => {}
-  await taker.renew(
+  await consumer.renew(
     new Promise<void>((resolve) => {
       open = resolve
     }),
@@ -128,16 +128,16 @@ it('does not come back before its gate is open', async () => {
 })
 
 it('ends when it is closed', async () => {
-  const taker = take(() => ({ as: 'keep' }))
+  const consumer = take(() => ({ as: 'keep' }))
   await eventually(() => names('deliver').length === 1)
-  await taker.close()
+  await consumer.close()
   expect(await stats()).toMatchObject({ ready: 1, consumers: 0 })
-  expect(names('subscribe')).toEqual(['taker#1'])
+  expect(names('subscribe')).toEqual(['consumer#1'])
 })
 
 it('can be followed by a drain that empties the other queues of its slot', async () => {
   const context = { connectOptions: { servers: [] }, slot: 0, process: 3, concurrency: 1, emit }
-  const drainer = new Drainer({ client, emit, context, prefix: 'q', isTaken: () => false })
+  const drainer = new Drainer({ client, emit, context, prefix: 'q', hasConsumer: () => false })
   await client.queue('other').declare()
   await client.queue('other').bind('q')
   await client.publish('q', { id: 8 })

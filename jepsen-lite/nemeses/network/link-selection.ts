@@ -1,17 +1,17 @@
 /**
- * Chooses the ways that become slow: those of one node, of the leader, or of all nodes, with or without their clients.
+ * Chooses the link directions to slow down: those of one node, the leader or all nodes, with or without their clients.
  */
 import type { FaultTarget } from '../../nemesis.ts'
 import type { Random } from '../../random.ts'
 import { theLeader } from '../victims.ts'
-import { between, towards, type WayName, without } from './link-fault.ts'
+import { between, type LinkDirection, towards, without } from './link-fault.ts'
 
-export interface Whereabouts {
+export interface LinkSelection {
   readonly name: string
-  find(target: FaultTarget): Promise<{ readonly what: string; readonly ways: readonly WayName[] }>
+  find(target: FaultTarget): Promise<{ readonly what: string; readonly directions: readonly LinkDirection[] }>
 }
 
-export function drawWhereabouts(random: Random, nodes: readonly string[]): Whereabouts {
+export function drawLinkSelection(random: Random, nodes: readonly string[]): LinkSelection {
   const order = random.shuffle(nodes)
   const kind = random.pick(['one', 'leader', 'out of', 'all'] as const)
   // A single node only has links to its clients.
@@ -25,10 +25,10 @@ export function drawWhereabouts(random: Random, nodes: readonly string[]): Where
       const [leader] = await theLeader(order).find(target)
       const node = kind === 'one' ? order[0]! : leader!
       const others = [...without(order, node), ...around]
-      if (kind === 'out of') return { what: `from ${node} to ${others}`, ways: towards([node], others) }
-      if (kind !== 'all') return { what: `between ${node} and ${others}`, ways: between([node], others) }
+      if (kind === 'out of') return { what: `from ${node} to ${others}`, directions: towards([node], others) }
+      if (kind !== 'all') return { what: `between ${node} and ${others}`, directions: between([node], others) }
       const pairs = order.flatMap((from) => towards([from], without(order, from)))
-      return { what: 'between all nodes', ways: [...pairs, ...between(order, around)] }
+      return { what: 'between all nodes', directions: [...pairs, ...between(order, around)] }
     },
   }
 }

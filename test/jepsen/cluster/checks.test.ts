@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import type { NodeStatus } from '../../../jepsen-lite/cluster/admin.ts'
-import { agreement, judge } from '../../../jepsen-lite/cluster/agreement.ts'
-import { Wounds } from '../../../jepsen-lite/cluster/damage-budget.ts'
+import { agreement, checkAgreement } from '../../../jepsen-lite/cluster/agreement.ts'
+import { DamageBudget } from '../../../jepsen-lite/cluster/damage-budget.ts'
 import { requireRealDisk } from '../../../jepsen-lite/cluster/disk-check.ts'
 import { claimPorts } from '../../../jepsen-lite/cluster/ports.ts'
 import { realDiskFolder } from '../../support/place.ts'
@@ -17,7 +17,7 @@ function status(appliedIndex: number, stateHash: string, member: NodeStatus['mem
 describe('agreement', () => {
   it('is one index and one hash', () => {
     const all = new Map([1, 2, 3].map((n) => [`n${n}`, status(7, 'abc')]))
-    expect(judge(all)).toEqual({ ok: true, index: 7, hash: 'abc' })
+    expect(checkAgreement(all)).toEqual({ ok: true, index: 7, hash: 'abc' })
   })
 
   it('has diverged if two nodes differ at one index, whatever the third says', () => {
@@ -26,11 +26,15 @@ describe('agreement', () => {
       ['n2', status(7, 'abd')],
       ['n3', undefined],
     ])
-    expect(judge(all)).toMatchObject({ ok: false, diverged: true, what: 'n1 abc at 7, n2 abd at 7, n3 gives no hash' })
+    expect(checkAgreement(all)).toMatchObject({
+      ok: false,
+      diverged: true,
+      what: 'n1 abc at 7, n2 abd at 7, n3 gives no hash',
+    })
   })
 
   const reached = (second: NodeStatus | undefined) =>
-    judge(
+    checkAgreement(
       new Map([
         ['n1', status(7, 'abc')],
         ['n2', second],
@@ -49,14 +53,14 @@ describe('agreement', () => {
     expect(reached(second)).toMatchObject({ ok: false, diverged: false })
   })
 
-  it('is asked for until it is reached, or has become impossible', async () => {
-    const words = [undefined, status(6, 'abb'), status(7, 'abc')]
-    const ask = async () =>
+  it('is polled until it is reached, or has become impossible', async () => {
+    const statuses = [undefined, status(6, 'abb'), status(7, 'abc')]
+    const query = async () =>
       new Map([
         ['n1', status(7, 'abc')],
-        ['n2', words.length > 1 ? words.shift() : words[0]],
+        ['n2', statuses.length > 1 ? statuses.shift() : statuses[0]],
       ])
-    expect(await agreement(ask, 10_000)).toMatchObject({ ok: true, index: 7 })
+    expect(await agreement(query, 10_000)).toMatchObject({ ok: true, index: 7 })
     const never = async () => new Map([['n1', undefined]])
     expect(await agreement(never, 10_000, () => true)).toMatchObject({ ok: false, diverged: false })
   })
@@ -67,35 +71,35 @@ describe('agreement', () => {
   })
 
   it('is not reached without replicas, and names what is missing', () => {
-    expect(judge(new Map())).toMatchObject({ ok: false, diverged: false })
+    expect(checkAgreement(new Map())).toMatchObject({ ok: false, diverged: false })
     expect(reached({ ...status(7, 'abc'), missingBodies: 2 })).toMatchObject({
       what: 'n1 abc at 7, n2 abc at 7, bodies of 2 entries missing',
     })
   })
 })
 
-describe('wounds', () => {
-  it('leave a majority undamaged', () => {
-    expect([1, 2, 3, 4, 5].map((nodes) => hurtAll(nodes))).toEqual([0, 0, 1, 1, 2])
+describe('the damage budget', () => {
+  it('leaves a majority undamaged', () => {
+    expect([1, 2, 3, 4, 5].map((nodes) => damageAll(nodes))).toEqual([0, 0, 1, 1, 2])
   })
 
-  it('heal when every fault has ended and the node has since reported that it is whole', () => {
-    const wounds = new Wounds(3)
-    expect([wounds.wound('n1'), wounds.wound('n1'), wounds.wound('n2')]).toEqual([true, true, false])
-    wounds.mended('n1', 10)
-    wounds.whole('n1', 11)
-    expect(wounds.wound('n2')).toBe(false)
-    wounds.mended('n1', 20)
-    wounds.whole('n1', 19)
-    expect(wounds.wound('n2')).toBe(false)
-    wounds.whole('n1', 20)
-    expect([wounds.nodes, wounds.wound('n2')]).toEqual([[], true])
+  it('is released when every fault has ended and the node has since reported its recovery', () => {
+    const budget = new DamageBudget(3)
+    expect([budget.markDamaged('n1'), budget.markDamaged('n1'), budget.markDamaged('n2')]).toEqual([true, true, false])
+    budget.faultEnded('n1', 10)
+    budget.recovered('n1', 11)
+    expect(budget.markDamaged('n2')).toBe(false)
+    budget.faultEnded('n1', 20)
+    budget.recovered('n1', 19)
+    expect(budget.markDamaged('n2')).toBe(false)
+    budget.recovered('n1', 20)
+    expect([budget.nodes, budget.markDamaged('n2')]).toEqual([[], true])
   })
 })
 
-function hurtAll(nodes: number): number {
-  const wounds = new Wounds(nodes)
-  return Array.from({ length: nodes }, (_, i) => wounds.wound(`n${i}`)).filter(Boolean).length
+function damageAll(nodes: number): number {
+  const budget = new DamageBudget(nodes)
+  return Array.from({ length: nodes }, (_, i) => budget.markDamaged(`n${i}`)).filter(Boolean).length
 }
 
 describe('the disk', () => {
@@ -138,7 +142,7 @@ describe('ports', () => {
     server.close()
   })
 
-  it('belong to the run until they are released, even if nobody listens there', async () => {
+  it('belong to the run until they are released, even if no process listens there', async () => {
     const first = await claimPorts(3)
     const [base] = first.ports as [number]
     await expect(claimPorts(1, base)).rejects.toThrow(`port ${base} is in use`)
