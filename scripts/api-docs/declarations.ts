@@ -73,14 +73,14 @@ class DeclarationReader {
       return { ...common, kind: 'type', code: [`type ${head} = ${this.#printAlias(node, type)}`.replace(' \n', '\n')] }
     }
     const isClass = ts.isClassDeclaration(node)
-    const statics = isClass ? this.#checker.getTypeOfSymbol(symbol).getProperties() : []
+    // Users cannot reach the constructor or the static members of a class that is exported as a type only.
+    const isValue = isClass && isExported && !exported.declarations!.some(ts.isTypeOnlyExportDeclaration)
+    const statics = isValue ? this.#checker.getTypeOfSymbol(symbol).getProperties() : []
     const members = [...statics, ...type.getProperties()].filter(({ declarations }) =>
       this.#isPublic(declarations?.[0]),
     )
     const isMethod = (member: ts.Symbol) => (member.flags & ts.SymbolFlags.Method) !== 0
-    // Users cannot construct a class that is exported as a type only.
-    const isConstructible = isClass && isExported && !exported.declarations!.some(ts.isTypeOnlyExportDeclaration)
-    const constructors = isConstructible ? node.members.filter(ts.isConstructorDeclaration) : []
+    const constructors = isValue ? node.members.filter(ts.isConstructorDeclaration) : []
     const code = constructors
       .filter((each) => this.#isPublic(each))
       .map((each) => this.#printSignature(`new ${name}`, each))
@@ -162,19 +162,21 @@ class DeclarationReader {
   }
 
   #commentOf(symbol: ts.Symbol): string {
-    const text = ts.displayPartsToString(symbol.getDocumentationComment(this.#checker))
+    const source = ts.displayPartsToString(symbol.getDocumentationComment(this.#checker))
+    const text = source.replaceAll(/\{@link\s+([^}]*?)\s*\}/g, '`$1`')
     const deprecated = symbol.getJsDocTags(this.#checker).find(({ name }) => name === 'deprecated')
     return deprecated ? `**Deprecated.** ${ts.displayPartsToString(deprecated.text)} ${text}`.trim() : text
   }
 
-  /** False for private members, and for declarations of dependencies and of the standard library. */
+  /** False for private members, overrides such as an error's `name`, and declarations outside this package. */
   #isPublic(node: ts.Declaration | undefined): boolean {
     if (node === undefined) return false
     const source = node.getSourceFile()
     if (source.isDeclarationFile || this.#program.isSourceFileFromExternalLibrary(source)) return false
     const name = ts.getNameOfDeclaration(node)
     if (name !== undefined && ts.isPrivateIdentifier(name)) return false
-    return (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.NonPublicAccessibilityModifier) === 0
+    const hidden = ts.ModifierFlags.NonPublicAccessibilityModifier | ts.ModifierFlags.Override
+    return (ts.getCombinedModifierFlags(node) & hidden) === 0
   }
 
   #resolve(symbol: ts.Symbol): ts.Symbol {

@@ -29,13 +29,14 @@ const sources = {
     }
     /** A job. */
     export interface Job {}
-    /** Makes a job. */
+    /** Makes a {@link Job}. */
     export function job(pool: Pool, options: JobOptions): Job { return {} }
     /** Runs jobs. */
     export class Pool {
       #hidden = 1
       private alsoHidden = 2
       constructor(internal: string) {}
+      static internalFactory(): void {}
       /** Runs one job. */
       run(): void
       run(job: Job): void
@@ -66,6 +67,10 @@ it('documents a type that is mentioned but not exported', () => {
 
 it('uses the exported name of a type', () => {
   expect(page).toContain('job(pool: WorkerPool, options: JobOptions): Job')
+})
+
+it('shows a link tag as code', () => {
+  expect(page).toContain('Makes a `Job`.')
 })
 
 it('shows overloads, and nothing that users cannot call', () => {
