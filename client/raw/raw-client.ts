@@ -1,6 +1,6 @@
 /**
- * The client, as a door of a node uses it to serve programs that speak another protocol. Those programs encode their
- * own messages, and settle them whenever they like. So nothing here encodes, retries or sorts by pattern.
+ * The SDK client as a protocol adapter uses it. The adapter's clients encode their own messages and settle them at their
+ * own pace, so this class does not encode bodies, retry deliveries or dispatch by pattern.
  */
 
 import { MeshError } from '../../wire/errors.ts'
@@ -20,7 +20,7 @@ import { type DirectConsumeOptions, DirectConsumer, type DirectUser } from './ra
 import { DirectDelivery } from './raw-delivery.ts'
 
 const QUERY_RETRY_MS = 100
-/** The machine version that brought times to live above a year. */
+/** The machine version that introduced TTLs above one year. */
 const LONG_TTL_VERSION = 5
 
 export class Direct {
@@ -37,7 +37,7 @@ export class Direct {
   }
 
   /**
-   * Sends a message that is encoded already (wire/message/message.ts). All calls of one turn share a frame, in their order.
+   * Sends an encoded message (wire/message/message.ts). The calls of one event-loop turn share a frame, in order.
    * Rejects as `publish` does.
    */
   send(destination: string, bytes: Uint8Array, attributes?: MessageAttributes): Promise<PubAck> {
@@ -49,12 +49,12 @@ export class Direct {
     return this.#session.machineVersion.isUsable(LONG_TTL_VERSION) ? limits.ttlMsMax : limits.ageMsMax
   }
 
-  /** `onResult` is called when the command is applied, before anything that the cluster sent later is read. */
+  /** `onResult` is called when the command is applied, before any later frame from the cluster is processed. */
   command(command: ControlCommand, onResult?: OnResult): Promise<Result> {
     return this.#session.publisher.command(command, this.#host.commandTimeoutMs, onResult)
   }
 
-  /** The node rejects queries under back pressure. They are retried until the deadline of commands. */
+  /** The node rejects queries under backpressure. They are retried until the command deadline. */
   async query(what: Query['what'], fields: Omit<Query, 'id' | 'what'>): Promise<unknown> {
     const { clock, commandTimeoutMs } = this.#host
     const deadlineMs = clock.now() + commandTimeoutMs
@@ -68,7 +68,7 @@ export class Direct {
     }
   }
 
-  /** Makes a consumer of the cluster, whose messages go to `user` alone. Rejects with the cluster's refusal. */
+  /** Creates a consumer whose messages go only to `callbacks`. Rejects with the cluster's error. */
   async consume(queue: string, options: DirectConsumeOptions, user: DirectUser): Promise<DirectConsumer> {
     this.#session.checkOpen()
     checkQueueName(queue)
@@ -77,14 +77,14 @@ export class Direct {
     return consumer
   }
 
-  /** Takes the next message of the queue, if there is one. It stays with the door until that settles it. */
+  /** Receives the queue's next message, if there is one. It stays in flight until the adapter settles it. */
   async receive(queue: string): Promise<DirectDelivery | undefined> {
     const untilSettled = { visibilityTimeoutMs: limits.delayMsMax, autoExtend: { maxMs: Number.POSITIVE_INFINITY } }
     const [message] = await this.#session.receives.receive(queue, undefined, untilSettled)
     return message === undefined ? undefined : new DirectDelivery(message as Delivery)
   }
 
-  /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the deadline of commands. */
+  /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the command deadline. */
   async settled(): Promise<void> {
     const { clock, commandTimeoutMs, settles } = this.#host
     let isApplied = false
@@ -96,8 +96,8 @@ export class Direct {
   }
 
   /**
-   * Acknowledges deliveries and sends messages, all together or not at all. If the cluster refuses, the deliveries are
-   * open as before. Throws a TypeError or LeaseLost if one of them is not open.
+   * Acknowledges deliveries and sends messages atomically. If the cluster rejects the transaction, the deliveries stay
+   * open. Throws a TypeError or LeaseLost if one of them is not open.
    */
   async transaction(acks: readonly DirectDelivery[], messages: readonly Packed[]): Promise<TransactionResult> {
     if (acks.length === 0 && messages.length === 0) return { ids: [] }

@@ -1,6 +1,6 @@
 /**
- * One consumer of the cluster for a door. Its messages go to the door as they come, and stay with it until it settles
- * them. The client gives up a message only if its session, the queue or the consumer ends.
+ * A consumer for an adapter. Messages are passed to the adapter as they arrive, and stay in flight until it settles them.
+ * A message is released only when the session, the queue or the consumer ends.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
@@ -16,38 +16,38 @@ import type { OnResult } from '../publish/pending-items.ts'
 import { DirectDelivery } from './raw-delivery.ts'
 
 export interface DirectConsumeOptions {
-  /** The most deliveries that may be open, up to 10,000. */
+  /** The maximum number of messages in flight, up to 10,000. */
   readonly prefetch: number
   /** Consumers with the same number share the limit of `limitChannel`. */
   readonly channel?: number | undefined
   /** The queue must have no other consumer. */
   readonly exclusive?: boolean
-  /** Consumers with a higher one get messages first. */
+  /** Consumers with a higher priority get messages first. */
   readonly priority?: number
 }
 
-/** The door, as its consumers see it. */
+/** The adapter's callbacks for one consumer. */
 export interface DirectUser {
   /** True from the time that the adapter takes no more messages. They stay buffered, so they count as never delivered. */
   isClosing?(): boolean
-  /** A message has come. Not called before the caller of `consume` has got the consumer. */
+  /** Delivers a message. Not called before the promise of `consume` has resolved. */
   deliver(delivery: DirectDelivery): void
   /**
-   * The consumer is gone, and so are the deliveries that it had. The code says why: `Cancelled` if the queue was
-   * deleted, `SessionLost`, or `Closed`. Not called for a consumer that the door itself has ended.
+   * The consumer has ended, and its deliveries are invalid. The error's code is `Cancelled` if the queue was deleted,
+   * `SessionLost`, or `Closed`. Not called if the adapter itself ended the consumer.
    */
   cancelled(error: MeshError): void
 }
 
-/** The client, as this code sees it. */
+/** What a raw consumer needs from its session. */
 export interface DirectHost extends ClaimHost {
   readonly settles: Settles
   readonly clock: Clock
 }
 
 /**
- * The cluster takes the messages back soon after a session has lost its connection, whatever this time is. So it need
- * not be short, and extensions are rare.
+ * The cluster requeues the messages soon after a session loses its connection, regardless of this timeout. So it can be
+ * long, which makes lease renewals rare.
  */
 const VISIBILITY_TIMEOUT_MS = limits.delayMsMax
 
@@ -76,13 +76,13 @@ export class DirectConsumer implements ConsumerUser {
     this.#consumer = new Consumer(settings, host.settles, host.clock, this)
   }
 
-  /** Resolves when messages may come. Rejects with the cluster's refusal, or at the deadline. */
+  /** Creates the consumer in the cluster. Rejects with the cluster's error, or at the command deadline. */
   async begin(): Promise<void> {
     const { queue } = this
     const { prefetch } = this.#consumer.settings
     const onResult: OnResult = ({ consumer }, isLate) => {
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to consume names no consumer')
-      // The caller has given up waiting, so nobody would get this consumer's messages.
+      // The caller has timed out, so this consumer's messages would have no receiver.
       if (isLate) return void this.#command({ type: 'cancel', consumer, touched: [] })
       this.#consumer.begin(consumer, queue, undefined)
       this.#host.enroll(this.#consumer)
@@ -96,9 +96,7 @@ export class DirectConsumer implements ConsumerUser {
     })
   }
 
-  /**
-   * Ends the consumer. The deliveries that the door has not settled stay with it. Resolves when no further ones come.
-   */
+  /** Ends the consumer. Its unsettled deliveries stay in flight. Resolves when no further deliveries can arrive. */
   async cancel(): Promise<void> {
     const { incarnation } = this.#consumer
     if (incarnation === undefined || this.#state === 'cancelling' || this.#state === 'cancelled') return
@@ -111,18 +109,18 @@ export class DirectConsumer implements ConsumerUser {
     void this.#endWhenSettled()
   }
 
-  /** Ends the consumer. The deliveries that the door has not settled go back to their places in the queue. */
+  /** Ends the consumer. Its unsettled deliveries return to their positions in the queue. */
   async close(): Promise<void> {
     const { incarnation, touched } = this.#consumer
     if (incarnation === undefined || this.#state === 'over') return
     this.#state = 'cancelled'
-    // What the door has settled in this turn is sent with the command. The consumer must know of it until then.
+    // Settlements of this event-loop turn are sent with the command, so the consumer must stay registered until then.
     await this.#command({ type: 'cancel', consumer: incarnation, touched })
     this.#part(new MeshError('Closed', 'the consumer is closed'))
   }
 
   ready(): void {
-    // A door that settles a message at once makes room for the next one, and this method is called again.
+    // An adapter that settles a message synchronously frees a prefetch slot, which re-enters this method.
     if (this.#isDealing || this.#state === 'beginning') return
     this.#isDealing = true
     try {
@@ -139,7 +137,7 @@ export class DirectConsumer implements ConsumerUser {
     return this.#state !== 'cancelled' && this.#user.isClosing?.() === true ? undefined : this.#consumer.take()
   }
 
-  /** The door learns this when it settles the message. */
+  /** A lost lease needs no notification: the adapter finds it when it settles the message. */
   lost(): void {}
 
   cancelled(error: MeshError): void {

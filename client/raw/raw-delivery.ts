@@ -1,4 +1,4 @@
-/** A message of a queue, as a door gets it: still encoded, and open until the door settles it. */
+/** A delivery for an adapter. The message stays encoded, and is in flight until the adapter settles it. */
 import type { Death, IncomingDelivery } from '../../wire/frames/deliver.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Delivery } from '../message/message.ts'
@@ -15,7 +15,7 @@ export class DirectDelivery {
     return this.#delivery.id
   }
 
-  /** Everything that the node said about the message. */
+  /** All fields of the delivery, as the node sent them. */
   get row(): IncomingDelivery {
     return this.#delivery.row
   }
@@ -25,30 +25,27 @@ export class DirectDelivery {
     return this.row.topic
   }
 
-  /** The exchange that the message was published to, if it was one. */
+  /** The exchange that the message was published to, if any. */
   get exchange(): string | undefined {
     return this.row.exchange
   }
 
-  /** How often somebody may have had the message from this queue before, plus one. */
+  /** One plus the number of earlier deliveries from this queue that may have reached a consumer. */
   get attempt(): number {
     return this.row.attempt
   }
 
-  /** The newest one first. */
+  /** The dead-letter records, newest first. */
   get deaths(): readonly Death[] {
     return this.row.deaths ?? []
   }
 
-  /** As `decodeMessage` of wire/message/message.ts reads it. */
+  /** The encoded message, for `decodeMessage` of wire/message/message.ts. */
   get message(): Uint8Array {
     return this.row.message
   }
 
-  /**
-   * The door has passed the message on, and reads it no more. Its bytes then take no memory, however long the program
-   * behind the door works on it.
-   */
+  /** Frees the message's bytes after the adapter has forwarded them, however long the remote client takes to settle. */
   passedOn(): void {
     this.#delivery.passedOn()
   }
@@ -58,15 +55,12 @@ export class DirectDelivery {
     return this.#delivery.isOpen
   }
 
-  /**
-   * Resolves when the cluster has applied the ending. Rejects with LeaseLost if the message was back in its queue by
-   * then.
-   */
+  /** Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued. */
   settle(ending: Ending): Promise<void> {
     return this.#delivery.end(ending)
   }
 
-  /** Settles the message, and nobody waits for it. This costs less. Does nothing if the delivery is not open. */
+  /** Settles the message without waiting for the result, which is cheaper. Does nothing if the delivery is not open. */
   end(ending: Ending): void {
     if (this.isOpen) this.#delivery.holder.settleQuietly(this.#delivery, ending)
   }
@@ -76,7 +70,7 @@ export class DirectDelivery {
     return this.#delivery.enlist()
   }
 
-  /** The transaction was applied, or `refusal` says why not. */
+  /** Reports the result of the transaction: undefined if it was applied, otherwise the error. */
   decided(refusal: Parameters<Delivery['decided']>[0]): void {
     this.#delivery.decided(refusal)
   }

@@ -1,8 +1,8 @@
-/** Sends the answers of the HTTP side: JSON or text, never cached. */
+/** Sends HTTP responses: JSON or text, never cached. */
 import type { ServerResponse } from 'node:http'
 import type { ErrorCode, MeshError, Outcome } from '../../wire/errors.ts'
 
-/** The HTTP status of each error that a request may end with. */
+/** The HTTP status for each error code. */
 const statuses: Partial<Record<ErrorCode, number>> = {
   Validation: 400,
   Unauthorized: 403,
@@ -23,7 +23,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   DiskFull: 507,
 }
 
-/** `outcome`: whether something was changed, when a change was asked for. */
+/** `outcome` says whether a requested change was applied. */
 export function sendError(
   response: ServerResponse,
   status: number,
@@ -42,7 +42,7 @@ export function sendJson(response: ServerResponse, status: number, value: object
   send(response, status, 'application/json; charset=utf-8', `${JSON.stringify(value)}\n`)
 }
 
-/** Sends a text. Node's own HTTP code leaves the body out of the answer to HEAD. */
+/** Node omits the body by itself in a response to HEAD. */
 export function send(
   response: ServerResponse,
   status: number,

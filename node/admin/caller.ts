@@ -1,4 +1,4 @@
-/** Finds out who sends an HTTP request: a holder of a token (`Bearer`), or a user with a password (`Basic`). */
+/** Authenticates an HTTP request by a token (`Bearer`), or by a user and a password (`Basic`). */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
@@ -10,8 +10,8 @@ export function callerOf(request: IncomingMessage, access: Access): Promise<User
 }
 
 /**
- * Returns the error for a caller whose credentials or rights were refused. A node that has not been ready yet may lack users and
- * rights, for example after its disk was emptied. Callers give up after 401 and 403, so such a node answers 503.
+ * Returns the error for rejected credentials or missing permissions. A node that has never been ready may not know all
+ * users yet, for example after its disk was emptied. Clients do not retry after 401 or 403, so such a node returns 503.
  */
 export function refusalFor(error: unknown, { ok, reason }: Verdict): unknown {
   const isRefusal = error instanceof MeshError && (error.code === 'Unauthorized' || error.code === 'Forbidden')
@@ -20,7 +20,7 @@ export function refusalFor(error: unknown, { ok, reason }: Verdict): unknown {
   return new MeshError('NoQuorum', message, { outcome: 'not-applied' })
 }
 
-/** Tells the client how to log in. Browsers then ask for a name and a password, so this needs users. */
+/** Sets the authentication challenge. `Basic` makes browsers prompt for a password, so it is offered only with users. */
 export function askForLogin(response: ServerResponse, access: Access): void {
   response.setHeader(
     'WWW-Authenticate',

@@ -1,17 +1,17 @@
 /**
- * The one part of the HTTP side that changes something: operators' changes of the members.
+ * The HTTP routes for membership changes and other cluster operations.
  *
  *     POST /cluster/add       { "id": "n4", "promote": true, "timeoutMs": 30000 }
  *     POST /cluster/promote   { "id": "n4" }
  *     POST /cluster/remove    { "id": "n4" }
- *     POST /cluster/upgrade   {}               to the newest machine version that all members know, at once
- *     POST /cluster/transfer  { "to": "n2" }   leadership; without `to`, the member that has caught up best gets it
+ *     POST /cluster/upgrade   {}               activates the newest machine version that all members support
+ *     POST /cluster/transfer  { "to": "n2" }   transfers leadership; by default to the most up-to-date member
  *
- * The answer comes when the change is committed. A node that does not lead answers 307 with the leader's address. The `outcome` of an
- * error says whether anything was done: after `not-applied` the same request may be sent to another node.
+ * The response is sent when the change is committed. A follower responds with 307 and the leader's address. The `outcome`
+ * of an error says whether the change was applied: after `not-applied` the request may be retried on another node.
  *
- * Any web page can send requests to loopback. So a request that comes from a page (it has an Origin) is refused. A body that is not
- * declared as JSON is refused too: a page may send JSON to another origin only if the server has allowed it before.
+ * Any web page can send requests to loopback, so a request with an `Origin` header is rejected. The body must be
+ * declared as JSON, because browsers send cross-origin JSON only after a successful preflight request.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import * as z from 'zod'
@@ -48,15 +48,15 @@ export function isClusterPath(path: string): path is Path {
   return Object.hasOwn(operations, path)
 }
 
-/** Who asks for a change. */
+/** The sender of a cluster operation. */
 export interface ChangeCaller {
   /** Throws MeshError Forbidden if the caller may not change the members. */
   check(): void
-  /** Writes the audit log. `subject` is the member, as far as the request names one. */
+  /** Writes to the audit log. `subject` is the member that the request names, if any. */
   report(action: string, subject: string, result: string): void
 }
 
-/** `request` is a POST. The leader alone reports it, since the other nodes do nothing but name the leader. */
+/** `request` is a POST. A redirect to the leader is not audited, since it changes nothing. */
 export async function changeCluster(
   control: ClusterControl,
   path: Path,

@@ -1,6 +1,6 @@
 /**
- * Serves the dashboard, which scripts/build.js bundles into a few files. Their names hold a hash of their contents, so
- * browsers keep them for ever, and ask only for the page itself again.
+ * Serves the dashboard, which scripts/build.js bundles into a few files. Their names include a content hash, so browsers
+ * cache them indefinitely and revalidate only the page itself.
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ const types: Readonly<Record<string, string>> = {
   '.css': 'text/css; charset=utf-8',
   '.svg': 'image/svg+xml',
 }
-/** The page loads nothing but its own files, and talks to nobody but the node that it came from. */
+/** The page loads only its own files and connects only to the node that served it. */
 const policy = [
   "default-src 'none'",
   ...['script-src', 'style-src', 'img-src', 'connect-src'].map((kind) => `${kind} 'self'`),
@@ -27,13 +27,13 @@ const policy = [
 interface BuiltFile {
   readonly type: string
   readonly bytes: Buffer
-  /** The same, compressed. */
+  /** The compressed bytes. */
   readonly gzip: Buffer
   readonly hash: string
 }
 
 export class Dashboard {
-  /** By name. All are read together, so a new build does not mix with the old one. */
+  /** The files by name. All are read at once, so that a rebuild cannot mix two versions. */
   readonly #files = new Map<string, BuiltFile>()
 
   constructor(folder = builtFolder()) {
@@ -51,13 +51,13 @@ export class Dashboard {
     return this.#files.has(PAGE)
   }
 
-  /** Whether one of its files is served at this path. */
+  /** Whether the path names a file of the dashboard. */
   serves(url: string): boolean {
     return url.startsWith(PATH) && this.#files.has(url.slice(PATH.length))
   }
 
   sendPage(request: IncomingMessage, response: ServerResponse): void {
-    // Other clients get a text at the same address.
+    // Clients that do not accept HTML get plain text at the same URL.
     sendFile(request, response, this.#files.get(PAGE)!, 'no-cache', 'Accept, Accept-Encoding')
   }
 

@@ -1,16 +1,16 @@
 /**
- * The HTTP side of a node's port: health, readiness, status, metrics, messages (publish.ts), and the changes of the members (cluster.ts).
+ * The HTTP API of a node: health, readiness, status, metrics, publishing (publish.ts) and cluster operations (cluster.ts).
  *
- *     GET /         the dashboard (dashboard.ts) for browsers; a text for all others: what this server is
- *     GET /livez    200 while the event loop turns
- *     GET /healthz  200 while the process is well, else 503
+ *     GET /         the dashboard (dashboard.ts) for browsers; a plain-text description for other clients
+ *     GET /livez    200 while the event loop runs
+ *     GET /healthz  200 while the process is healthy, else 503
  *     GET /readyz   200 while the node serves clients, else 503 with the reason
- *     GET /status   JSON of one moment; ?stateHash=0 leaves out the hash, which walks the whole state
+ *     GET /status   the status as JSON; ?stateHash=0 omits the hash, which reads the whole state
  *     GET /metrics  Prometheus' text format
  *
- * Where clients have to log in, all paths but the probes need that too (caller.ts), because they name queues and members, or change
- * them. The probes need no login, since orchestrators have none. The page names node and version only to clients that may see them in
- * /status.
+ * If the cluster requires authentication, so do all routes that reveal or change queues and members (caller.ts). The
+ * probes need none, since orchestrators have no credentials. The page at `/` shows the node's id and version only to
+ * clients that may read /status.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
@@ -29,17 +29,17 @@ import type { AdminSource, Verdict } from './source.ts'
 import { parseTarget } from './target.ts'
 
 export interface AdminOptions {
-  /** Holds the sync histogram, which the node fills before this handler exists. Default: a new one. */
+  /** Holds the sync histogram, which the node records into before this handler exists. Default: a new instance. */
   readonly metrics?: NodeMetrics
-  /** Default: everybody may do everything. */
+  /** Default: no authentication. */
   readonly access?: Access
-  /** Carries out changes of the members. Without it the members cannot be changed over HTTP. */
+  /** Runs cluster operations. Default: their routes do not exist. */
   readonly cluster?: ClusterControl
-  /** Gets the audit log. Default: nobody does. */
+  /** Receives the audit log. Default: no audit log. */
   readonly logger?: Logger
-  /** Without it nobody can publish over HTTP. */
+  /** Default: the publish route does not exist. */
   readonly publisher?: MessagePublisher
-  /** Without it browsers get a page of text at `/`. */
+  /** Default: browsers get a static page at `/`. */
   readonly dashboard?: Dashboard
 }
 
@@ -63,9 +63,9 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
   return (request, response) => {
     const url = parseTarget(request.url)
     const path = url?.pathname ?? request.url ?? ''
-    // Such a request asks about the server as a whole (RFC 9110 §9.3.7).
+    // `OPTIONS *` refers to the server as a whole (RFC 9110 §9.3.7).
     if (request.method === 'OPTIONS' && path === '*') return sendMethods(response, [...readMethods, ...changeMethods])
-    // The files of the dashboard say nothing about the cluster, so they need no login.
+    // The dashboard's files contain no cluster data, so they need no authentication.
     if (dashboard?.serves(path) && readMethods.includes(request.method ?? '')) {
       return dashboard.send(path, request, response)
     }
@@ -102,7 +102,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         return publishMessage(publisher, (topic) => requireRight('publish', topic), path, request, response)
       return route?.({ url, request, response })
     }
-    // A rejection would be a defect of ours. It ends the process, as every unhandled rejection does.
+    // A rejection would be a bug. It ends the process, like every unhandled rejection.
     if (Object.hasOwn(open, path)) void route?.({ url, request, response })
     else
       void serveCaller({
@@ -121,14 +121,14 @@ interface GuardedCall {
   readonly response: ServerResponse
   readonly access: Access
   readonly source: AdminSource
-  /** Undefined: `serve` finds out which right the request needs. */
+  /** Undefined: `serve` checks the permission itself. */
   readonly right: Right | undefined
   readonly serve: (user: User) => void | Promise<void>
 }
 
-/** Answers with 401 if the caller has not logged in, and with 403 if the caller lacks the right. */
+/** Responds with 401 if the caller is not authenticated, and with 403 if the caller lacks the permission. */
 async function serveCaller({ request, response, access, source, right, serve }: GuardedCall): Promise<void> {
-  // This comes first, because the node may catch up while it checks a password against the users that it had before.
+  // Readiness is read first, because the node may catch up while the password is checked against outdated users.
   const readiness = request.headers.authorization === undefined ? { ok: true } : source.knowsUsers()
   let user: User
   try {
@@ -163,7 +163,7 @@ function guardedRoutes(source: AdminSource, metrics: NodeMetrics): Record<string
     '/status': ({ url, response }) => {
       sendJson(response, 200, source.status({ stateHash: url.searchParams.get('stateHash') !== '0' }))
     },
-    // A rejection would be a defect of ours. It ends the process, as every unhandled rejection does.
+    // A rejection would be a bug. It ends the process, like every unhandled rejection.
     '/metrics': async ({ response }) =>
       send(response, 200, metrics.contentType, await metrics.render(source.metrics())),
   }

@@ -1,18 +1,17 @@
 /**
- * Measures how long the event loop stood still at most. Meanwhile no heartbeat leaves and no client is served, and a stall near the
- * election timeout causes an election (trap 46). Each node measures for itself, because two nodes of one process may be asked at
- * different times.
+ * Measures event-loop delay. During a stall the node sends no heartbeats and serves no clients, and a stall near the
+ * election timeout causes an election (trap 46). Each node has its own monitor, because two nodes in one process may be
+ * scraped at different times.
  *
- * The measurement wakes the process up every RESOLUTION_MS. So it begins with the first question, and a node that nobody monitors does
- * without it.
+ * The monitor wakes the process every RESOLUTION_MS, so it starts at the first scrape. An unmonitored node pays nothing.
  *
- * NB: each call of `take` begins a new span. The first RESOLUTION_MS of a span are not watched.
+ * Each call of `take` starts a new measurement window, whose first RESOLUTION_MS are not covered.
  */
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 
 const RESOLUTION_MS = 20
 
-/** How late the event loop was, seconds. `max` is the longest time that it stood still. */
+/** Event-loop delays, seconds. `max` is the longest stall. */
 export interface LoopDelays {
   readonly max: number
   readonly mean: number
@@ -40,13 +39,13 @@ export class LoopStall {
   /** The delays since the last call. They are 0 at the first call, which begins the measurement, and after `stop`. */
   async take(): Promise<LoopDelays> {
     if (!this.#isRunning || this.#delays.enable()) return none
-    // If there was a stall in this very turn, it is measured when timers run next, which is before the second turn.
+    // A stall in the current event-loop turn is recorded when timers run next, which is within two turns.
     for (let turns = 0; turns < 2; turns++) await new Promise((resolve) => void setImmediate(resolve))
-    // The measured time reaches from one look to the next, so it includes the resolution.
+    // A sample is the time between two timer runs, so it includes the resolution.
     const seconds = (nanoseconds: number) => Math.max(0, nanoseconds / 1e6 - RESOLUTION_MS) / 1e3
     const delays = this.#delays
     const [p50, p90, p99] = [50, 90, 99].map((percent) => seconds(delays.percentile(percent)))
-    // Nothing was measured if the last call was a moment ago.
+    // There are no samples if the previous call was a moment ago.
     const mean = Number.isNaN(delays.mean) ? 0 : seconds(delays.mean)
     const taken = { max: seconds(delays.max), mean, p50: p50!, p90: p90!, p99: p99! }
     delays.reset()

@@ -1,12 +1,12 @@
 /**
- * The text at `/`, for people who open a node's address with curl or the like: what this server is, and where to look next.
- * Browsers get the dashboard. In a checkout that was never built they get this text as HTML without scripts.
+ * The page at `/` for clients such as curl: a short description of the server, with links. Browsers get the dashboard
+ * instead, or this page as HTML if the dashboard was never built.
  *
- * Nothing on the page changes from one moment to the next; /status is for that.
+ * The page is static. /status has the changing values.
  */
 import { createHash } from 'node:crypto'
 
-/** What the page says about the node. */
+/** The node's details on the page. */
 export interface PageFacts {
   readonly node: string
   readonly version: string
@@ -20,9 +20,9 @@ export interface Page {
 
 const links = [
   ['status', 'state of this node and of its cluster, as JSON'],
-  ['metrics', 'figures for Prometheus'],
+  ['metrics', 'metrics for Prometheus'],
   ['readyz', 'whether this node serves clients'],
-  ['healthz', 'whether this process is well'],
+  ['healthz', 'whether this process is healthy'],
 ] as const
 
 const what = 'meshmq is a distributed message queue. This port serves its clients, its other nodes and its operators.'
@@ -31,7 +31,7 @@ const style = 'body{font:1rem/1.5 system-ui,sans-serif;max-width:42rem;margin:3r
 const styleHash = createHash('sha256').update(style).digest('base64')
 const policy = `default-src 'none'; style-src 'sha256-${styleHash}'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`
 
-/** `facts`: undefined when the request has not shown the token that opens /status. */
+/** `info` is undefined if the request may not read /status. */
 export function renderPage(accept: string | undefined, facts: PageFacts | undefined): Page {
   const title = facts === undefined ? 'meshmq' : `meshmq ${facts.version}, node ${facts.node}`
   const access = facts === undefined ? ['/status and /metrics need a token: Authorization: Bearer <token>'] : []
@@ -59,7 +59,7 @@ ${notes.join('\n')}
   return { contentType: 'text/html; charset=utf-8', headers, body }
 }
 
-/** Browsers ask for HTML by name. Clients that take anything get text, which is readable everywhere. */
+/** Browsers list `text/html` explicitly. Clients that accept any type get plain text. */
 export function acceptsHtml(accept = ''): boolean {
   return accept
     .split(',')

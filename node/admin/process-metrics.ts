@@ -1,6 +1,6 @@
 /**
- * The process's own figures, under prom-client's usual names. Its default collectors are not used, because each set of them leaves
- * observers behind that nothing ends: one set for every node that was embedded and stopped.
+ * The process metrics, under prom-client's usual names. Its default collectors are not used, because their observers
+ * cannot be stopped: each embedded node would leak one set.
  */
 import { performance } from 'node:perf_hooks'
 import type { Registry } from 'prom-client'
@@ -29,11 +29,11 @@ export async function addProcess(registry: Registry, descriptors: DescriptorFigu
   const open = await descriptors?.count()
   const limit = descriptors?.limit
   if (open !== undefined) addGauge(registry, 'process_open_fds', 'Open file descriptors', open)
-  if (limit !== undefined) addGauge(registry, 'process_max_fds', 'Most file descriptors that may be open', limit)
+  if (limit !== undefined) addGauge(registry, 'process_max_fds', 'Limit of open file descriptors', limit)
 }
 
 export function addLoopDelays(registry: Registry, { max, mean, p50, p90, p99 }: LoopDelays): void {
-  const help = 'Longest time that the event loop stood still since the last scrape'
+  const help = 'Longest event loop stall since the last scrape'
   addGauge(registry, 'meshmq_event_loop_stall_max_seconds', help, max)
   for (const [name, value] of Object.entries({ mean, p50, p90, p99 })) {
     const what = name === 'mean' ? 'Mean' : `${name.slice(1)}th percentile of the`

@@ -1,20 +1,20 @@
 /**
- * Publishes a message for programs that have no SDK, such as curl:
+ * The HTTP route that publishes a message, for clients without an SDK, such as curl:
  *
  *     curl --json '{ "order": 1 }' http://127.0.0.1:7101/publish/orders.created
  *
- * The answer comes once a majority has the message on disk: 200 with its `id`. The `outcome` of an error says whether the
- * message may have been stored.
+ * The response is sent once a majority has the message on disk: 200 with its `id`. The `outcome` of an error says whether
+ * the message may have been stored.
  *
  * | Content-Type | Body of the message |
  * |---|---|
  * | `application/json`, `…+json` | the value |
- * | `text/…`, and the type that `curl -d` names | a text |
- * | any other, or none | bytes, which keep their type |
+ * | `text/…`, and the default type of `curl -d` | a string |
+ * | any other, or none | bytes, with the content type |
  *
- * `Meshmq-Header-NAME` gives the message the header `name`. `traceparent` and `tracestate` pass on as they are.
+ * `Meshmq-Header-NAME` sets the message header `name`. `traceparent` and `tracestate` are forwarded unchanged.
  *
- * Any web page can send such a request to loopback. So pages need an origin that may connect, as for WebSockets.
+ * Any web page can send such a request to loopback, so the page's origin must be allowed, as for WebSockets.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
@@ -28,7 +28,7 @@ import { readBody } from './request-body.ts'
 export interface MessagePublisher {
   /**
    * Resolves when a majority has the message on disk. Rejects with MeshError. Calls `check` right before it sends the
-   * message, which may be much later if the node does not serve yet.
+   * message, which may be much later if the node is not ready yet.
    */
   publish(
     topic: string,
@@ -43,7 +43,7 @@ export interface MessagePublisher {
 const PATH = '/publish/'
 const HEADER_PREFIX = 'meshmq-header-'
 const TRACE_HEADERS = ['traceparent', 'tracestate']
-/** Longer JSON is encoded in steps. JSON.parse is faster, but the node can do nothing else meanwhile. */
+/** Longer JSON is converted in time slices. JSON.parse is faster, but blocks the event loop. */
 const PARSED_CHARS_MAX = 64 * 1024
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -134,7 +134,7 @@ function readHeaders(given: IncomingMessage['headers']): Record<string, string> 
   return headers
 }
 
-/** Undefined if the bytes are no UTF-8. */
+/** Returns undefined if the bytes are not valid UTF-8. */
 function readText(bytes: Uint8Array): string | undefined {
   try {
     return utf8.decode(bytes)

@@ -1,6 +1,6 @@
 /**
- * The metrics of queues. The queues with the most messages have series of their own. The others share one series, since
- * each series costs memory here and in Prometheus.
+ * The queue metrics. The queues with the most messages have their own series. The others are summed in one series, since
+ * each series costs memory on the node and in Prometheus.
  */
 import type { Registry } from 'prom-client'
 import { systemClock } from '../base/clock.ts'
@@ -8,18 +8,18 @@ import { inSlices, nextTurn } from '../base/time-slice.ts'
 import { addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { QueueMetrics, StateMetrics } from './source.ts'
 
-/** How many queues have series of their own, unless the node's options say otherwise. */
+/** The default of the option `queueSeriesMax`. */
 export const QUEUE_SERIES_MAX = 1_000
 
 const helps = {
-  ready: 'Messages that wait for a consumer',
-  unsettled: 'Messages delivered and not yet settled',
-  delayed: 'Messages that wait for a delay to pass',
+  ready: 'Messages ready for delivery',
+  unsettled: 'Messages in flight: delivered and not yet settled',
+  delayed: 'Delayed messages',
   consumers: 'Consumers of the queue',
 } as const
 type Sum = Record<keyof typeof helps, number>
 
-/** Name of the metric → figure. */
+/** Metric name → field of the statistics. */
 const gaugesOf = {
   messages_ready: 'ready',
   messages_unsettled: 'unsettled',
@@ -29,14 +29,14 @@ const gaugesOf = {
 } as const
 
 /**
- * The counters have no sum of the other queues. It could fall when one of them gets series of its own, and Prometheus would
- * take that for a restart.
+ * Counters have no series for the other queues. That sum would decrease when a queue gets its own series, and Prometheus
+ * would treat the decrease as a counter reset.
  */
 const countersOf = {
-  messages_published: ['published', 'Messages that joined the queue'],
-  messages_delivered: ['delivered', 'Deliveries, repeated ones included'],
+  messages_published: ['published', 'Messages enqueued'],
+  messages_delivered: ['delivered', 'Deliveries, including redeliveries'],
   messages_redelivered: ['redelivered', 'Deliveries of a message after its first one'],
-  messages_settled: ['settled', 'Messages that left the queue for good'],
+  messages_settled: ['settled', 'Messages that left the queue permanently'],
   dead_lettered: ['deadLettered', 'Messages that left the queue as dead letters'],
 } as const
 
@@ -45,7 +45,7 @@ const others = { others: 'true' }
 
 interface Known {
   readonly queue: QueueMetrics
-  /** The figures of one moment, so that the sum of the other queues is never wrong. */
+  /** A point-in-time copy, so that the sum for the other queues is consistent. */
   readonly figures: Sum
 }
 
@@ -71,7 +71,7 @@ export async function addQueues(registry: Registry, state: StateMetrics, seriesM
     await nextTurn(systemClock)
   }
   const isPaused = samples(({ queue }) => Number(queue.isPaused))
-  addGauges(registry, 'meshmq_queue_paused', '1 while the queue hands out nothing', isPaused)
+  addGauges(registry, 'meshmq_queue_paused', '1 while delivery from the queue is paused', isPaused)
   for (const [name, [figure, help]] of Object.entries(countersOf)) {
     const counts = samples(({ queue }) => queue[figure])
     addCounters(registry, `meshmq_queue_${name}_total`, help, counts)
@@ -79,9 +79,9 @@ export async function addQueues(registry: Registry, state: StateMetrics, seriesM
   }
   const queues = deepest.map(({ queue }) => queue)
   await addAges(registry, state, queues)
-  addGauge(registry, 'meshmq_dead_letters', 'Dead letters that wait, in all queues', deadLetters)
+  addGauge(registry, 'meshmq_dead_letters', 'Dead letters, in all queues', deadLetters)
   addGauge(registry, 'meshmq_queues', 'Queues of the cluster', count)
-  addGauge(registry, 'meshmq_queues_paused', 'Queues that hand out nothing until somebody resumes them', paused)
+  addGauge(registry, 'meshmq_queues_paused', 'Queues whose delivery is paused', paused)
   addGauge(registry, 'meshmq_queues_without_series', 'Queues without series of their own', rest)
   addGauge(registry, 'meshmq_messages_ready', `${helps.ready}, in all queues`, sum.ready)
   addGauge(registry, 'meshmq_messages_unsettled', `${helps.unsettled}, in all queues`, sum.unsettled)
@@ -94,11 +94,11 @@ async function addAges(registry: Registry, state: StateMetrics, queues: readonly
     const ageMs = ages[i]
     return ageMs === undefined ? [] : [[{ queue: name }, ageMs / 1_000]]
   })
-  const help = 'How long the oldest message that waits for a consumer has been there'
+  const help = 'Age of the oldest ready message'
   addGauges(registry, 'meshmq_queue_oldest_message_age_seconds', help, samples)
 }
 
-/** Goes through all queues in slices. Meanwhile it keeps about twice as many as will have series, however many there are. */
+/** Scans all queues in time slices. It holds at most about twice `seriesMax` of them in memory. */
 async function survey(queues: Iterable<QueueMetrics>, seriesMax: number): Promise<Survey> {
   const deepest: Known[] = []
   const cut = () => {

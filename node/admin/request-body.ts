@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 
 /**
  * Rejects with MeshError PayloadTooLarge as soon as the body is known to be too large, and with Connection if the client
- * goes away. The connection stays open in the first case, so that the client gets the answer.
+ * disconnects. In the first case the connection stays open, so that the client gets the response.
  */
 export async function readBody(request: IncomingMessage, bytesMax: number): Promise<Buffer> {
   const tooLarge = () => new MeshError('PayloadTooLarge', `the body is larger than ${bytesMax} bytes`)

@@ -1,4 +1,4 @@
-/** Adds metrics whose values are known at the scrape to its registry. */
+/** Adds metrics with precomputed values to the registry of one scrape. */
 import { Counter, Gauge, type Registry } from 'prom-client'
 
 type Labels = Readonly<Record<string, string>>

@@ -1,6 +1,6 @@
 /**
- * Reads host and port as people write them, and tells whether an address stays on this machine. That decides which secrets a node must
- * have before it starts (node/config/config.ts).
+ * Parses `host:port` addresses, and detects loopback addresses. A node that is reachable beyond loopback needs a secret
+ * and tokens (node/config/config.ts).
  *
  * Names are not resolved: a host name other than `localhost` counts as beyond loopback, whatever it may resolve to.
  */
@@ -15,7 +15,7 @@ export interface HostPort {
 
 const hostName = /^(?!-)[A-Za-z0-9._-]{1,253}$/
 
-/** Reads `host:port`, with an IPv6 host in brackets. Undefined when the text is not of this form. */
+/** Parses `host:port`, with an IPv6 host in brackets. Returns undefined for any other form. */
 export function parseHostPort(text: string): HostPort | undefined {
   const parts = /^(?:\[(?<v6>[^\]]+)\]|(?<host>[^:[\]]+)):(?<port>\d{1,5})$/.exec(text)?.groups
   if (parts === undefined) return undefined
@@ -34,7 +34,7 @@ export function hostOf(url: string): string {
   return new URL(url).hostname.replace(/^\[|\]$/g, '')
 }
 
-/** The same host and port with the other scheme. Without a port, each scheme means a port of its own. */
+/** Returns the URL with this scheme. The port becomes explicit, because the two schemes have different default ports. */
 export function withScheme(scheme: 'ws' | 'wss', url: string): string {
   const { hostname, port, protocol } = new URL(url)
   if (protocol === `${scheme}:`) return url
@@ -54,12 +54,11 @@ export function isLoopbackHost(host: string): boolean {
   return loopback.check(bare, version === 4 ? 'ipv4' : 'ipv6')
 }
 
-/** Whether the text is an origin as browsers send it. */
+/** Whether the string is an origin in the form that browsers send. */
 export function isOrigin(text: string): boolean {
   if (text === 'null') return true
   if (!URL.canParse(text)) return false
   const { href, origin } = new URL(text)
-  // If a scheme is not a common one (an extension, an app's web view), URL gives no origin, but a browser sends scheme
-  // and host.
+  // For a custom scheme (an extension, an app's web view), URL gives no origin, but a browser sends the scheme and host.
   return origin === 'null' ? /^[^:/]+:\/\/[^/?#@]*$/.test(text) && [text, `${text}/`].includes(href) : origin === text
 }

@@ -1,4 +1,4 @@
-/** The largest size of a cluster. The help of the command line names it, without loading the checks of all options (config.ts). */
+/** The cluster size limit. It has its own file so that the CLI's help can show it without loading config.ts. */
 
-/** The most members of one cluster. Each of them costs the leader a copy of every entry. */
+/** The maximum number of members. The leader sends a copy of every entry to each of them. */
 export const MEMBERS_MAX = 9

@@ -449,7 +449,7 @@ function requireCredentials({ secret, tls, tokens }: z.infer<typeof schema>): vo
   const why = 'because this node listens, or has members, beyond loopback'
   const haveCertificates = tls?.ca !== undefined && tls.plain === 'refuse'
   if (secret === undefined && !haveCertificates) {
-    const other = tls?.ca === undefined ? '' : ', and connections without TLS show no certificates'
+    const other = tls?.ca === undefined ? '' : ', and connections without TLS present no certificates'
     throw new MeshError('Validation', `secret: must be given, ${why}${other}`)
   }
   if (secret === PUBLIC_SECRET) throw new MeshError('Validation', `secret: must not be the public one, ${why}`)

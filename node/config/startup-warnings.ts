@@ -1,14 +1,11 @@
-/**
- * Logs what is notable about a start, beside the state of the disk: where the node listens, and settings that look like a mistake
- * though they may be meant.
- */
+/** Logs the listening address at startup, and warns about settings that are valid but probably mistakes. */
 import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { formatHostPort, isLoopbackHost } from './address.ts'
 import type { BaseNodeOptions, NodeConfig } from './config.ts'
 
-/** `bound`: the address to which the configured name resolved. `founded`: the data directory knows a cluster. */
+/** `bound` is the address to which `listen` resolved. `bootstrapped`: the data directory belongs to a cluster. */
 export function tellStart(
   options: BaseNodeOptions,
   config: NodeConfig,
@@ -43,7 +40,7 @@ export function tellStart(
   })
 }
 
-/** The mount point above the directory that is in the first table, but not in the second one. */
+/** Returns a mount point above the directory that is configured but not mounted, if there is one. */
 export function unmountedVolume(
   directory: string,
   configured: readonly string[],

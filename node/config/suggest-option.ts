@@ -1,4 +1,4 @@
-/** Finds the option that people meant when they wrote another name: one of the command line, another spelling, or a typing error. */
+/** Suggests the intended option for an unknown name: a CLI flag's name, another spelling, or a typo. */
 
 /** Names that the command line and other products have for an option. */
 const otherNames: Readonly<Record<string, string>> = {
@@ -16,7 +16,7 @@ const otherNames: Readonly<Record<string, string>> = {
   log: 'logger',
 }
 
-/** A sentence about an option that does not exist, with the name that was probably meant. */
+/** Returns the error message for an unknown option, with a suggestion if a known one is close. */
 export function describeUnknownOption(given: string, known: readonly string[]): string {
   const meant = findMeant(given, known)
   return `${given}: there is no such option${meant === undefined ? '' : `; did you mean '${meant}'?`}`
@@ -25,7 +25,7 @@ export function describeUnknownOption(given: string, known: readonly string[]): 
 function findMeant(given: string, known: readonly string[]): string | undefined {
   const plain = plainName(given)
   if (Object.hasOwn(otherNames, plain)) return otherNames[plain]
-  // Short names differ from too many others by only a letter or two.
+  // Short names allow only one edit, or they would match unrelated options.
   const most = plain.length < 5 ? 1 : 2
   const ranked = known
     .map((name) => ({ name, distance: distance(plain, plainName(name)) }))
@@ -37,7 +37,7 @@ function plainName(name: string): string {
   return name.toLowerCase().replace(/[^a-z0-9]/g, '')
 }
 
-/** How many letters must be inserted, left out or changed to turn one name into the other. */
+/** The Levenshtein distance. */
 function distance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, i) => i)
   for (let i = 1; i <= from.length; i++) {

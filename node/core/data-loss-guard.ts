@@ -1,10 +1,11 @@
 /**
- * Handles the case that this node may have forgotten something. The node marks the doubt durably before it sends anything again. It
- * deletes the mark when the cluster has made sure that nothing depends on the forgotten data (raft/roles/doubt.ts).
+ * Handles the case that this node may have lost data that it had acknowledged. The node durably marks itself as in doubt
+ * before it sends anything again. It clears the mark when the cluster has verified that nothing depends on the lost data
+ * (raft/roles/doubt.ts).
  *
- * This file recognises an older copy of a data directory by its starts: the log of another node knows a start of this node that the
- * directory does not remember. This check works with any peer. The check of the entries that this node had confirmed needs a leader that
- * still knows them (raft/roles/follower.ts).
+ * This file detects a stale copy of a data directory by its boot ids: a peer's log records a start of this node that the
+ * directory has no record of. That check works with any peer. The check of acknowledged entries needs a leader that
+ * still tracks them (raft/roles/follower.ts).
  */
 import type { RaftDriver } from '../../raft/index.ts'
 import type { DoubtKeeper } from '../group/ports.ts'
@@ -60,7 +61,7 @@ export class Doubting implements DoubtKeeper, BootWitness {
     const { group, storage } = this.#options
     const { bootId: ownBoot, formerBootId } = storage
     const isForgotten = formerBootId > 0 && formerBootId < bootId && bootId < ownBoot
-    // One doubt is enough for everything that this directory forgot before this start.
+    // One doubt covers all the data that the directory lost before this start.
     if (!isForgotten || this.#isProved) return
     this.#isProved = true
     const [known, last] = [bootId, formerBootId].map((boot) => new Date(boot).toISOString())

@@ -1,6 +1,5 @@
 /**
- * Decides when this node serves clients: while it is a member, knows a leader and has caught up with it. Callers of
- * `ready` wait here until then.
+ * Decides when this node serves clients: while it is a member, knows a leader and has caught up with it.
  */
 import type { Clock, RoleChange } from '../../raft/index.ts'
 import type { NodeConfig } from '../config/config.ts'
@@ -18,7 +17,7 @@ export interface AdmissionOptions {
 export class Admission implements GroupObserver {
   readonly #options: AdmissionOptions
   readonly #waiters: (() => void)[] = []
-  /** Why the node will never serve again. */
+  /** The reason why the node has stopped serving for good. */
   #over: Error | undefined
   #cancelLeaderless: (() => void) | undefined
   #hasServed = false
@@ -41,10 +40,7 @@ export class Admission implements GroupObserver {
     }
   }
 
-  /**
-   * The node is about to stop, so clients that leave are not let in again. Callers that wait for `ready` get the error
-   * `why`.
-   */
+  /** The node is about to stop, and accepts no more clients. Pending and later calls of `ready` reject with `reason`. */
   close(why: Error): void {
     this.#over ??= why
   }
@@ -70,18 +66,18 @@ export class Admission implements GroupObserver {
   }
 
   onMembership(member: MemberRole): void {
-    // The node was removed. Or it is not added yet, as far as its log is applied; then no client was let in before.
+    // The node was removed, or its applied log does not include its addition yet. In the second case it has no clients.
     if (member === 'none') this.#options.gateway.shut('Connection', 'this node is no member of the cluster')
     else this.#open()
   }
 
-  /** The time counts from the loss of the leader, whatever candidates come and go meanwhile. */
+  /** The timeout counts from the loss of the leader. Failed elections do not reset it. */
   #armLeaderless(): () => void {
     const { clock, config, gateway } = this.#options
     if (this.#over === undefined) {
       return clock.setTimer(config.leaderlessCloseMs, () => gateway.shut('NoQuorum', 'this node has no leader'))
     }
-    // When the whole cluster stops, there is no log any more through which clients could move to other nodes.
+    // A stopping node without a leader, as when the whole cluster stops, cannot move its clients, so its drain ends early.
     return clock.setTimer(2 * config.electionTimeoutMs, () => gateway.endDrain())
   }
 

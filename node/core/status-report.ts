@@ -122,12 +122,12 @@ export class NodeReport implements AdminSource, StatusReport {
     if (space.disk.isFull) warnings.push('the disk is nearly full: while this node leads, publishes are refused')
     if (space.peers.isShort) {
       warnings.push(
-        'the disks of so many members are nearly full that publishes are refused: those with room are no majority',
+        'the disks of so many members are nearly full that publishes are refused: those with free space are not a majority',
       )
     }
     if (missingBodiesLong > 0) {
       warnings.push(
-        `the bodies of messages in ${missingBodiesLong} log entries are missing, and no peer has given them yet`,
+        `the bodies of messages in ${missingBodiesLong} log entries are missing, and are not restored from a peer yet`,
       )
     }
     return warnings

@@ -1,4 +1,4 @@
-/** The door for clients: WebSockets at /client. */
+/** The listener for SDK clients: WebSockets at /client. */
 import type { IncomingMessage } from 'node:http'
 import { Socket as NetSocket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -11,7 +11,7 @@ import type { HttpPort } from './http-port.ts'
 import type { Listener } from './listener.ts'
 import { OriginGuard } from './origin-guard.ts'
 
-/** A frame that is a little too large gets a coded fault, which says why. A larger one ends the socket at once. */
+/** A slightly oversized frame gets an error with a code. A frame above this size closes the socket at once. */
 const CLIENT_FRAME_BYTES_MAX = limits.frameBytesMax + 64 * 1024
 
 export class ClientDoor implements Listener {
@@ -25,7 +25,7 @@ export class ClientDoor implements Listener {
     maxPayload: CLIENT_FRAME_BYTES_MAX,
   })
 
-  /** `hasRoom`: whether the process can spare one more descriptor for a client. The client's socket is open by then. */
+  /** `hasCapacity`: whether the process can spare a file descriptor for the client, whose socket is already open. */
   constructor(config: NodeConfig, gateway: Pick<Gateway, 'adopt' | 'connections'>, hasRoom: () => boolean) {
     this.#config = config
     this.#gateway = gateway
@@ -47,7 +47,7 @@ export class ClientDoor implements Listener {
       const frames = new WebFrameSocket(accepted, socket, true)
       frames.limitFirstFrame()
       if (this.#hasRoom()) return this.#gateway.adopt(frames)
-      // Clients go on to the next server, and give this reason if there is none.
+      // Clients try the next server, and report this reason if there is none.
       fault(frames, 'Overloaded', 'this node has as many clients as its limit of open files allows')
     })
   }

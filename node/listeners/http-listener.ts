@@ -1,4 +1,4 @@
-/** The door for people, probes and operators: plain HTTP (admin/http.ts). */
+/** The listener for plain HTTP: the dashboard, probes and the admin API (admin/http.ts). */
 import { type AdminOptions, type AdminSource, createAdminHandler, Dashboard } from '../admin/index.ts'
 import type { HttpPort } from './http-port.ts'
 import type { Listener } from './listener.ts'

@@ -1,6 +1,6 @@
 /**
- * The port of a node. HTTP requests and the WebSockets of clients and peers share it, and each door takes its part
- * here. The doors decide who may come in.
+ * The main port of a node, shared by HTTP requests and the WebSockets of clients and peers. Each listener registers its
+ * handler here and does its own admission checks.
  */
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
@@ -15,22 +15,19 @@ import { TlsGate } from '../net/tls/tls-gate.ts'
 import { servePlainly } from './ignored-upgrade.ts'
 import { refuseHttp } from './tls-required.ts'
 
-/**
- * The longest time for a whole request, milliseconds. Node's HTTP server wants this to be no less than the time for the
- * headers.
- */
+/** The timeout for a whole request, milliseconds. Node requires it to be at least the headers timeout. */
 const REQUEST_MS = 300_000
-/** An error that lasts is logged again after this time, milliseconds. */
+/** The interval at which a persistent error is logged, milliseconds. */
 const TELL_MS = 10_000
 
-/** Takes the socket of a request that asked for another protocol. */
+/** Takes over the socket of an upgrade request. */
 export type UpgradeHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void
 
 export interface HttpPortOptions {
-  /** The longest time for the headers of a request, milliseconds. */
+  /** The timeout for the headers of a request, milliseconds. */
   readonly headersTimeoutMs: number
   readonly logger: Logger
-  /** Absent: the port does not speak TLS. */
+  /** Absent: the port has no TLS. */
   readonly certificates?: Certificates | undefined
 }
 
@@ -40,7 +37,7 @@ export class HttpPort {
   /** Reads requests from a connection. */
   readonly #serve: (socket: Duplex) => void
   readonly #upgrades = new Map<string, UpgradeHandler>()
-  /** All sockets that were accepted and are open. The server itself forgets those that were upgraded. */
+  /** All open sockets. The HTTP server itself stops tracking a socket once it is upgraded. */
   readonly #sockets = new Set<Duplex>()
   #address: AddressInfo | undefined
 
@@ -51,7 +48,7 @@ export class HttpPort {
       requestTimeout: Math.max(REQUEST_MS, headersTimeoutMs),
       connectionsCheckingInterval: 1_000,
     })
-    // The server's own listener reads HTTP from a connection. It is called here, because TLS may come first.
+    // The server's built-in connection listener parses HTTP. It is called manually, because TLS may come first.
     const [readHttp] = this.#server.listeners('connection') as [(socket: Duplex) => void]
     this.#server.removeAllListeners('connection')
     this.#serve = (socket) => readHttp.call(this.#server, socket)
@@ -75,12 +72,12 @@ export class HttpPort {
     this.#server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
   }
 
-  /** Answers all plain requests. */
+  /** Sets the handler for all requests that are not upgrades. */
   onRequest(handler: RequestListener): void {
     this.#server.on('request', handler)
   }
 
-  /** Takes the sockets of requests for this path that ask for another protocol. */
+  /** Sets the handler for upgrade requests to this path. */
   onUpgrade(path: string, handler: UpgradeHandler): void {
     this.#upgrades.set(path, handler)
   }
@@ -95,19 +92,19 @@ export class HttpPort {
       this.#server.listen(port, host, resolve)
     })
     this.#address = this.#server.address() as AddressInfo
-    // The process may run out of descriptors, for example. Callers that are connected go on.
+    // An accept can fail, for example without free file descriptors. Existing connections are not affected.
     const tell = atMostEvery(systemClock, TELL_MS, (error: Error) =>
       this.#logger.error('cannot accept connections', { error }),
     )
     this.#server.on('error', tell)
   }
 
-  /** The address that the name to listen on has led to. Known since `listen`, and kept after `close`. */
+  /** The bound address. Available after `listen`, and still after `close`. */
   get address(): AddressInfo {
     return this.#address!
   }
 
-  /** Sockets that were accepted and are open. */
+  /** The number of open sockets. */
   get sockets(): number {
     return this.#sockets.size
   }
@@ -117,7 +114,7 @@ export class HttpPort {
     this.#server.maxConnections = socketsMax
   }
 
-  /** Refuses everybody who connects from now on. Resolves when all sockets are closed. */
+  /** Stops accepting connections. Resolves when all sockets are closed. */
   close(): Promise<void> {
     return new Promise((resolve) => this.#server.close(() => resolve()))
   }

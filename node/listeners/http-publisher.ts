@@ -1,6 +1,6 @@
 /**
- * Publishes what comes over HTTP (admin/publish.ts). It uses an SDK client in this process, so such a message takes the
- * same way as all others. The client is made for the first message.
+ * Publishes the messages that arrive over HTTP (admin/publish.ts). It uses an in-process SDK client, so they take the same
+ * path as all other messages. The client is created for the first message.
  */
 import type { Client, PublishOptions } from '../../client/index.ts'
 
@@ -15,8 +15,8 @@ export class HttpPublisher {
   }
 
   /**
-   * The client has all rights, so `check` must throw if the caller may not publish. It is called once the client is
-   * connected: only then has a node that has just started caught up with the users.
+   * The client has all permissions, so `check` must throw if the caller may not publish. It runs after the client has
+   * connected, because only then does a freshly started node know the current users.
    */
   async publish(topic: string, body: unknown, options: PublishOptions, check: () => void): Promise<{ id: string }> {
     this.#client ??= this.#connect(this.#closing.signal)
@@ -33,8 +33,7 @@ export class HttpPublisher {
   }
 
   /**
-   * Only for a node that has stopped: nothing can be published any more, so this waits for no outcome. Calls that are
-   * under way fail. Never rejects.
+   * Call it only after the node has stopped. Pending publishes fail without waiting for their outcome. Never rejects.
    */
   async close(): Promise<void> {
     this.#closing.abort()

@@ -1,14 +1,13 @@
 /**
- * Serves requests that offer another protocol which this node does not speak there: `Upgrade: h2c`, as Java's
- * HttpClient and `curl --http2` send it with their first request, or a WebSocket where there is none. A server may
- * ignore such an offer and answer in HTTP/1.1 (RFC 9110 §7.8). But Node takes the socket from its HTTP server as soon
- * as there is an offer. So the request is put back without the offer, and the server reads it again, with its body and
- * everything that follows on the connection.
+ * Serves requests with an unsupported `Upgrade` header: `h2c`, which Java's HttpClient and `curl --http2` send with their
+ * first request, or a WebSocket on a path without one. A server may ignore the header and respond in HTTP/1.1 (RFC 9110
+ * §7.8), but Node detaches the socket from its HTTP server for any upgrade request. So the request is pushed back into
+ * the socket without the header, and the server parses it again, with its body and all later requests.
  */
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 
-/** Headers that belong to the offer and have no other use. */
+/** Headers that only serve the upgrade. */
 const offerHeaders = ['upgrade', 'http2-settings']
 
 /** `serve` reads requests from a connection. The other arguments are those of the server's `upgrade` event. */

@@ -1,7 +1,7 @@
 /**
- * A message socket within the process. A service that embeds a node gets it instead of TCP. Frames are passed in order,
- * in a later turn of the event loop, so that neither side runs inside the other's call. Frames are not copied, so both
- * sides must leave them unchanged after sending.
+ * An in-process frame socket, which embedded clients and adapters use instead of TCP. Frames are delivered in order, in a
+ * later event-loop turn, so that neither side runs inside the other's call. Frames are not copied, so the sender must not
+ * modify them afterwards.
  */
 import type { OpenSocket } from '../../client/connection/socket.ts'
 import { type Clock, isInvariantError } from '../../raft/index.ts'
@@ -12,17 +12,17 @@ import type { FrameSocket } from '../net/frame-socket.ts'
 /** Calls back in a later turn of the event loop. */
 type Defer = Clock['defer']
 
-/** A program behind an SDK client in this process, which passes on to it what the node sends. */
+/** The remote client to which an adapter's in-process SDK client forwards the node's messages. */
 export interface FarEnd {
-  /** Its IP address. */
+  /** The remote IP address. */
   readonly address: string | undefined
-  /** Bytes that wait for it in this process. */
+  /** The bytes in this process that are not yet sent to the remote client. */
   readonly bufferedBytes: number
-  /** Calls back each time that they have left. */
+  /** Calls back each time that the send buffer is empty. */
   onDrain(handler: () => void): void
 }
 
-/** Gives the SDK sockets to the gateway of a node in this process, whatever the URL. */
+/** Returns a socket factory for the SDK that connects to the gateway in this process and ignores the URL. */
 export function localSockets(
   gateway: Pick<Gateway, 'adopt'>,
   defer: Defer = systemClock.defer,
@@ -51,7 +51,7 @@ export class LocalSocket implements FrameSocket {
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
   #farEnd: FarEnd | undefined
-  /** Set by `pair`, before anybody sees either end. */
+  /** Set by `pair` before it returns the two ends. */
   #peer: LocalSocket = this
   #open = true
   #paused = false
@@ -87,7 +87,7 @@ export class LocalSocket implements FrameSocket {
     return this.#farEnd?.address
   }
 
-  /** The client passes everything on. So what waits for the far end counts as unread. */
+  /** Counts the remote client's unsent bytes as this socket's, so that backpressure reaches the gateway. */
   serve(farEnd: FarEnd): void {
     this.#farEnd = farEnd
     farEnd.onDrain(() => {
@@ -120,7 +120,7 @@ export class LocalSocket implements FrameSocket {
     this.#schedule()
   }
 
-  /** The other end still gets the frames that were sent before. Both ends hear of the close later, as over TCP. */
+  /** The other end still gets the frames sent before. Both ends are notified asynchronously, as over TCP. */
   close(): void {
     if (!this.#open) return
     this.#open = false
@@ -134,7 +134,7 @@ export class LocalSocket implements FrameSocket {
     this.close()
   }
 
-  /** Does nothing, since an end within the process cannot go silent without closing. */
+  /** Does nothing: an in-process socket needs no heartbeats. */
   watch(): void {}
 
   #schedule(): void {

@@ -1,9 +1,9 @@
 /**
- * Decides which web pages may use the node. Any web page can reach a server on loopback. So the page itself must come
- * from loopback or from this node, or its origin must be listed.
+ * Decides which web pages may use the node. Any web page can reach a server on loopback, so a page must be served from
+ * loopback or from this node, or its origin must be listed.
  *
- * The host in the request does not prove that a page comes from this node. A stranger's name may lead to the node's
- * address (DNS rebinding). So the host must be an address, or the name by which the cluster knows the node.
+ * A matching `Host` header does not prove that this node served the page, because an attacker's domain may resolve to the
+ * node's address (DNS rebinding). So the host must be an IP address, or the node's name in the `cluster` option.
  */
 import { isIP } from 'node:net'
 import { isLoopbackHost } from '../config/address.ts'
@@ -23,7 +23,7 @@ export class OriginGuard {
     this.#refused = new RefusedOrigins(logger, () => performance.now())
   }
 
-  /** `host`: the one that the request names. Logs the origins that it refuses. */
+  /** `host` is the request's `Host` header. Rejected origins are logged. */
   accepts(origin: string, host?: string): boolean {
     if (this.#allowed.includes(origin)) return true
     const url = URL.canParse(origin) ? new URL(origin) : undefined

@@ -1,4 +1,4 @@
-/** The door for other nodes: WebSockets at /peer. peers/handshake.ts finds out who is at the other end. */
+/** The listener for other nodes: WebSockets at /peer. peers/handshake.ts authenticates them. */
 import type { IncomingMessage } from 'node:http'
 import { Socket as NetSocket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -29,7 +29,7 @@ export class PeerDoor implements Listener {
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-    // Only browsers name an origin, and no web page is a peer. On loopback any page could know the default secret.
+    // Only browsers send an origin, and no web page is a peer. On loopback a page could use the public default secret.
     if (request.headers.origin !== undefined) return refuseUpgrade(socket, '403 Forbidden')
     if (!(socket instanceof NetSocket)) return refuseUpgrade(socket, '400 Bad Request')
     this.#server.handleUpgrade(request, socket, head, (accepted) => {

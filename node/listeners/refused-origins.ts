@@ -1,11 +1,11 @@
 /**
- * Logs which web pages are turned away, since browsers do not tell their users. A page tries again and again, so each
- * origin is logged once a minute at most, with the number of its attempts.
+ * Logs rejected origins, since browsers do not show the reason to their users. Pages retry, so each origin is logged at
+ * most once a minute, with the number of its attempts.
  */
 import type { Logger } from '../logging/logger.ts'
 
 const QUIET_MS = 60_000
-/** So many origins are remembered. A caller that makes up more of them fills neither the memory nor the log. */
+/** The limit of tracked origins, so that a client that invents origins fills neither the memory nor the log. */
 const ORIGINS_MAX = 100
 const ORIGIN_CHARS_MAX = 200
 
@@ -35,7 +35,7 @@ export class RefusedOrigins {
     })
   }
 
-  /** Forgets old origins, and returns whether there is room again. */
+  /** Evicts expired origins, and returns whether another one fits. */
   #forgetOld(nowMs: number): boolean {
     for (const [origin, { sinceMs }] of this.#refusals) if (nowMs - sinceMs >= QUIET_MS) this.#refusals.delete(origin)
     return this.#refusals.size < ORIGINS_MAX

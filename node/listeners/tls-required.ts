@@ -1,7 +1,7 @@
-/** Answers callers without TLS at a port that needs it. */
+/** Rejects plaintext connections on a port that requires TLS. */
 import type { Socket } from 'node:net'
 
-/** How long the caller may take to read the answer, milliseconds. */
+/** How long the client has to read the rejection, milliseconds. */
 const ANSWER_MS = 1_000
 
 const message = 'this port takes only connections with TLS: write wss:// or https://'
@@ -16,16 +16,16 @@ const httpAnswer = [
   body,
 ].join('\r\n')
 
-/** Tells a client that speaks HTTP. */
+/** Rejects an HTTP or WebSocket client. */
 export function refuseHttp(socket: Socket): void {
   refuseWith(socket, httpAnswer)
 }
 
-/** Sends the answer in the protocol of the port, and closes the connection. */
+/** Sends a rejection that is encoded in the port's protocol, and closes the connection. */
 export function refuseWith(socket: Socket, answer: string | Uint8Array): void {
   socket.on('error', () => socket.destroy())
   socket.end(answer)
-  // What the caller still sends is read, because a connection with unread bytes is reset, and the answer is lost.
+  // Input is drained, because closing a socket with unread bytes resets it, and the client would lose the rejection.
   socket.resume()
   setTimeout(() => socket.destroy(), ANSWER_MS).unref()
 }

@@ -1,23 +1,26 @@
-/** What a channel and its connection ask of each other. */
+/** The interfaces between a channel and its connection. */
 import type { Client } from '../../../client/index.ts'
 import type { Clock } from '../shared/adapter.ts'
+import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { AmqpError } from './codec/errors.ts'
 import type { Content, Method } from './codec/types.ts'
 
-/** The connection, as one of its channels sees it. */
+/** What a channel needs from its connection. */
 export interface ChannelHost {
   readonly clock: Clock
   /** The SDK client of this connection, logged in as its user. */
   readonly client: Client
   /** The name with which the client has logged in. */
   readonly user: string
-  /** The client expects `basic.cancel` when a queue of its consumers is gone. */
+  /** The client expects `basic.cancel` when a consumer's queue is deleted. */
   readonly hearsOfCancels: boolean
-  /** What is sent can still reach the client. */
+  /** Bounds the messages in the open transactions of all channels of the connection. */
+  readonly uncommitted: MemoryBudget
+  /** Output can still reach the client. */
   readonly isConnected: boolean
-  /** The channel is about to close, or the client is gone. The client would discard a delivery. */
+  /** The channel is about to close, or the client has disconnected. The client would discard a delivery. */
   readonly isClosing: boolean
-  /** The other end reads too slowly: a channel should send no more messages before `onDrain` calls back. */
+  /** The client reads too slowly: a channel should send no more messages until `onDrain` calls back. */
   readonly isCongested: boolean
   /** Calls back once, when the connection is no longer congested. */
   onDrain(callback: () => void): void
@@ -27,21 +30,21 @@ export interface ChannelHost {
 }
 
 /**
- * The connection itself answers `channel.open`, `channel.close` and `channel.close-ok`. It makes a channel for the first,
- * and calls `close` for the others. All other methods go to `receive`, in the order in which they came.
+ * The connection itself handles `channel.open`, `channel.close` and `channel.close-ok`. It creates a channel for the
+ * first, and calls `close` for the others. All other methods go to `receive`, in the order of their arrival.
  */
 export interface ReceivingChannel {
   /**
-   * A method that fails throws an AmqpError or rejects with one. The connection then closes the channel, or itself, names
-   * the method, and calls `close`. Other errors count as 541, which closes the connection.
+   * A method that fails throws an AmqpError or rejects with one. The connection then sends a close that refers to the
+   * method, and calls `close`. Any other error counts as 541, which closes the connection.
    *
-   * A publish resolves when the cluster has decided. The connection reads no more while too many bytes of messages are
-   * undecided. The next method comes without waiting for the promise.
+   * A publish resolves with its result from the cluster. The connection passes the next method without waiting for the
+   * promise, but pauses reading while too many bytes are pending.
    */
   receive(method: Method, content?: Content): void | Promise<void>
   /**
    * Called when all promises of `receive` have settled. Requeues unacknowledged messages, and resolves when the cluster
-   * has applied that and all settlements. Rejects if something that the client sent may have had no effect.
+   * has applied that and all settlements. Rejects if an earlier method of the client may have had no effect.
    */
   close(): Promise<void>
 }

@@ -1,10 +1,11 @@
 /**
- * The connection's end of one channel: puts its frames together, answers `channel.open` and `channel.close`, and passes
- * all other methods on to the channel itself. However a channel ends, the methods that came before take effect first, and
- * only then the client gets `channel.close` or `channel.close-ok`.
+ * The frame level of one channel: assembles its frames, handles `channel.open` and `channel.close`, and passes all other
+ * methods to channel.ts. However a channel closes, its earlier methods take effect before the client gets `channel.close`
+ * or `channel.close-ok`.
  */
 import type { Client } from '../../../client/index.ts'
 import type { Clock } from '../shared/adapter.ts'
+import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { ChannelHost, OpenChannel, ReceivingChannel } from './channel-context.ts'
 import { CommandReader } from './codec/command-reader.ts'
 import { AmqpError } from './codec/errors.ts'
@@ -13,15 +14,16 @@ import { nameOf } from './codec/methods.ts'
 import type { Content, Method, MethodName } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
 
-/** The connection, as the end of a channel sees it. */
+/** What the frame level of a channel needs from its connection. */
 export interface ChannelEndUser {
   readonly clock: Clock
   readonly client: Client
   /** The name with which the client has logged in. */
   readonly user: string
   readonly hearsOfCancels: boolean
+  readonly uncommitted: MemoryBudget
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
-  /** The client is there, and the node has not sent `connection.close`. */
+  /** The client is connected, and the node has not sent `connection.close`. */
   isConnected(): boolean
   readonly openChannel: OpenChannel
   readonly bodyBytesMax: number
@@ -29,11 +31,11 @@ export interface ChannelEndUser {
   fail(error: unknown, cause?: MethodName): void
   /** The channel's number is free again. */
   closed(): void
-  /** So many more bytes of methods and messages wait for their outcome, or fewer. */
+  /** Adds to the bytes of methods and messages that await their result. A negative number subtracts. */
   undecided(bytes: number): void
 }
 
-/** A pending method counts with this many bytes beside the body and properties of its message. */
+/** The bytes counted for a pending method in addition to its message's body and properties. */
 const METHOD_BYTES = 256
 
 export class ChannelEnd {
@@ -50,7 +52,7 @@ export class ChannelEnd {
   /** The node's `channel.close`. Once it is set, only the client's `channel.close` and `channel.close-ok` are read. */
   #rejection: Method | undefined
   #isClosedByClient = false
-  /** The client knows that the channel is closed. It would not understand what still came on it. */
+  /** The close has been sent to the client, so no further frames may be sent on the channel. */
   #isOver = false
 
   constructor(number: number, user: ChannelEndUser) {
@@ -59,7 +61,7 @@ export class ChannelEnd {
     this.#reader = new CommandReader(user.bodyBytesMax, (method, content) => this.#receive(method, content))
   }
 
-  /** The bytes of a message that is not complete yet. */
+  /** The received bytes of an incomplete message. */
   get unfinishedBytes(): number {
     return this.#reader.bodyBytes
   }
@@ -73,7 +75,7 @@ export class ChannelEnd {
     }
   }
 
-  /** Tells the client why its channel ends. */
+  /** Closes the channel with this error. */
   refuse({ code, replyText }: AmqpError, cause: { readonly classId: number; readonly methodId: number }): void {
     if (this.#rejection !== undefined) return
     this.#rejection = { name: 'channel.close', replyCode: code, replyText, ...cause }
@@ -102,7 +104,7 @@ export class ChannelEnd {
     if (name === 'channel.open') return this.#open()
     if (this.#channel === undefined) throw new AmqpError(504, `expected 'channel.open', got '${name}'`)
     if (name === 'channel.close') return this.#closeForClient()
-    // It answers a close that the node had not sent.
+    // A reply to a close that the node has not sent is ignored.
     if (name === 'channel.close-ok') return
     if (this.#draining !== undefined) return
     this.#pass(this.#channel, method, content)
@@ -147,7 +149,7 @@ export class ChannelEnd {
     else void this.close().then(() => this.#announceClose())
   }
 
-  /** If a method before the client's close has failed, the client gets the error and then the answer to its close. */
+  /** If a method before the client's close has failed, the client gets the error first and then `close-ok`. */
   #announceClose(): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -156,7 +158,7 @@ export class ChannelEnd {
     if (this.#rejection === undefined) this.#user.closed()
   }
 
-  /** Everything that the client sent between the error and its answer is dropped. */
+  /** After an error, all frames are dropped except the client's close and close-ok. */
   #awaitAnswer(type: number, payload: Uint8Array): void {
     this.#reader.forget()
     if (type !== FrameType.method) return
@@ -170,13 +172,14 @@ export class ChannelEnd {
   }
 
   #makeHost(): ChannelHost {
-    const { clock, client, user, hearsOfCancels, stream, fail, isConnected } = this.#user
+    const { clock, client, user, hearsOfCancels, uncommitted, stream, fail, isConnected } = this.#user
     const isDraining = () => this.#draining !== undefined
     return {
       clock,
       client,
       user,
       hearsOfCancels,
+      uncommitted,
       get isConnected() {
         return isConnected()
       },

@@ -1,7 +1,7 @@
 /**
- * What a channel of AMQP does. Its methods take effect in the order in which they came: one that has an answer is done
- * before the next one begins. Publishes and acknowledgements have none, so they follow each other without a pause. The
- * cluster applies them in their order, and before the commands that are sent later.
+ * Executes the methods of one AMQP channel, in the order of their arrival. A synchronous method completes before the next
+ * method starts. Publishes and acknowledgements are pipelined: the cluster applies them in order, and before any command
+ * that is sent later.
  */
 
 import { Direct } from '../../../client/raw/index.ts'
@@ -31,7 +31,7 @@ export class Channel implements ReceivingChannel {
   readonly #publications: Publications
   /** Set by `tx.select`. */
   #transaction: Transaction | undefined
-  /** Methods that came while another one is under way. */
+  /** Methods that wait for a synchronous method to complete. */
   readonly #waiting = new Deque<() => void>()
   #isBusy = false
   /** The channel is closed, or its connection is about to close it because of an error. */
@@ -87,7 +87,7 @@ export class Channel implements ReceivingChannel {
     }
   }
 
-  /** The methods behind this one wait until it is done. */
+  /** Holds back later methods until `done` settles. */
   async #inTurn(done: Promise<void>): Promise<void> {
     this.#isBusy = true
     try {
@@ -104,7 +104,7 @@ export class Channel implements ReceivingChannel {
     while (this.#waiting.size > 0 && !this.#isBusy) this.#waiting.shift()!()
   }
 
-  /** The connection closes the channel now. Whatever the client has sent behind the error has no effect. */
+  /** The connection is about to close the channel. Methods after the failed one have no effect. */
   #failed(error: unknown): unknown {
     this.#isOver = true
     return asAmqpError(error)
@@ -116,7 +116,7 @@ export class Channel implements ReceivingChannel {
     const sent = this.#publications.send(publication).catch((error: unknown) => {
       throw this.#failed(error)
     })
-    // If the exchange does not exist, what the client has sent behind this message must have no effect.
+    // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no effect.
     return this.#publications.isKnown(method.exchange) ? sent : this.#inTurn(sent)
   }
 
@@ -171,7 +171,7 @@ export class Channel implements ReceivingChannel {
         return { name: 'confirm.select-ok' }
       case 'tx.select':
         if (this.#publications.isConfirming) throw new AmqpError(406, 'cannot switch from confirm to tx mode')
-        this.#transaction ??= new Transaction(this.#publications, this.#consumers)
+        this.#transaction ??= new Transaction(this.#publications, this.#consumers, this.#host.uncommitted)
         return { name: 'tx.select-ok' }
       case 'tx.commit':
         await this.#transactional().commit()

@@ -1,8 +1,8 @@
 /**
- * One AMQP connection: its negotiation, its channels, and how it ends. What a channel does is the business of channel.ts.
+ * One AMQP connection: its negotiation, its channels, and its close. channel.ts implements the methods of a channel.
  *
- * A client can never fill the memory. While it does not read, its channels deliver nothing more. While too many bytes of
- * its messages are undecided, or the disks of the cluster are full, the node reads nothing more from it.
+ * Backpressure bounds the memory of each client. While the client does not read, its channels deliver nothing. While too
+ * many of its bytes await a result from the cluster, or the cluster's disks are full, the node stops reading from it.
  */
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
@@ -10,7 +10,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { Logger } from '../../logging/logger.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { Login } from '../shared/login.ts'
-import type { MemoryBudget } from '../shared/memory-budget.ts'
+import { MemoryBudget } from '../shared/memory-budget.ts'
 import type { OpenChannel } from './channel-context.ts'
 import { ChannelEnd } from './channel-frames.ts'
 import { CommandReader } from './codec/command-reader.ts'
@@ -23,13 +23,15 @@ import { Heartbeats } from './heartbeats.ts'
 import { LargeBodies } from './large-bodies.ts'
 import { type Agreement, FRAME_MAX, Negotiation } from './negotiation.ts'
 
-/** While more bytes of messages than this are undecided, nothing is read from the client. */
+/** Reading pauses while more bytes of messages than this await a result from the cluster. */
 const UNDECIDED_BYTES_MAX = 16 * 1024 * 1024
-/** The most bytes of messages that are not complete, over all channels. */
+/** The limit for partly received messages, over all channels. */
 const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
-/** The time that a client has to answer `connection.close`, milliseconds. */
+/** The limit for messages in open transactions, over all channels. */
+const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024
+/** How long the client has to reply to `connection.close`, milliseconds. */
 const CLOSE_MS = 2_000
-/** How long the frames of a client that is gone wait for space on full disks, milliseconds. */
+/** How long the unread frames of a disconnected client are kept while the disks are full, milliseconds. */
 const BLOCKED_MS_MAX = 30_000
 
 export interface ConnectionOptions {
@@ -41,14 +43,14 @@ export interface ConnectionOptions {
   readonly largeBodies: MemoryBudget
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
-  /** The disks of the cluster are full, so it takes no messages. */
+  /** Whether the cluster rejects publishes because its disks are full. */
   readonly isFull: () => boolean
-  /** Connects the SDK client of the connection. `name` is for listings. Rejects with MeshError. */
+  /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
 }
 
 export class AmqpConnection {
-  /** Resolves when the socket is closed, and everything that the client held is given back. */
+  /** Resolves when the socket is closed and the client's consumers and deliveries are released. */
   readonly ended: Promise<void>
   readonly #options: ConnectionOptions
   readonly #stream: FrameStream
@@ -56,15 +58,16 @@ export class AmqpConnection {
   readonly #control = new CommandReader(0, (method) => this.#receive(method))
   readonly #channels = new Map<number, ChannelEnd>()
   readonly #largeBodies: LargeBodies
+  readonly #uncommitted = new MemoryBudget(UNCOMMITTED_BYTES_MAX)
   #agreement: Agreement | undefined
   #heartbeats: Heartbeats | undefined
   #cancelTimer: () => void
   #cancelBlockedTimer = () => {}
   #undecidedBytes = 0
   #unfinishedBytes = 0
-  /** The client has a message that the cluster does not take now. */
+  /** Reading is paused at a publish, because the cluster's disks are full. */
   #isBlocked = false
-  /** The node has sent `connection.close`, and waits for the answer. */
+  /** The node has sent `connection.close`, and waits for the reply. */
   #isClosing = false
   #released: Promise<void> | undefined
 
@@ -99,7 +102,7 @@ export class AmqpConnection {
     this.#negotiation.start()
   }
 
-  /** The disks of the cluster have room again. */
+  /** Resumes a blocked connection, after the cluster's disks have free space again. */
   unblock(): void {
     if (!this.#isBlocked) return
     this.#isBlocked = false
@@ -108,7 +111,7 @@ export class AmqpConnection {
     this.#stream.resume('blocked')
   }
 
-  /** Sends the client elsewhere, once its publishes are decided or `graceMs` is over. */
+  /** Closes the connection for a shutdown, once its publishes have their results or after `graceMs`. */
   async shut(graceMs: number): Promise<void> {
     this.#stream.pause('shutdown')
     await new Promise<void>((resolve) => {
@@ -133,7 +136,7 @@ export class AmqpConnection {
       send: (method) => this.#stream.send(0, method),
       connect: (login, name) => this.#connect(login, name),
       pause: () => {
-        // A password may have to wait for its check.
+        // The password check may be queued behind others, so the handshake timeout is suspended.
         this.#cancelTimer()
         stream.pause('login')
       },
@@ -193,14 +196,14 @@ export class AmqpConnection {
     return true
   }
 
-  /** The body of the message waits in the socket until other large messages are decided. */
+  /** Leaves the message's body in the socket until other large messages free the memory budget. */
   #awaitRoom(): false {
     this.#options.largeBodies.onFreed(() => this.#stream.resume('room'))
     this.#stream.pause('room')
     return false
   }
 
-  /** The publish waits in the socket until the cluster takes messages again. */
+  /** Leaves the publish in the socket until the cluster accepts messages again. */
   #leaveUnread(): false {
     this.#isBlocked = true
     if (this.#agreement?.hearsOfBlocks === true)
@@ -210,7 +213,7 @@ export class AmqpConnection {
     return false
   }
 
-  /** Without this limit, clients that are gone would use up the connections, and keep their unacknowledged messages. */
+  /** Without this limit, disconnected clients would hold their connection slots and unacknowledged messages forever. */
   #limitBlockedWait(): void {
     if (!this.#isBlocked) return
     this.#cancelBlockedTimer()
@@ -258,6 +261,7 @@ export class AmqpConnection {
       client,
       user: login.user,
       hearsOfCancels,
+      uncommitted: this.#uncommitted,
       stream,
       isConnected: () => stream.isConnected && !this.#isClosing,
       openChannel: this.#options.openChannel,
@@ -287,7 +291,7 @@ export class AmqpConnection {
       case 'connection.close-ok':
         return
       case 'connection.update-secret':
-        // The session goes on with what the client has logged in with. RabbitMQ's own users have it the same way.
+        // The session keeps its original credentials, as it does for RabbitMQ's internal users.
         return this.#stream.send(0, { name: 'connection.update-secret-ok' })
       default:
         if (this.#agreement !== undefined)
@@ -314,20 +318,20 @@ export class AmqpConnection {
     this.#stream.send(0, { name: 'connection.close', replyCode, replyText, ...numbers })
     this.#cancelTimer()
     this.#cancelTimer = this.#options.clock.setTimer(CLOSE_MS, () => this.#stream.end())
-    // The answer may stand behind what was left unread.
+    // The client's reply may come after frames that are still unread.
     this.#stream.resumeAll()
     void this.#release()
   }
 
   #errorOf(reason: unknown): AmqpError {
     if (reason instanceof AmqpError) return reason
-    // The cluster does not serve this client now. Another attempt may help.
+    // The cluster cannot serve this client now. A retry may succeed.
     if (reason instanceof MeshError) return new AmqpError(320, reason.message, { cause: reason })
     this.#options.logger.error('an AMQP connection failed', { error: reason })
-    return new AmqpError(541, 'the node failed, and its log tells why', { cause: reason })
+    return new AmqpError(541, 'internal error; see the log of the node', { cause: reason })
   }
 
-  /** The node has closed the connection. Everything that the client sent before it knew is dropped. */
+  /** After the node's `connection.close`, all frames are dropped except the client's close and close-ok. */
   #awaitAnswer(type: number, channel: number, payload: Uint8Array): void {
     if (type !== FrameType.method || channel !== 0) return
     const name = nameOf(payload)
@@ -335,7 +339,7 @@ export class AmqpConnection {
     if (name === 'connection.close-ok') this.#stream.end()
   }
 
-  /** Gives everything back that the client holds. Never rejects. */
+  /** Closes the channels and the SDK client. Never rejects. */
   #release(): Promise<void> {
     this.#released ??= this.#closeChannels().then(() => this.#negotiation.client?.close())
     return this.#released
@@ -343,7 +347,7 @@ export class AmqpConnection {
 
   async #closeChannels(): Promise<void> {
     const ends = [...this.#channels.values()]
-    // The end of one channel's consumers may delete a queue or an exchange that the methods of another still need.
+    // All channels drain first: closing one may auto-delete a queue or exchange that another's pending methods need.
     await Promise.all(ends.map((end) => end.drain()))
     await Promise.all(ends.map((end) => end.close()))
   }

@@ -1,10 +1,8 @@
-/**
- * Errors of the cluster in the words of RabbitMQ. Programs compare the codes, and people look for the texts.
- */
+/** Maps the cluster's errors to RabbitMQ's codes and texts. Applications compare the codes, and users search for the texts. */
 import { MeshError } from '../../../wire/errors.ts'
 import { AmqpError, type ReplyCode } from './codec/errors.ts'
 
-/** As error texts name things: `queue 'orders' in vhost '/'`. */
+/** Formats a name as RabbitMQ's error texts do: `queue 'orders' in vhost '/'`. */
 export function named(what: 'queue' | 'exchange', name: string): string {
   return `${what} '${name}' in vhost '/'`
 }
@@ -22,7 +20,7 @@ export function reserved(what: 'queue' | 'exchange', name: string): AmqpError {
   return new AmqpError(403, `${what} name '${name}' contains reserved prefix 'amq.*'`)
 }
 
-/** `value` is as RabbitMQ shows it, with its quotes. */
+/** `received` and `current` are formatted as RabbitMQ shows them, with quotes. */
 export function inequivalent(argument: string, what: string, received: string, current: string): AmqpError {
   return new AmqpError(
     406,
@@ -41,7 +39,7 @@ const codes: { readonly [code in MeshError['code']]?: ReplyCode } = {
   QueueFull: 406,
   DiskFull: 506,
   Overloaded: 506,
-  // The client connects again, and finds another node or a cluster that works again.
+  // The client reconnects, to another node or after the cluster has recovered.
   Closed: 320,
   Connection: 320,
   Draining: 320,
@@ -50,7 +48,7 @@ const codes: { readonly [code in MeshError['code']]?: ReplyCode } = {
   Timeout: 320,
 }
 
-/** Returns an error of the cluster as the client is told of it, and every other error unchanged. */
+/** Converts a MeshError to an AmqpError. Returns any other error unchanged. */
 export function asAmqpError(error: unknown): unknown {
   if (!(error instanceof MeshError)) return error
   return new AmqpError(codes[error.code] ?? 541, error.message, { cause: error })
@@ -61,8 +59,8 @@ export function isRefusal(error: unknown, code: MeshError['code']): error is Mes
 }
 
 /**
- * The refusal of a command on this queue, in the words of RabbitMQ. The only precondition of most commands is that the queue
- * is not exclusive to somebody else.
+ * Maps the rejection of a command on this queue to RabbitMQ's error. For most commands, `Precondition` can only mean that
+ * the queue is exclusive to another connection.
  */
 export function ofQueue(error: unknown, queue: string): unknown {
   if (queue === '' || isRefusal(error, 'NotFound')) return notFound('queue', queue)

@@ -1,18 +1,18 @@
-/** The heartbeats of one connection: sends them regularly, and finds a client that has gone silent. */
+/** Sends the heartbeats of one connection, and detects a client that has stopped sending. */
 
 import { every } from '../../base/clock.ts'
 import type { Clock } from '../shared/adapter.ts'
 
-/** The connection is looked at twice in each interval. A client may be silent for two intervals. */
+/** The connection is checked twice per interval. A client times out after two intervals without input. */
 const LOOKS_PER_INTERVAL = 2
 const SILENT_LOOKS_MAX = 2 * LOOKS_PER_INTERVAL
 
 export interface HeartbeatUser {
   /** Sends a heartbeat. */
   beat(): void
-  /** The client has been silent for too long. */
+  /** The client has timed out. */
   silent(): void
-  /** Whether the client's bytes are left unread on purpose, so that its silence means nothing. */
+  /** Whether reading is paused, so that a lack of input says nothing about the client. */
   readonly isPaused: boolean
 }
 
@@ -20,7 +20,7 @@ export class Heartbeats {
   readonly #clock: Clock
   readonly #user: HeartbeatUser
   readonly #stop: () => void
-  /** Looks since the client was heard. */
+  /** The number of checks since the last input. */
   #silentLooks = 0
 
   constructor(clock: Clock, intervalMs: number, user: HeartbeatUser) {
@@ -29,7 +29,7 @@ export class Heartbeats {
     this.#stop = every(clock, intervalMs / LOOKS_PER_INTERVAL, () => this.#look())
   }
 
-  /** Something has come from the client. */
+  /** Records input from the client. */
   heard(): void {
     this.#silentLooks = 0
   }
@@ -43,7 +43,7 @@ export class Heartbeats {
     if (this.#user.isPaused) return this.heard()
     this.#silentLooks++
     if (!this.#isSilent) return
-    // After a stall of this process, the client's bytes are already waiting. They are read before the judgement.
+    // After a stall of this process, the client's input may be waiting in the socket. It is read before the timeout fires.
     this.#clock.defer(() => {
       if (this.#isSilent) this.#user.silent()
     })

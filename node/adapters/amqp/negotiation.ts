@@ -1,6 +1,6 @@
 /**
- * The beginning of an AMQP connection: who the client is, how large frames may be, how often heartbeats come, and the
- * virtual host. RabbitMQ accepts and refuses the same.
+ * The handshake of an AMQP connection: login, maximum frame size, heartbeat interval and virtual host. It accepts and
+ * rejects the same values as RabbitMQ.
  */
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -14,33 +14,33 @@ export const FRAME_MAX = 128 * 1024
 const FRAME_MIN = 4096
 /** The heartbeat interval that the node proposes, seconds. */
 const HEARTBEAT_SECONDS = 60
-/** Three such texts fit into the name of a client. */
+/** The limit for each of the three parts of a client's name. */
 const NAME_CHARS_MAX = 70
 
-/** What the two sides have agreed on. */
+/** The result of the handshake. */
 export interface Agreement {
   readonly client: Client
   readonly login: Login
   readonly channelMax: number
   /** The client understands `connection.blocked`. */
   readonly hearsOfBlocks: boolean
-  /** The client expects `basic.cancel` when a queue of its consumers is gone. */
+  /** The client expects `basic.cancel` when a consumer's queue is deleted. */
   readonly hearsOfCancels: boolean
 }
 
 export interface NegotiationUser {
   readonly serverProperties: Table
   send(method: Method): void
-  /** Connects the SDK client of the connection. `name` is for listings. Rejects with MeshError. */
+  /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   connect(login: Login, name: string): Promise<Client>
   /** Reads nothing more until `resume`. */
   pause(): void
   resume(): void
-  /** Both sides use these limits from now on. No heartbeats: 0 seconds. */
+  /** Both sides use these limits from now on. An interval of 0 disables heartbeats. */
   tuned(limits: { readonly frameMax: number; readonly heartbeatSeconds: number }): void
   agreed(agreement: Agreement): void
   failed(error: unknown): void
-  /** The client is refused, and cannot be told why. */
+  /** Closes the socket without an error frame. */
   hangUp(): void
 }
 
@@ -103,7 +103,7 @@ export class Negotiation {
   #refuse(error: unknown, mechanism: string): void {
     const isWrong = error instanceof MeshError && error.code === 'Unauthorized'
     if (!isWrong) return this.#user.failed(error)
-    // Clients without this capability take a close at this point for a broken protocol.
+    // Clients without this capability treat a close at this point as a protocol error.
     if (!this.#can('authentication_failure_close')) return this.#user.hangUp()
     const text = `Login was refused using authentication mechanism ${mechanism}`
     this.#user.failed(new AmqpError(403, text, { cause: error }))
@@ -134,7 +134,7 @@ export class Negotiation {
     this.#user.tuned({ frameMax: frameMax || FRAME_MAX, heartbeatSeconds: heartbeat })
   }
 
-  /** Some clients read an address that ends in `/` as the virtual host without a name. */
+  /** Some clients parse a URL that ends in `/` as the empty virtual host. */
   #open(virtualHost: string): void {
     if (virtualHost !== '/' && virtualHost !== '') throw new AmqpError(530, `vhost ${virtualHost} not found`)
     this.#user.send({ name: 'connection.open-ok' })
@@ -152,7 +152,7 @@ export class Negotiation {
   }
 }
 
-/** Returns how listings show the client: by the name that it gives its connection, and by its library. */
+/** Returns the client's name for the list of connections: its connection name and its library. */
 function nameOf(properties: Table): string {
   const { connection_name: name, product, version } = properties
   const library = [product, version].map((text) => (typeof text === 'string' ? text.slice(0, NAME_CHARS_MAX) : ''))

@@ -3,12 +3,12 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../shared/adapter.ts'
 
 const HEADER = Buffer.from('AMQP\x00\x00\x09\x01')
-/** What clients send for AMQP 0-9. They go on as those of 0-9-1 do, so RabbitMQ takes them too. */
+/** The header of AMQP 0-9. Such clients continue like 0-9-1 clients, so RabbitMQ accepts them too. */
 const FORMER_HEADER = Buffer.from('AMQP\x01\x01\x00\x09')
 
 /**
- * Calls `accept` when the client has said that it speaks AMQP 0-9-1, and `refuse` when it has said anything else. As the
- * specification asks, the last answer to such a client is the header that it should have sent.
+ * Calls `accept` if the client's header is that of AMQP 0-9-1, and `refuse` otherwise. As the specification requires, the
+ * reply to a wrong header is the supported one.
  */
 export function awaitHeader(
   socket: Socket,

@@ -1,4 +1,4 @@
-/** What a node says of itself when a connection begins. Clients use an extension only if it is listed here. */
+/** The server properties in `connection.start`. Clients use an extension only if it is listed here. */
 import type { Table } from './codec/types.ts'
 
 const capabilities: Table = {

@@ -2,17 +2,17 @@
 import { nextTick } from '../../base/clock.ts'
 
 export class MemoryBudget {
-  readonly #bytesMax: number
+  readonly bytesMax: number
   readonly #waiters: (() => void)[] = []
   #bytes = 0
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
+    this.bytesMax = bytesMax
   }
 
   /** An unused budget accepts any size, so that a body above the limit does not wait forever. */
   fits(bytes: number): boolean {
-    return this.#bytes === 0 || this.#bytes + bytes <= this.#bytesMax
+    return this.#bytes === 0 || this.#bytes + bytes <= this.bytesMax
   }
 
   /** Calls back once, the next time that bytes are freed. */

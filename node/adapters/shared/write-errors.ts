@@ -1,13 +1,13 @@
 /**
- * Keeps a socket readable after a write has failed. A client that has closed its socket answers the next write, such as a
- * heartbeat, with a reset. Node would then destroy the socket, and with it the bytes that wait in the kernel because of
- * back pressure. With this, the socket closes when its reading side reaches the end.
+ * Keeps a socket readable after a failed write. A client that has closed its socket responds to the next write, such as
+ * a heartbeat, with a reset. Node would then destroy the socket and lose the input that backpressure has left in the
+ * kernel's buffer. Instead, the socket closes when its input ends.
  */
 import type { Duplex } from 'node:stream'
 
 type Callback = (error?: Error | null) => void
 
-/** A write that fails calls `failed`, and counts as done. */
+/** A failed write calls `failed` and is reported to the stream as successful. */
 export function surviveWriteErrors(socket: Duplex, failed: () => void): void {
   const guard =
     (callback: Callback): Callback =>

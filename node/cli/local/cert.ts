@@ -1,6 +1,6 @@
 /**
- * `meshmq cert`: makes certificates for nodes, and the authority that signs them, in one folder. The authority is made
- * once. Later calls use it again, so certificates can be renewed and added.
+ * `meshmq cert`: writes node certificates, and the CA that signs them, to one folder. The CA is created once and reused,
+ * so certificates can be renewed and added.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
@@ -18,7 +18,7 @@ interface CertCommandOptions {
   readonly json?: boolean
 }
 
-/** A node, and where its callers reach it. */
+/** A node and the hosts under which it is reached. */
 interface Named {
   readonly name: string
   readonly hosts: readonly string[]
@@ -34,17 +34,17 @@ export interface CertificateFiles {
 
 const DAY_MS = 24 * 3_600_000
 const AUTHORITY_DAYS = 3650
-/** A certificate begins this long ago, because the clocks of some machines are behind. Milliseconds. */
+/** Certificates are backdated by this much to allow for clock skew, milliseconds. */
 const CLOCK_SPARE_MS = DAY_MS
-/** One part of the name of a host. */
+/** One label of a host name. */
 const label = '[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?'
-/** Clients accept a star only in front of two parts or more. */
+/** Clients accept a wildcard only before two or more labels. */
 const hostPattern = new RegExp(`^(\\*\\.${label}\\.)?${label}(\\.${label})*$`)
 
 export function addCertCommand(program: Command): void {
   program
     .command('cert')
-    .description('make TLS certificates for nodes, and an authority that signs them')
+    .description('create TLS certificates for nodes, and a CA that signs them')
     .argument('<nodes...>', 'NAME=HOST,… of each node: the names and addresses in its URLs', collectNodes)
     .option('--out <dir>', 'folder for the files', 'certs')
     .option('--days <n>', 'how long the certificates are valid', parseInteger(1, AUTHORITY_DAYS), 365)
@@ -54,9 +54,9 @@ export function addCertCommand(program: Command): void {
       `
 Examples:
   $ meshmq cert n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3,queue.example.com
-  $ meshmq cert n2=10.0.0.2                         # renews one, with the same authority
+  $ meshmq cert n2=10.0.0.2                         # renews one, with the same CA
 
-Each node needs its own two files and ca.pem, and clients need ca.pem. Whoever has ca-key.pem can join the cluster.`,
+Each node needs its own two files and ca.pem, and clients need ca.pem. Anyone with ca-key.pem can join the cluster.`,
     )
     .action(runCert)
 }
@@ -66,7 +66,7 @@ function collectNodes(text: string, previous: readonly Named[] = []): Named[] {
   if (name === undefined || list === undefined) {
     throw new InvalidArgumentError('It must be a node with its hosts, such as n1=10.0.0.1,n1.example.com.')
   }
-  if (name === 'ca') throw new InvalidArgumentError("The name 'ca' is taken: its file holds the authority.")
+  if (name === 'ca') throw new InvalidArgumentError("The name 'ca' is taken: its file holds the CA.")
   if (previous.some((other) => other.name === name)) throw new InvalidArgumentError(`It names '${name}' twice.`)
   const hosts = list.split(',').map((host) => host.trim().replace(/^\[(.*)\]$/, '$1'))
   const wrong = hosts.find((host) => isIP(host) === 0 && !hostPattern.test(host))
@@ -91,7 +91,7 @@ function hostOf({ hosts: [host = ''] }: Named): string {
   return isIP(host) === 6 ? `[${host}]` : host
 }
 
-/** Writes a certificate and a key for each node, and first the authority if the folder has none. */
+/** Writes a certificate and a key for each node. Creates the CA first if the folder has none. */
 export async function writeCertificates(
   folder: string,
   nodes: readonly Named[],
@@ -119,13 +119,13 @@ export async function writeCertificates(
   return made
 }
 
-/** Throws MeshError `Precondition` if the folder holds an authority that cannot sign. */
+/** Throws MeshError `Precondition` if the folder has only one of the CA's two files. */
 function readAuthority(folder: string): Issued | undefined {
   const { cert, key } = filesOf(folder, 'ca')
   if (existsSync(cert) && existsSync(key)) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }
   if (!existsSync(cert) && !existsSync(key)) return undefined
   const missing = existsSync(cert) ? key : cert
-  throw new MeshError('Precondition', `${missing} is missing: bring it back, or use another folder with --out`)
+  throw new MeshError('Precondition', `${missing} is missing: restore it, or use another folder with --out`)
 }
 
 function filesOf(folder: string, name: string) {
@@ -139,10 +139,10 @@ function writePair(folder: string, name: string, { cert, key }: Issued) {
   return files
 }
 
-/** A node that reads the file meanwhile finds the old one or the new one as a whole. */
+/** Replaces the file atomically, so that a running node reads either the old or the new contents. */
 function replaceFile(file: string, text: string, mode: number): void {
   const fresh = `${file}.new`
-  // An old file would keep its own mode.
+  // An existing file would keep its mode.
   rmSync(fresh, { force: true })
   writeFileSync(fresh, text, { mode })
   renameSync(fresh, file)

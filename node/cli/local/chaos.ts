@@ -1,6 +1,6 @@
 /**
- * `meshmq chaos`: runs clusters of this program on this machine under faults. All of its options belong to jepsen-lite.
- * This file only leads there, so that no other command loads jepsen-lite.
+ * `meshmq chaos`: runs local clusters under fault injection. jepsen-lite parses all options. It is imported on demand, so
+ * that no other command loads it.
  */
 import process from 'node:process'
 import type { Command } from 'commander'
@@ -8,7 +8,7 @@ import type { Command } from 'commander'
 export function addChaosCommand(program: Command): void {
   program
     .command('chaos')
-    .description('run clusters under faults and judge what clients saw (0 valid, 1 invalid, 2 unknown)')
+    .description('run clusters under faults and check what clients observed (0 valid, 1 invalid, 2 unknown)')
     .helpOption(false)
     .allowUnknownOption()
     .argument('[options...]', 'see `meshmq chaos --help`')

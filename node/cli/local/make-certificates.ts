@@ -1,6 +1,6 @@
 /**
- * Makes a test authority, and certificates for nodes that the authority signs. The keys are ECDSA keys on the curve
- * P-256, which every TLS library knows and which cost a server little.
+ * Creates a test CA and the node certificates that it signs. The keys are ECDSA P-256, which every TLS library supports
+ * and which is cheap for a server.
  *
  * The packages are large, so commands load this file only when they need it.
  */
@@ -41,7 +41,7 @@ export async function makeAuthority(name: string, validity: Validity): Promise<I
     keys,
     signingAlgorithm: algorithm,
     extensions: [
-      // The authority signs certificates of nodes, and no further authorities.
+      // Path length 0: the CA signs node certificates, but no intermediate CAs.
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
@@ -51,8 +51,8 @@ export async function makeAuthority(name: string, validity: Validity): Promise<I
 }
 
 /**
- * `hosts`: the names and addresses under which peers and clients reach the node. The node shows the certificate to its
- * callers, and also to the peers that it calls itself.
+ * `hosts`: the names and addresses under which peers and clients reach the node. The node uses the certificate as a
+ * server, and as a client when it dials its peers.
  */
 export async function makeCertificate(
   authority: Issued,

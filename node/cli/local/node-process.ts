@@ -1,20 +1,20 @@
 /**
- * One `meshmq start` as a child of `meshmq dev`: prints its output with the node's name before each line, and reports
- * its end.
+ * One `meshmq start` process as a child of `meshmq dev`. Prefixes its output lines with the node's id, and reports its
+ * exit.
  *
- * The child is in a process group of its own, so that Ctrl-C in the terminal reaches it only once, through this
- * process. The IPC channel tells the child when this process is gone without having stopped it.
+ * The child has its own process group, so that Ctrl-C in the terminal reaches it only once, through this process. The
+ * IPC channel lets the child detect that this process has died without stopping it.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 
-/** A graceful stop hands leadership over and drains. If it takes longer than this, the node hangs. */
+/** A graceful stop transfers leadership and drains clients. A node that takes longer than this is hung. */
 const STOP_TIMEOUT_MS = 15_000
 
 export class NodeProcess {
   readonly id: string
   readonly ended: Promise<string>
-  /** How it ended, for people; undefined while it runs. */
+  /** A human-readable description of the exit; undefined while the process runs. */
   ending: string | undefined
   readonly #child: ChildProcess
 
@@ -43,7 +43,7 @@ export class NodeProcess {
     return this.#child.pid
   }
 
-  /** Stops the process. Resolves when it is gone: with its id if it had to be killed. */
+  /** Stops the process. Resolves after its exit, with the node's id if it had to be killed. */
   async stop(): Promise<string | undefined> {
     if (this.ending !== undefined) return undefined
     let killed = false

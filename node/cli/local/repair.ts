@@ -1,6 +1,6 @@
 /**
- * `meshmq repair`: says what is wrong with the data directory of a stopped node. If the operator asks for it, it
- * accepts the loss of what cannot be restored.
+ * `meshmq repair`: reports the damage in the data directory of a stopped node. With `--accept-loss` it discards the data
+ * that cannot be restored.
  */
 import type { Command } from 'commander'
 import { printJson, printLine } from '../io/output.ts'
@@ -14,7 +14,7 @@ interface RepairCommandOptions {
 export function addRepairCommand(program: Command): void {
   program
     .command('repair')
-    .description("look at a stopped node's data directory, and accept what is lost")
+    .description("inspect a stopped node's data directory, and accept data loss")
     .requiredOption('--data <dir>', "the node's data directory")
     .option('--accept-loss', 'accept the loss that the command reports without this option')
     .option('--json', 'print a JSON object')
@@ -25,7 +25,7 @@ Examples:
   $ meshmq repair --data ./data/n1                 # only reports
   $ meshmq repair --data ./data/n1 --accept-loss
 
-A damaged node of a cluster whose other voters live needs none of this: start it, and the cluster heals it.`,
+If the cluster's other voters are running, a damaged node needs no repair: start it, and it recovers from its peers.`,
     )
     .action(runRepair)
 }

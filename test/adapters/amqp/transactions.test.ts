@@ -2,6 +2,9 @@
 import { describe, expect, it } from 'vitest'
 import { noProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
 import type { Method } from '../../../node/adapters/amqp/codec/types.ts'
+import { messageOf } from '../../../node/adapters/amqp/mapping/message.ts'
+import { acksSize } from '../../../wire/frames/transaction-acks.ts'
+import { limits } from '../../../wire/limits.ts'
 import { bodiesOf, fill, newName, openChannel, openRaw } from './rabbit.ts'
 import type { RawClient } from './raw-client.ts'
 
@@ -89,6 +92,86 @@ describe('A transaction', () => {
     client.send(1, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 })
     await client.next('channel.close-ok')
     expect(await bodiesOf(watcher, queue)).toEqual(['a'])
+  })
+})
+
+describe('An open transaction', () => {
+  const MIB = 1024 * 1024
+
+  /** The reply to this method shows that the earlier methods have not closed the channel. */
+  async function expectOpen(client: RawClient, channel = 1): Promise<void> {
+    client.send(channel, { name: 'tx.select' })
+    await client.next('tx.select-ok')
+  }
+
+  async function expectClosed(client: RawClient, text: string, channel = 1): Promise<void> {
+    client.send(channel, { name: 'tx.select' })
+    expect(await client.next('channel.close')).toMatchObject({
+      replyCode: 406,
+      replyText: expect.stringContaining(text),
+    })
+  }
+
+  it('holds as many messages as a transaction of the cluster, and one more closes the channel', async () => {
+    const watcher = await openChannel()
+    const { queue } = await watcher.assertQueue(newName())
+    const client = await transactional()
+    for (let i = 0; i < limits.frameMessagesMax; i++) publish(client, queue, 'a')
+    client.send(1, { name: 'tx.commit' })
+    await client.next('tx.commit-ok')
+    for (let i = 0; i <= limits.frameMessagesMax; i++) publish(client, queue, 'b')
+    await expectClosed(client, `the transaction has more than ${limits.frameMessagesMax} messages`)
+    expect((await watcher.checkQueue(queue)).messageCount).toBe(limits.frameMessagesMax)
+  })
+
+  it('closes the channel when its messages have too many bytes', async () => {
+    const client = await transactional()
+    publish(client, 'q', 'a'.repeat(9 * MIB))
+    client.send(1, { name: 'tx.rollback' })
+    await client.next('tx.rollback-ok')
+    publish(client, 'q', 'a'.repeat(9 * MIB))
+    await expectOpen(client)
+    publish(client, 'q', 'a'.repeat(9 * MIB))
+    await expectClosed(client, `the transaction has more than ${limits.frameBytesMax} bytes`)
+  })
+
+  it('counts acknowledgements too, and their messages are requeued when the channel closes', async () => {
+    const watcher = await openChannel()
+    const { queue } = await watcher.assertQueue(newName())
+    await fill(watcher, queue, 'a', 'b')
+    const client = await transactional()
+    const tags = [await take(client, queue), await take(client, queue)]
+    const overhead = messageOf({ properties: noProperties, body: Buffer.alloc(MIB) }).length - MIB
+    const bodyBytes = (limits.frameBytesMax - acksSize(1)) / 2 - overhead
+    for (let i = 0; i < 2; i++) publish(client, 'q', 'a'.repeat(bodyBytes))
+    client.send(1, { name: 'basic.ack', deliveryTag: tags[0]!, multiple: false })
+    await expectOpen(client)
+    client.send(1, { name: 'basic.ack', deliveryTag: tags[1]!, multiple: false })
+    await expectClosed(client, `the transaction has more than ${limits.frameBytesMax} bytes`)
+    expect(await bodiesOf(watcher, queue)).toEqual(['a', 'b'])
+  })
+
+  it("shares a limit with those of the connection's other channels, until it ends", async () => {
+    const client = await openRaw()
+    const content = { properties: noProperties, body: Buffer.alloc(15 * MIB) }
+    const publishOn = (channel: number) => {
+      const method = { exchange: '', routingKey: 'missing', mandatory: false, immediate: false }
+      client.send(channel, { name: 'basic.publish', ...method }, content)
+    }
+    for (let channel = 2; channel <= 9; channel++) {
+      await client.openChannel(channel)
+      await expectOpen(client, channel)
+      publishOn(channel)
+    }
+    for (const end of ['tx.commit', 'tx.rollback'] as const) {
+      client.send(9, { name: end })
+      await client.next(`${end}-ok`)
+      publishOn(9)
+    }
+    await expectOpen(client, 9)
+    await expectOpen(client, 1)
+    publishOn(1)
+    await expectClosed(client, 'the open transactions of this connection have more than')
   })
 })
 

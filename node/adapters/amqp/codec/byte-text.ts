@@ -1,7 +1,7 @@
 /**
- * Short strings of AMQP, such as routing keys, may be any bytes, while the cluster has only text. Each byte that is no
- * part of a UTF-8 character becomes the private-use character U+10FF00 plus the byte. These 256 characters themselves are
- * escaped byte by byte, so different bytes stay different and come back as they were.
+ * AMQP short strings, such as routing keys, may hold any bytes, while the cluster has only Unicode strings. Each byte that
+ * is not part of a UTF-8 character becomes the private-use character U+10FF00 plus the byte. These 256 characters
+ * themselves are escaped byte by byte, so the mapping is reversible.
  */
 import { isUtf8 } from 'node:buffer'
 

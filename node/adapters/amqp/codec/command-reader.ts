@@ -1,5 +1,5 @@
 /**
- * Puts the frames of one channel together: a method, and the message that follows some methods in a header frame and any
+ * Assembles the frames of one channel into commands: a method and, for some methods, a message in one header frame and any
  * number of body frames.
  */
 import { AmqpError } from './errors.ts'
@@ -22,18 +22,18 @@ export class CommandReader {
   #bodyBytes = 0
   #missingBytes = 0
 
-  /** A longer body than `bodyBytesMax` is refused before it comes. */
+  /** A body above `bodyBytesMax` is rejected at its header frame. */
   constructor(bodyBytesMax: number, onCommand: (method: Method, content?: Content) => void) {
     this.#bodyBytesMax = bodyBytesMax
     this.#onCommand = onCommand
   }
 
-  /** The method whose message is still on its way. Errors of the message's frames name it. */
+  /** The method whose message is incomplete. Errors in the message's frames refer to it. */
   get unfinished(): Method | undefined {
     return this.#method
   }
 
-  /** The bytes that have come of its body. */
+  /** The body bytes of that message received so far. */
   get bodyBytes(): number {
     return this.#bodyBytes
   }
@@ -45,13 +45,13 @@ export class CommandReader {
     this.#bodyBytes = 0
   }
 
-  /** Throws AmqpError, and what `onCommand` throws. */
+  /** Throws AmqpError, and any error of `onCommand`. */
   read(type: number, payload: Uint8Array): void {
     if (type === FrameType.method) this.#readMethod(payload)
     else if (type === FrameType.header) this.#readHeader(payload)
     else if (type === FrameType.body) this.#readBody(payload)
     else if (type === FrameType.heartbeat) throw new AmqpError(505, 'got a heartbeat on a channel')
-    else throw new AmqpError(501, `frames of the type ${type} have no meaning`)
+    else throw new AmqpError(501, `unknown frame type ${type}`)
   }
 
   #readMethod(payload: Uint8Array): void {

@@ -1,20 +1,20 @@
-/** An error that the other end is told with a reply code of AMQP 0-9-1. */
+/** An error that is sent to the client with an AMQP 0-9-1 reply code. */
 import { replyCodes } from './specification.ts'
 
-/** The longest text that a close has room for. */
+/** The maximum length of the reply text in a close method. */
 const TEXT_BYTES_MAX = 255
 
 export type ReplyCode = keyof typeof replyCodes
 
 /**
- * A channel throws it, or the codec does for malformed bytes. The connection then closes the channel, or itself if the
- * code is one of a hard error.
+ * Thrown by a channel, or by the codec for malformed bytes. A soft error closes the channel, and a hard error closes the
+ * connection.
  */
 export class AmqpError extends Error {
   override readonly name = 'AmqpError'
   readonly code: ReplyCode
 
-  /** `text` tells the cause. The name of the code is put in front of it when it is sent. */
+  /** `text` gives the cause. The reply text prefixes it with the name of the code. */
   constructor(code: ReplyCode, text: string, options?: ErrorOptions) {
     super(text, options)
     this.code = code
@@ -25,7 +25,7 @@ export class AmqpError extends Error {
     return replyCodes[this.code].isHard
   }
 
-  /** What a close tells the client, as RabbitMQ writes it: `NOT_FOUND - no queue 'orders' in vhost '/'`. */
+  /** The text in RabbitMQ's format: `NOT_FOUND - no queue 'orders' in vhost '/'`. */
   get replyText(): string {
     const text = `${replyCodes[this.code].name} - ${this.message}`
     if (text.length * 3 <= TEXT_BYTES_MAX) return text

@@ -1,6 +1,6 @@
 /**
- * Reads fields and tables. The bytes may come from anybody: a length is checked before anything is made for it, and
- * tables in tables end at a fixed depth.
+ * Decodes fields and tables from untrusted input. Each length is checked before memory is allocated for it, and the
+ * nesting of tables is limited.
  */
 import { hasEscapes, textOfBytes } from './byte-text.ts'
 import { AmqpError } from './errors.ts'
@@ -11,7 +11,7 @@ const TEXTS_CACHED = 1024
 /** The latest time that a Date can hold, milliseconds. */
 const DATE_MAX = 8.64e15
 
-/** Short strings that were read lately, found by some of their bytes. Most methods name the same exchanges and keys. */
+/** A cache of recent short strings, indexed by a hash of some of their bytes. Most methods repeat exchanges and keys. */
 const texts: (string | undefined)[] = new Array(TEXTS_CACHED).fill(undefined)
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -21,7 +21,7 @@ export class FieldReader {
   #end: number
   readonly #onTypeL: ((position: number) => void) | undefined
 
-  /** `onTypeL` gets the position of the type of each value that has the type `L`. */
+  /** `onTypeL` gets the offset of the type tag of each value of type `L`. */
   constructor(bytes: Uint8Array, onTypeL?: (position: number) => void) {
     this.#onTypeL = onTypeL
     this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -69,7 +69,7 @@ export class FieldReader {
     if (cached !== undefined && cached.length === length && this.#isAt(cached, first)) return cached
     const text = this.#bytes.toString('utf8', first, this.#at)
     if (text.includes('\ufffd') || hasEscapes(text)) return textOfBytes(this.#bytes.subarray(first, this.#at))
-    // Each character is one byte.
+    // Only ASCII strings are cached.
     if (text.length === length) texts[place] = text
     return text
   }
@@ -144,7 +144,7 @@ export class FieldReader {
       case 'V':
         return null
       default:
-        throw new AmqpError(502, `the type ${JSON.stringify(type)} of a table's value has no meaning`)
+        throw new AmqpError(502, `a table has a value of the unknown type ${JSON.stringify(type)}`)
     }
   }
 
@@ -156,9 +156,9 @@ export class FieldReader {
     return values
   }
 
-  /** Reads the length of a table or an array, and returns where it ends. */
+  /** Reads the length of a table or an array, and returns its end offset. */
   #enter(depth: number): number {
-    if (depth > DEPTH_MAX) throw new AmqpError(502, `a table has more than ${DEPTH_MAX} tables within each other`)
+    if (depth > DEPTH_MAX) throw new AmqpError(502, `tables are nested more than ${DEPTH_MAX} levels deep`)
     const length = this.long()
     const end = this.#at + length
     if (end > this.#end) throw cutShort()
@@ -187,7 +187,7 @@ export class FieldReader {
     return true
   }
 
-  /** Moves on by `length` bytes, and returns where they begin. */
+  /** Advances by `length` bytes, and returns their offset. */
   #take(length: number): number {
     const first = this.#at
     if (first + length > this.#end) throw cutShort()

@@ -1,13 +1,13 @@
-/** Writes fields and tables, one behind the other, into buffers that grow and are shared. */
+/** Encodes fields and tables into a growing buffer, which consecutive results share. */
 import { bytesOfText, hasEscapes } from './byte-text.ts'
 import { AmqpError } from './errors.ts'
 import { Decimal, type Table, type Value } from './types.ts'
 
 const BUFFER_BYTES = 64 * 1024
-/** A new part begins only where the buffer has at least this much room left. */
+/** `take` starts a new buffer if fewer bytes than this are free. */
 const FIRST_ROOM_BYTES = 1024
 const SHORTSTR_BYTES_MAX = 255
-/** From this length on the platform encodes a string faster than a loop does. */
+/** From this length on, Node encodes a string faster than a loop does. */
 const LONG_STRING = 32
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1
@@ -15,16 +15,16 @@ const INT64_MAX = 2n ** 63n - 1n
 
 export class FieldWriter {
   #bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
-  /** Where the part begins that `take` returns next. */
+  /** The start of the bytes that `take` returns next. */
   #start = 0
   #at = 0
 
-  /** The number of bytes that wait for `take`. */
+  /** The bytes written since the last `take`. */
   get size(): number {
     return this.#at - this.#start
   }
 
-  /** Returns what was written since the last call. The bytes are never written again. */
+  /** Returns the bytes written since the last call. They are never overwritten. */
   take(): Buffer {
     const taken = this.#bytes.subarray(this.#start, this.#at)
     if (this.#bytes.length - this.#at < FIRST_ROOM_BYTES || this.#bytes.length > BUFFER_BYTES) {
@@ -35,7 +35,7 @@ export class FieldWriter {
     return taken
   }
 
-  /** Forgets everything behind this size. */
+  /** Truncates the pending bytes to this size. */
   undo(size: number): void {
     this.#at = this.#start + size
   }
@@ -60,7 +60,7 @@ export class FieldWriter {
     this.long(value % 0x1_0000_0000)
   }
 
-  /** Writes the size of everything behind the size `from` into the four bytes in front of it. */
+  /** Writes the number of bytes after the offset `from` into the four bytes before it. */
   patchLong(from: number): void {
     this.#bytes.writeUInt32BE(this.size - from, this.#start + from - 4)
   }
@@ -94,7 +94,7 @@ export class FieldWriter {
     this.patchLong(from)
   }
 
-  /** Writes what a table has, without its length. */
+  /** Writes the entries of a table, without its length. */
   entries(table: Readonly<Record<string, Value | undefined>>): void {
     for (const name of Object.keys(table)) {
       const value = table[name]
@@ -129,7 +129,7 @@ export class FieldWriter {
     }
     if (value instanceof Date) {
       this.#type('T')
-      // Times before 1970 have no form.
+      // Times before 1970 cannot be encoded.
       return this.longlong(Math.max(0, Math.floor(value.getTime() / 1000) || 0))
     }
     if (value instanceof Decimal) {
@@ -179,7 +179,7 @@ export class FieldWriter {
     this.octet(letter.charCodeAt(0))
   }
 
-  /** Writes UTF-8 at this place, and returns the number of its bytes. */
+  /** Writes UTF-8 at this offset, and returns its length in bytes. */
   #text(text: string, first: number): number {
     const bytes = this.#bytes
     const { length } = text
@@ -192,7 +192,7 @@ export class FieldWriter {
     return length
   }
 
-  /** Makes room for this many more bytes. */
+  /** Ensures capacity for this many more bytes. */
   #reserve(count: number): void {
     if (this.#at + count <= this.#bytes.length) return
     const waiting = this.#bytes.subarray(this.#start, this.#at)

@@ -1,6 +1,6 @@
 /**
- * Reads and writes methods by the table of the specification. The methods that come with each message have code of
- * their own, because they are most of the traffic.
+ * Decodes and encodes methods by the table of the specification. Publish, deliver and ack have hand-written fast paths,
+ * because they are most of the traffic.
  */
 import { AmqpError } from './errors.ts'
 import { FieldReader } from './field-reader.ts'
@@ -11,7 +11,7 @@ import type { FieldType, Method, MethodName, Table } from './types.ts'
 interface Field {
   readonly name: string
   readonly type: FieldType
-  /** It has no meaning: it is skipped, and written as zero. */
+  /** A reserved field is skipped when read, and written as zero. */
   readonly isReserved: boolean
 }
 
@@ -165,12 +165,12 @@ export function writeField(writer: FieldWriter, type: FieldType, value: unknown)
   }
 }
 
-/** Tells which method the payload of a method frame has, without reading its fields. Undefined: none. */
+/** Returns the name of the method in a method frame without decoding its fields, or undefined if it is unknown. */
 export function nameOf(payload: Uint8Array): MethodName | undefined {
   return payload.length < 4 ? undefined : byId.get(new FieldReader(payload).long())?.name
 }
 
-/** Returns the numbers under which `connection.close` and `channel.close` name a method. */
+/** Returns the ids with which `connection.close` and `channel.close` refer to a method. */
 export function numbersOf(name: MethodName): { readonly classId: number; readonly methodId: number } {
   return methodTable[name]
 }

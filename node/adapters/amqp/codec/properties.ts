@@ -1,6 +1,6 @@
 /**
- * The properties of a message: flags say which ones there are, and their values follow. A message keeps the bytes that
- * its publisher sent, so an edit changes nothing else.
+ * The codec for message properties: flags say which ones are present, and their values follow. An edit preserves the
+ * publisher's bytes for all other properties.
  */
 import { AmqpError } from './errors.ts'
 import { FieldReader } from './field-reader.ts'
@@ -31,8 +31,8 @@ export function readProperties(bytes: Uint8Array, onTypeL?: (position: number) =
 }
 
 /**
- * Returns the properties with the type `l` at these positions of the type `L`. Celery writes `L`, which amqplib cannot read.
- * Negative values keep `L`, because older clients for Python read `l` without a sign.
+ * Rewrites the type tag `L` to `l` at these offsets. Celery writes `L`, which amqplib cannot read. Negative values keep
+ * `L`, because older Python clients read `l` as unsigned.
  */
 export function withPortableLongs(bytes: Uint8Array, positions: readonly number[]): Uint8Array {
   if (positions.length === 0) return bytes
@@ -41,7 +41,7 @@ export function withPortableLongs(bytes: Uint8Array, positions: readonly number[
   return copy
 }
 
-/** Returns the bytes that each header takes, by its name. */
+/** Returns the encoded size of each header, by name. */
 export function headerSizes(bytes: Uint8Array): Map<string, number> {
   const sizes = new Map<string, number>()
   const reader = new FieldReader(bytes)
@@ -60,8 +60,8 @@ export function writeProperties(properties: Properties): Uint8Array {
 }
 
 /**
- * Returns the properties with those in `changes` instead of their own. An undefined one removes a property. The bytes of
- * all others stay as they are.
+ * Returns the properties with `changes` applied. An undefined value removes a property. The bytes of all other properties
+ * are preserved.
  */
 export function editProperties(bytes: Uint8Array, changes: Properties): Uint8Array {
   return edit(bytes, (name) => {
@@ -72,8 +72,8 @@ export function editProperties(bytes: Uint8Array, changes: Properties): Uint8Arr
 }
 
 /**
- * Returns the properties with the headers in `changes` behind all others. An undefined one removes a header. The bytes of
- * all others stay as they are.
+ * Returns the properties with the headers in `changes` appended. An undefined value removes a header. The bytes of all
+ * other headers are preserved.
  */
 export function editHeaders(bytes: Uint8Array, changes: Readonly<Record<string, Value | undefined>>): Uint8Array {
   return edit(bytes, (name, old) => {
@@ -82,7 +82,7 @@ export function editHeaders(bytes: Uint8Array, changes: Readonly<Record<string, 
   })
 }
 
-/** What replaces a property. */
+/** The new value of a property. */
 interface Replacement {
   /** False: the property is removed. */
   readonly isThere: boolean

@@ -1,9 +1,9 @@
-/** The types of what an AMQP connection carries. Those of methods and properties follow from specification.ts. */
+/** The types of AMQP values, methods and properties. The last two are derived from specification.ts. */
 import type { methodTable, propertyTable } from './specification.ts'
 
 /** A number with a fixed number of decimal places: `new Decimal(1999, 2)` is 19.99. */
 export class Decimal {
-  /** The 32 bits without a sign. Stored bindings of headers exchanges have them in this form. */
+  /** The 32 bits as an unsigned number. Stored bindings of headers exchanges use this form. */
   readonly digits: number
   readonly places: number
 
@@ -19,8 +19,8 @@ export class Decimal {
 }
 
 /**
- * A value in a table. Writing keeps values and not always the sender's types: a whole number becomes 32 bits long if it
- * fits, and a bigint always 64 bits, which a Java client reads as `Long`.
+ * A value in a table. Encoding preserves the value but not always the sender's type: an integer gets 32 bits if it fits,
+ * and a bigint always gets 64 bits, which a Java client reads as `Long`.
  */
 export type Value = boolean | number | bigint | string | Uint8Array | Date | Decimal | null | readonly Value[] | Table
 
@@ -60,7 +60,7 @@ export type Properties = {
   readonly [N in keyof typeof propertyTable]?: FieldTypes[(typeof propertyTable)[N]] | undefined
 }
 
-/** What follows a method that carries a message. */
+/** The message that follows a content-bearing method. */
 export interface Content {
   /** Flags and values, as they are sent (properties.ts). */
   readonly properties: Uint8Array

@@ -1,4 +1,4 @@
-/** What a client of AMQP says when it begins to consume. */
+/** Parses the arguments of `basic.consume`. */
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Table } from '../codec/types.ts'
@@ -13,8 +13,8 @@ export function priorityIn(table: Table): number {
 }
 
 /**
- * Returns how long the client may keep a message of the queue, milliseconds; infinity if it has no limit. The argument of
- * the consumer counts before that of the queue. Throws AmqpError 406.
+ * Returns the acknowledgement timeout, milliseconds; infinity if there is none. The consumer's argument overrides the
+ * queue's. Throws AmqpError 406.
  */
 export function ackTimeoutOf({ amqp }: QueueSettings, table: Table = {}): number {
   const timeoutMs = Number(table['x-consumer-timeout'] ?? amqp?.['x-consumer-timeout'] ?? 0)

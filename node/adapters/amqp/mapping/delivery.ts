@@ -1,13 +1,13 @@
-/** A message as a consumer of AMQP gets it. Its headers tell what has happened to the message on its way. */
+/** Builds a delivery for an AMQP consumer: its content, its delivery count, and its exchange and routing key. */
 import type { DirectDelivery } from '../../../../client/raw/index.ts'
 import { TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { decodeName } from '../../shared/name-escape.ts'
 import { editHeaders } from '../codec/properties.ts'
 import type { Content } from '../codec/types.ts'
 import { contentOf } from './message.ts'
-import { decodeName } from './names.ts'
 
-/** Whether the messages of the queue tell how often they were delivered before. RabbitMQ's classic queues don't know that. */
+/** Whether redeliveries from the queue carry `x-delivery-count`. Those of RabbitMQ's classic queues do not. */
 export function tellsDeliveries({ amqp, maxAttempts }: QueueSettings): boolean {
   return maxAttempts !== undefined || amqp === undefined || amqp['x-queue-type'] === 'quorum'
 }
@@ -21,15 +21,15 @@ export function deliveredContent(delivery: DirectDelivery, tellsCount: boolean):
   return { ...content, properties: editHeaders(content.properties, headers) }
 }
 
-/** Where the message was published that came from the queue of this name. */
+/** Returns the exchange and routing key of a message that was delivered from `queue`. */
 export function originOf(
   { row }: DirectDelivery,
   queue: string,
 ): { readonly exchange: string; readonly routingKey: string } {
   const { topic } = row
-  // A message that was sent to the queue alone has the name of the queue as its topic.
+  // A message that was sent directly to the queue has the queue's name as its topic.
   const { exchange = topic === queue ? '' : TOPICS_EXCHANGE } = row
-  // The default exchange leads to the queue that the key names.
+  // On the default exchange, the routing key is a queue name.
   if (exchange === '') return { exchange, routingKey: decodeName(topic) }
   return { exchange: decodeName(exchange), routingKey: topic }
 }

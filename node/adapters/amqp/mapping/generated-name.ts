@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 
 const BYTES = 16
 
-/** Returns a name that nobody else has, in RabbitMQ's form: `amq.gen-JzTY20BRgKO-HjmUJj0wLg`. */
+/** Returns a unique name in RabbitMQ's format: `amq.gen-JzTY20BRgKO-HjmUJj0wLg`. */
 export function generatedName(prefix: string): string {
   return `${prefix}-${randomBytes(BYTES).toString('base64url')}`
 }

@@ -1,14 +1,14 @@
-/** Headers of messages between AMQP, which has tables of values, and the SDK, which has objects. */
+/** Converts message headers between AMQP field tables and the SDK's objects. */
 import type { Headers } from '../../../../wire/message/message.ts'
+import { jsonOf } from '../../shared/json.ts'
 import { Decimal, type Table, type Value } from '../codec/types.ts'
-import { jsonOf } from './json.ts'
 
-/** The most bytes of a name in a table. */
+/** The maximum length of a name in a table, bytes. */
 const NAME_BYTES_MAX = 255
 /** Deeper values become JSON. Clients refuse tables with many levels. */
 const DEPTH_MAX = 50
 
-/** Returns what a program with the SDK gets of a table. A decimal becomes the nearest number. */
+/** Converts a table for SDK consumers. A decimal becomes the nearest number. */
 export function headersOf(table: Table): Headers {
   const headers: Record<string, unknown> = {}
   for (const name of Object.keys(table)) {
@@ -28,7 +28,7 @@ function isList(value: readonly Value[] | Table): value is readonly Value[] {
   return Array.isArray(value)
 }
 
-/** Returns the table for a client of AMQP. Headers whose names are too long for AMQP are left out. */
+/** Converts headers for AMQP consumers. Headers whose names are too long for AMQP are omitted. */
 export function tableOf(headers: Headers, depth = 1): Table {
   const table: Record<string, Value> = {}
   for (const [name, value] of Object.entries(headers)) {

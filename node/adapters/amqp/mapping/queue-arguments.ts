@@ -1,32 +1,32 @@
 /**
- * What a client of AMQP says when it declares a queue, as settings of the cluster. The setting `amqp` keeps the
- * declaration itself, since RabbitMQ compares the next one with it.
+ * Converts `queue.declare` to the cluster's queue settings. The setting `amqp` stores the declaration itself, because
+ * RabbitMQ compares each later declaration with it.
  */
 import { limits } from '../../../../wire/limits.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { encodeName } from '../../shared/name-escape.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Methods, Table, Value } from '../codec/types.ts'
 import { inequivalent, named } from '../errors.ts'
-import { encodeName } from './names.ts'
 import { encodeKey, keyOfValue } from './routing-keys.ts'
 
 type QueueType = 'classic' | 'quorum' | 'stream'
 
 interface Argument {
-  /** Says why the argument cannot have this value, as RabbitMQ does. Undefined if it can. */
+  /** Returns RabbitMQ's reason for rejecting the value, or undefined if the value is valid. */
   readonly problem: (value: Value) => string | undefined
-  /** The setting that the argument stands for. Undefined: it is true here anyway, or no client sees a difference. */
+  /** The corresponding setting. Undefined: the behavior is the default here, or clients cannot observe a difference. */
   readonly setting?: keyof QueueSettings
-  /** The only type of queues that takes the argument. */
+  /** The only queue type that accepts the argument. */
   readonly type?: QueueType
-  /** A later declaration may differ in it. */
+  /** The argument is not compared with later declarations. */
   readonly isFree?: true
-  /** Its value is remembered all the same, since consumers need it. */
+  /** The value is stored although it is not compared, because consumers need it. */
   readonly isKept?: true
 }
 
 const PRIORITY_MAX = 255
-/** The most attempts that a queue counts (`maxAttempts`). */
+/** The upper limit of `maxAttempts`. */
 const ATTEMPTS_MAX = 10_000
 /** RabbitMQ 4 gives quorum queues this `x-delivery-limit`. */
 const USUAL_DELIVERY_LIMIT = 20
@@ -84,7 +84,7 @@ const overflows = {
 
 const comparedArguments = Object.keys(knownArguments).filter((name) => !knownArguments[name]!.isFree)
 
-/** The names of the arguments that mean nothing here. RabbitMQ accepts any. */
+/** Returns the names of unsupported arguments. They are ignored, as in RabbitMQ. */
 export function unknownArguments(table: Table): string[] {
   return Object.keys(table).filter((name) => !Object.hasOwn(knownArguments, name))
 }
@@ -100,7 +100,7 @@ export function readDeclaration(queue: string, method: Methods['queue.declare'])
     throw new AmqpError(406, `invalid property '${problem}' for ${named('queue', queue)}`)
   }
   const amqp = { durable: durable && !exclusive, autoDelete, ...declared }
-  // A queue that is not durable here goes with its last consumer. That is what AMQP calls auto-delete.
+  // In the cluster, a non-durable queue is deleted with its last consumer, which AMQP calls auto-delete.
   return { durable: !autoDelete, exclusive, ...settingsOf(declared), amqp }
 }
 
@@ -116,7 +116,7 @@ function readArguments(queue: string, table: Table): AmqpDeclaration {
     if (!isFor(argument, type)) {
       throw new AmqpError(406, `invalid arg '${name}' for ${named('queue', queue)} of queue type ${type ?? 'classic'}`)
     }
-    // Queues are classic ones if their clients do not say anything else.
+    // `classic` is the default type.
     const isUsual = name === 'x-queue-type' && value === 'classic'
     const isKept = argument.isKept ?? !argument.isFree
     if (isKept && !isUsual) declared[name] = typeof value === 'bigint' ? Number(value) : (value as string)
@@ -158,8 +158,8 @@ function settingsOf(declared: AmqpDeclaration): QueueSettings {
 }
 
 /**
- * A negative limit means none. A queue without a dead-letter exchange has no limit by itself, because RabbitMQ then deletes
- * messages that nobody has asked it to delete.
+ * A negative limit means none. A queue without a dead-letter exchange gets no default limit, because that would silently
+ * drop messages, as it does in RabbitMQ.
  */
 function maxAttemptsOf(declared: AmqpDeclaration): number | undefined {
   const isLimited = isQuorum(declared) && declared['x-dead-letter-exchange'] !== undefined
@@ -181,7 +181,7 @@ function deadLetterOf(declared: AmqpDeclaration): QueueSettings['deadLetter'] {
   return { ...route, key: exchange === '' ? encodeName(key) : encodeKey(key) }
 }
 
-/** Throws AmqpError 406 if a queue that was declared as `current` is not as `wanted`. */
+/** Throws AmqpError 406 if the declaration `wanted` differs from the stored one. */
 export function checkEquivalence(queue: string, current: AmqpDeclaration, wanted: AmqpDeclaration): void {
   const names = ['durable', 'autoDelete', ...comparedArguments]
   const name = names.find((each) => current[each] !== wanted[each])
@@ -193,8 +193,8 @@ export function checkEquivalence(queue: string, current: AmqpDeclaration, wanted
 }
 
 /**
- * Throws AmqpError 406 if a queue that a program of the SDK has declared differs from an argument of the client. What the
- * client does not mention may be as it is.
+ * Throws AmqpError 406 if a queue that an SDK client declared conflicts with one of the AMQP client's arguments. Settings
+ * without an argument are not compared.
  */
 export function checkFit(queue: string, current: QueueSettings, wanted: QueueSettings): void {
   for (const [name, value] of Object.entries(wanted.amqp ?? {})) {

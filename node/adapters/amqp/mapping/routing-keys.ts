@@ -1,4 +1,4 @@
-/** Routing keys on their way between AMQP and the cluster. Text stays as it is; other bytes are escaped (node/adapters/amqp/codec/byte-text.ts). */
+/** Converts routing keys between AMQP and the cluster. UTF-8 is unchanged; other bytes are escaped (codec/byte-text.ts). */
 import { limits } from '../../../../wire/limits.ts'
 import { bytesOfText, escapeByte, hasEscapes, textOfBytes } from '../codec/byte-text.ts'
 import { AmqpError } from '../codec/errors.ts'
@@ -21,9 +21,9 @@ export function keysOfList(values: readonly Value[]): string[] {
   })
 }
 
-/** A key in a table is bytes if it is not UTF-8. Returns its text, and every other value unchanged. */
+/** A key in a table is decoded as bytes if it is not UTF-8. Returns it as an escaped string, and other values unchanged. */
 export function keyOfValue(value: Value): Value {
-  // Longer bytes are no key, and one byte more is enough to show that.
+  // One byte above the limit is enough for the later length check to fail.
   return value instanceof Uint8Array ? textOfBytes(value.subarray(0, limits.nameBytesMax + 1)) : value
 }
 

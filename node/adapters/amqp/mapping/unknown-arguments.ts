@@ -1,9 +1,9 @@
-/** Logs the arguments of queues that mean nothing here, each once. Clients send many, and RabbitMQ accepts any. */
+/** Logs each unsupported queue argument once. They are not errors: clients send many, and RabbitMQ accepts any. */
 import type { Logger } from '../../../logging/logger.ts'
 import type { Table } from '../codec/types.ts'
 import { unknownArguments } from './queue-arguments.ts'
 
-/** Clients can think of as many names as they like. */
+/** The limit of logged names, since clients can send any number of them. */
 const NAMES_MAX = 100
 
 export class UnknownArguments {

@@ -1,8 +1,8 @@
-/** The header `x-death`, which tells a client of AMQP how a message became a dead letter, as RabbitMQ writes it. */
+/** Builds the header `x-death`, a message's dead-letter history, in RabbitMQ's format. */
 import type { Death, DeathReason } from '../../../../wire/frames/deliver.ts'
+import { decodeName } from '../../shared/name-escape.ts'
 import { editHeaders, editProperties, readProperties } from '../codec/properties.ts'
 import type { Table, Value } from '../codec/types.ts'
-import { decodeName } from './names.ts'
 import { keysOfList, valueOfKey } from './routing-keys.ts'
 
 const reasons: Readonly<Record<DeathReason, string>> = {
@@ -13,19 +13,19 @@ const reasons: Readonly<Record<DeathReason, string>> = {
 }
 
 /**
- * Returns the properties with the deaths, of which there is at least one, the newest first. They have no `expiration` any
- * more, so that nobody who publishes the message again lets it expire again. `topic` is the present routing key.
+ * Adds the dead-letter records (at least one, newest first) to the properties. Removes `expiration`, so that the message
+ * does not expire again if it is republished. `topic` is the current routing key.
  */
 export function withDeaths(properties: Uint8Array, deaths: readonly Death[], topic: string): Uint8Array {
   const { expiration, headers = {} } = readProperties(properties)
-  // A client that publishes a dead letter again sends its headers along, and the counts go on.
+  // A republished dead letter still has its `x-death` header, and the counts continue from there.
   const former = (Array.isArray(headers['x-death']) ? headers['x-death'] : []).filter(isTable)
   const keys = Array.isArray(headers.CC) ? keysOfList(headers.CC) : []
   const rows = deaths.map((death) => rowOf(death, former, expiration, keys))
   const others = former.filter((row) => !rows.some((each) => isSame(each, row)))
   const oldest = rows[deaths.findIndex(({ isFirst }) => isFirst)] ?? rows.at(-1)!
   const first = headers['x-first-death-reason'] === undefined ? placeOf('first', oldest) : {}
-  // The key of the dead-letter exchange counts in place of all keys that the publisher gave.
+  // A dead-letter routing key replaces all of the publisher's keys.
   const died = deaths.find(({ isFirst }) => isFirst)
   const hasNewKey = died !== undefined && (died.topic ?? died.queue) !== topic
   const kept = hasNewKey ? { CC: undefined } : {}
@@ -38,13 +38,13 @@ export function withDeaths(properties: Uint8Array, deaths: readonly Death[], top
   return expiration === undefined ? edited : editProperties(edited, { expiration: undefined })
 }
 
-/** `keys`: those that the publisher gave beside the routing key. */
+/** `keys` are the publisher's `CC` keys. */
 function rowOf(death: Death, former: readonly Table[], expiration: string | undefined, keys: readonly string[]): Table {
   const { count, exchange, firstWallMs, isFirst, queue, reason, topic = queue, wallMs } = death
   const row = {
     // Clients expect 64 bits.
     count: BigInt(count),
-    // A message that was sent to the queue alone has the name of the queue as its topic.
+    // A message that was sent directly to the queue has the queue's name as its topic.
     exchange: decodeName(exchange ?? (topic === queue ? '' : 'amq.topic')),
     queue: decodeName(queue),
     reason: reasons[reason],
@@ -64,7 +64,7 @@ function countOf({ count }: Table): bigint {
   return typeof count === 'bigint' || Number.isSafeInteger(count) ? BigInt(count as number | bigint) : 0n
 }
 
-/** The headers that tell one of the deaths without a list. */
+/** The `x-first-death-…` or `x-last-death-…` headers. */
 function placeOf(which: 'first' | 'last', { exchange, queue, reason }: Table): Table {
   return {
     [`x-${which}-death-exchange`]: exchange!,

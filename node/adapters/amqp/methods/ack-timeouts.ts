@@ -1,7 +1,7 @@
-/** Finds out that the client of a channel keeps a message for longer than `x-consumer-timeout` allows. */
+/** Detects deliveries of a channel that stay unacknowledged for longer than `x-consumer-timeout`. */
 import type { Clock } from '../../shared/adapter.ts'
 
-/** Timers of the platform cannot run for longer. */
+/** The longest delay that Node's timers support. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 interface Deadline {
@@ -14,7 +14,7 @@ export class AckTimeouts<Delivery extends object> {
   readonly #open: () => Iterable<Delivery>
   readonly #exceeded: (timeoutMs: number) => void
   readonly #deadlines = new WeakMap<Delivery, Deadline>()
-  /** When the deliveries are looked at again. */
+  /** The time of the next check. */
   #nextMs = Number.POSITIVE_INFINITY
   #cancelTimer = () => {}
 
@@ -25,7 +25,7 @@ export class AckTimeouts<Delivery extends object> {
     this.#exceeded = exceeded
   }
 
-  /** The client gets the delivery now. */
+  /** Starts the timeout of a delivery. */
   begin(delivery: Delivery, timeoutMs: number): void {
     const atMs = this.#clock.now() + timeoutMs
     this.#deadlines.set(delivery, { atMs, timeoutMs })
@@ -40,7 +40,7 @@ export class AckTimeouts<Delivery extends object> {
     this.#cancelTimer()
     this.#nextMs = atMs
     const restMs = Math.min(atMs - this.#clock.now(), TIMER_MS_MAX)
-    // After a stall of this process, acknowledgements are already waiting. They are read before the judgement.
+    // After a stall of this process, acknowledgements may be waiting in the socket. They are read before the check.
     this.#cancelTimer = this.#clock.setTimer(restMs, () => this.#clock.defer(() => this.#look()))
   }
 

@@ -1,18 +1,18 @@
 /** What the bindings of queues and of exchanges have in common. */
 import type { ExchangeBinding } from '../../../../wire/frames/control.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
+import { encodeName } from '../../shared/name-escape.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Table } from '../codec/types.ts'
-import { encodeName } from '../mapping/names.ts'
 import { encodeKey } from '../mapping/routing-keys.ts'
 
-/** The end of a binding from which messages come. */
+/** The source of a binding: its exchange, routing key and arguments. */
 export function endOf(exchange: string, key: string, table: Table): Omit<ExchangeBinding, 'queue' | 'toExchange'> {
   const hasArguments = Object.keys(table).length > 0
   return { exchange: encodeName(exchange), key: encodeKey(key), ...(hasArguments && { arguments: headersText(table) }) }
 }
 
-/** Each queue is bound to the default exchange with its name, and nobody can change that. Throws AmqpError 403. */
+/** Each queue is bound to the default exchange by its name, and these bindings cannot change. Throws AmqpError 403. */
 export function checkNotDefault(exchange: string): void {
   if (exchange === '') throw new AmqpError(403, 'operation not permitted on the default exchange')
 }

@@ -1,14 +1,14 @@
-/** Tells a client which of its publishes the cluster has stored. One method can cover all decisions of a turn. */
+/** Publisher confirms. The confirms of one event-loop turn are combined into one `basic.ack` where possible. */
 import type { Method } from '../codec/types.ts'
 
 export class Confirms {
   readonly #send: (method: Method) => void
   #last = 0
-  /** The lowest publish without a decision. */
+  /** The lowest publish number without a result. */
   #undecided = 1
-  /** Decided publishes behind that one. */
+  /** The higher publish numbers that have a result. */
   readonly #ahead = new Set<number>()
-  /** Stored publishes that the client does not know of yet. */
+  /** Stored publishes that are not confirmed to the client yet. */
   #stored: number[] = []
 
   constructor(send: (method: Method) => void) {
@@ -21,7 +21,7 @@ export class Confirms {
   }
 
   store(publish: number): void {
-    // All outcomes of a frame are told in one turn, before this microtask runs.
+    // All results of one frame arrive synchronously, before this microtask runs.
     if (this.#stored.length === 0) queueMicrotask(() => this.#tell())
     this.#stored.push(publish)
     this.#ahead.add(publish)
@@ -36,7 +36,7 @@ export class Confirms {
     while (this.#ahead.delete(this.#undecided)) this.#undecided++
     const stored = this.#stored
     this.#stored = []
-    // Refused ones among them are known to the client already.
+    // Rejected publishes in this range have already had their `basic.nack`.
     const covered = stored.filter((publish) => publish < this.#undecided)
     if (covered.length > 0)
       this.#ack(

@@ -1,4 +1,4 @@
-/** What a channel takes from queues: its consumers, single messages, and the deliveries that its client has to settle. */
+/** The consuming side of a channel: its consumers, `basic.get`, and its unacknowledged deliveries. */
 
 import {
   accepted,
@@ -12,6 +12,7 @@ import type { MeshError } from '../../../../wire/errors.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { encodeName } from '../../shared/name-escape.ts'
 import type { ChannelHost } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
@@ -19,12 +20,11 @@ import { ofQueue } from '../errors.ts'
 import { ackTimeoutOf, priorityIn } from '../mapping/consumer-arguments.ts'
 import { deliveredContent, originOf, tellsDeliveries } from '../mapping/delivery.ts'
 import { generatedName } from '../mapping/generated-name.ts'
-import { encodeName } from '../mapping/names.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
 import { Unacknowledged } from './unacknowledged.ts'
 
-/** What a client says of a delivery. `requeue`: the message goes back to its place. */
+/** How a client settles a delivery. `requeue` returns the message to its position in the queue. */
 export type Verdict = 'ack' | 'reject' | 'requeue'
 
 const endings: Readonly<Record<Verdict, Ending>> = {
@@ -34,17 +34,17 @@ const endings: Readonly<Record<Verdict, Ending>> = {
   requeue: { outcome: SettleOutcome.released, ms: 0 },
 }
 
-/** Messages that the node may have sent to a client that acknowledges none. */
+/** The prefetch of a consumer in no-ack mode. */
 const UNCHECKED_PREFETCH = 1_000
 
-/** How messages get from one queue to the client. */
+/** The settings of one consumer's deliveries. */
 interface Way {
   readonly consumerTag: string
   readonly noAck: boolean
   /** The cluster's name of the queue. */
   readonly queue: string
   readonly tellsCount: boolean
-  /** How long the client may keep a message; infinity if it has no limit. */
+  /** The acknowledgement timeout; infinity if there is none. */
   readonly ackTimeoutMs: number
 }
 
@@ -56,7 +56,7 @@ export class Consumers {
   readonly #replies: ReplyAddress
   readonly #consumers = new Map<string, DirectConsumer>()
   readonly #ackTimeouts: AckTimeouts<DirectDelivery>
-  /** For consumers that begin from now on; 0: no limit. */
+  /** The prefetch for new consumers; 0: no limit. */
   #prefetch = 0
   #lastTag = 0
   /** All consumers of the channel share a limit. */
@@ -81,7 +81,7 @@ export class Consumers {
     return { name: 'basic.qos-ok' }
   }
 
-  /** `queue` is the one that the method means. */
+  /** `queue` is the resolved name, since the method may leave it empty. */
   async consume(queue: string, method: Methods['basic.consume']): Promise<Method> {
     const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
     if (this.#consumers.has(consumerTag)) throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
@@ -90,7 +90,7 @@ export class Consumers {
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
     const prefetch = noAck ? UNCHECKED_PREFETCH : Math.min(this.#prefetch || limits.prefetchMax, limits.prefetchMax)
     const name = encodeName(source)
-    // Another node may know more about the queue than this one.
+    // The query is consistent, because the queue may have just been declared through another node.
     const querying = this.#direct.query('queue', { name, consistent: true }).catch((error: unknown) => {
       throw ofQueue(error, source)
     })
@@ -102,7 +102,7 @@ export class Consumers {
       deliver: (delivery: DirectDelivery) => this.#deliver(way, delivery),
       cancelled: (error: MeshError) => this.#cancelled(consumerTag, error),
     }
-    // Messages that nobody acknowledges do not count for the limit of the channel.
+    // Deliveries in no-ack mode do not count toward the channel's prefetch.
     const claim = {
       exclusive: method.exclusive,
       priority,
@@ -117,7 +117,7 @@ export class Consumers {
     return { name: 'basic.consume-ok', consumerTag }
   }
 
-  /** The deliveries of the consumer stay with the client. It is no error if the consumer is gone already. */
+  /** The consumer's deliveries stay unacknowledged. An unknown consumer tag is not an error. */
   async cancel({ consumerTag }: Methods['basic.cancel']): Promise<Method> {
     const consumer = this.#consumers.get(consumerTag)
     await consumer?.cancel()
@@ -144,14 +144,14 @@ export class Consumers {
     delivery.end(endings[verdict])
   }
 
-  /** Ends all consumers. What the client has not settled goes back to the places that it had. */
+  /** Ends all consumers. Unacknowledged messages return to their positions in their queues. */
   async close(): Promise<void> {
     this.#ackTimeouts.stop()
     this.#replies.close()
     const consumers = [...this.#consumers.values()]
     this.#consumers.clear()
     await Promise.all(consumers.map((consumer) => consumer.close()))
-    // What is still open came from `basic.get`, or from consumers that the client had cancelled.
+    // The deliveries that are still open came from `basic.get`, or from consumers that the client had cancelled.
     for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
     await this.#direct.settled()
     // The next channel may get the same number.
@@ -173,7 +173,7 @@ export class Consumers {
     delivery.passedOn()
   }
 
-  /** Gives the delivery its tag. */
+  /** Assigns the delivery tag, and tracks or acknowledges the delivery. */
   #take(
     delivery: DirectDelivery,
     noAck: boolean,
@@ -184,18 +184,18 @@ export class Consumers {
       this.unacknowledged.add(deliveryTag, delivery)
       if (ackTimeoutMs !== Number.POSITIVE_INFINITY) this.#ackTimeouts.begin(delivery, ackTimeoutMs)
     } else if (!this.#host.isCongested) delivery.end(accepted)
-    // The client gets no further messages until it has read these.
+    // The delayed acknowledgement keeps the prefetch full until the client has caught up.
     else this.#host.onDrain(() => delivery.end(accepted))
     return { deliveryTag, redelivered: delivery.attempt > 1 }
   }
 
-  /** The channel is closed, and its messages go back to their queues. */
+  /** Closes the channel, which requeues its messages. */
   #ackTimedOut(timeoutMs: number): void {
     const what = `delivery acknowledgement on channel ${this.#number} timed out`
     this.#host.fail(new AmqpError(406, `${what}. Timeout value used: ${timeoutMs} ms (x-consumer-timeout)`))
   }
 
-  /** The queue is gone. If the session is, the connection ends. */
+  /** The queue was deleted, or the session was lost. A lost session also closes the connection. */
   #cancelled(consumerTag: string, { code }: MeshError): void {
     if (this.#consumers.get(consumerTag)?.queue === this.#replies.address) this.#replies.close()
     if (!this.#consumers.delete(consumerTag) || code !== 'Cancelled' || !this.#host.hearsOfCancels) return
@@ -205,7 +205,7 @@ export class Consumers {
   #awaitAnswers(consumerTag: string, address: string): void {
     let isSlow = false
     this.#replies.begin((answer) => {
-      // A client that reads too slowly gets all further answers through its queue, so that they stay in their order.
+      // Once a client is slow, all further replies go through its queue, so that they stay in order.
       isSlow ||= this.#host.isCongested
       if (isSlow) return false
       const fields = {

@@ -1,10 +1,10 @@
-/** The methods of AMQP that make, bind and delete exchanges. */
+/** The AMQP methods that declare, bind and delete exchanges. */
 import type { Direct } from '../../../../client/raw/index.ts'
 import { type ExchangeKind, type ExchangeSettings, exchangeKinds } from '../../../../wire/model/exchange.ts'
+import { decodeName, encodeName } from '../../shared/name-escape.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods, Table } from '../codec/types.ts'
 import { inequivalent, isRefusal, named, notFound, reserved } from '../errors.ts'
-import { decodeName, encodeName } from '../mapping/names.ts'
 import { checkNotDefault, endOf } from './bindings.ts'
 
 const comparedFlags = { durable: 'durable', autoDelete: 'auto_delete', internal: 'internal' } as const
@@ -49,7 +49,7 @@ export class Exchanges {
 
   async unbind(method: Methods['exchange.unbind']): Promise<Method> {
     await this.#direct.command({ type: 'unbindExchange', ...bindingOf(method) }).catch((error: unknown) => {
-      // There is no such binding either way.
+      // Removing a binding that does not exist is not an error.
       if (!isRefusal(error, 'NotFound')) throw error
     })
     return { name: 'exchange.unbind-ok' }
@@ -86,7 +86,7 @@ function settingsOf(exchange: string, method: Methods['exchange.declare']): Exch
 function alternateIn(exchange: string, table: Table): string | undefined {
   const alternate = table['alternate-exchange']
   if (alternate === undefined || typeof alternate === 'string') return alternate
-  throw new AmqpError(406, `invalid arg 'alternate-exchange' for ${named('exchange', exchange)}: it is no text`)
+  throw new AmqpError(406, `invalid arg 'alternate-exchange' for ${named('exchange', exchange)}: it must be a string`)
 }
 
 function differenceOf(exchange: string, current: ExchangeSettings, wanted: ExchangeSettings): AmqpError | undefined {

@@ -1,6 +1,6 @@
 /**
- * The messages that a channel publishes: where each goes, and what its client hears of it. A message that nobody wants
- * comes back if it is `mandatory`. With confirms, the client is told when a majority has stored it.
+ * The publishing side of a channel. An unroutable message is returned to the client if it is `mandatory`. In confirm
+ * mode, a message is confirmed when a majority has stored it.
  */
 
 import type { Direct, DirectDelivery, Packed } from '../../../../client/raw/index.ts'
@@ -8,13 +8,13 @@ import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
+import { encodeName } from '../../shared/name-escape.ts'
 import type { ChannelHost } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { editHeaders, editProperties, readProperties, withPortableLongs } from '../codec/properties.ts'
 import type { Content, Methods, Properties, Table } from '../codec/types.ts'
 import { isRefusal, notFound } from '../errors.ts'
 import { messageOf } from '../mapping/message.ts'
-import { encodeName } from '../mapping/names.ts'
 import { encodeKey, keysOfList } from '../mapping/routing-keys.ts'
 import { Confirms } from './confirms.ts'
 import type { Answers } from './local-replies.ts'
@@ -26,7 +26,7 @@ export interface Publication {
   readonly content: Content
   /** As consumers get it. */
   readonly forwarded: Content
-  /** All keys that the message has. */
+  /** The routing key, and the keys in the headers `CC` and `BCC`. */
   readonly keys: readonly string[]
   readonly headers: Table
   readonly bytes: Uint8Array
@@ -34,7 +34,7 @@ export interface Publication {
 }
 
 const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 'NoQuorum', 'Timeout', 'Connection']
-/** A client that publishes to more exchanges than this is no reason to remember all of them. */
+/** The limit of known exchanges for each channel. */
 const KNOWN_MAX = 1_000
 
 export class Publications {
@@ -43,9 +43,9 @@ export class Publications {
   readonly #replies: ReplyAddress
   readonly #answers: Answers
   #confirms: Confirms | undefined
-  /** Exchanges that have taken a message of this channel. True: they need the headers of messages. */
+  /** Exchanges that have accepted a message from this channel. True: routing needs the message's headers. */
   readonly #known = new Map<string, boolean>([['', false]])
-  /** Why the cluster has not stored a message that has no confirm to tell the client so. */
+  /** The first failure of a publish outside confirm mode, which the client has not been notified of. */
   #loss: MeshError | undefined
 
   constructor(host: ChannelHost, direct: Direct, replies: ReplyAddress, answers: Answers) {
@@ -85,7 +85,7 @@ export class Publications {
     return { method, content, forwarded, keys, headers, bytes: messageOf(forwarded), attributes }
   }
 
-  /** Resolves when the message is decided. Rejects with AmqpError if the channel has to be closed. */
+  /** Resolves when the cluster has stored or rejected the message. Rejects with AmqpError if the channel must close. */
   async send(publication: Publication): Promise<void> {
     const number = this.#confirms?.next()
     try {
@@ -102,8 +102,8 @@ export class Publications {
   }
 
   /**
-   * Stores the messages and acknowledges the deliveries, all together or not at all. Messages that nobody wants come back
-   * then, if they are mandatory.
+   * Stores the messages and acknowledges the deliveries atomically. Then returns the unroutable mandatory messages to the
+   * client.
    */
   async sendAll(publications: readonly Publication[], acknowledged: readonly DirectDelivery[]): Promise<void> {
     const mandatory = publications.filter(({ method }) => method.mandatory)
@@ -133,24 +133,24 @@ export class Publications {
     throw new AmqpError(320, text, { cause: this.#loss })
   }
 
-  /** Gives a message back to its publisher, because no queue takes it. */
+  /** Returns an unroutable message to its publisher. */
   return({ method: { exchange, routingKey }, content }: Publication): void {
     const fields = { replyCode: 312, replyText: 'NO_ROUTE', exchange, routingKey }
     this.#host.send({ name: 'basic.return', ...fields }, content)
   }
 
-  /** Whether messages to this exchange must tell their headers. */
+  /** Whether the destination of a message to this exchange must include its headers. */
   needsHeaders(exchange: string): boolean {
     return this.#known.get(exchange) === true
   }
 
-  /** Returns whether the message was an answer to a requester on this node, who has it now. */
+  /** Passes a direct reply to a requester on this node. Returns false if the message must go through the log. */
   #answer({ method: { exchange, routingKey }, keys, forwarded }: Publication): boolean {
     if (exchange !== '' || keys.length > 1 || !isReplyAddress(routingKey)) return false
     return this.#answers.pass(this.#host.user, routingKey, forwarded)
   }
 
-  /** Resolves when the message is stored, or when it is certain that nobody wants it. */
+  /** Resolves when the message is stored, or is known to be unroutable. */
   async #put(publication: Publication, tellsHeaders: boolean): Promise<void> {
     const { method, bytes, attributes } = publication
     const { exchange } = method
@@ -161,7 +161,7 @@ export class Publications {
         this.#learn(exchange, true)
         return await this.#put(publication, true)
       }
-      // No queue has the key as its name, or none can, as with an empty one.
+      // On the default exchange, the key names no queue or is not a valid queue name, such as the empty key.
       const isNoQueue = exchange === '' && (isRefusal(error, 'NotFound') || isRefusal(error, 'Validation'))
       const isUnroutable = isNoQueue || isRefusal(error, 'Unroutable')
       if (!isUnroutable) throw error
@@ -193,8 +193,8 @@ function destinationOf({ method, keys, headers }: Publication, tellsHeaders: boo
 }
 
 /**
- * The message, as a transaction has it. There a message that must have a queue would make all others fail, and so would one
- * that names a queue which is not there.
+ * Returns the message for a transaction. An unroutable message must not fail the whole transaction, so this drops
+ * `requireQueue`, and addresses a queue through the default exchange instead of by name.
  */
 function packed(publication: Publication, tellsHeaders: boolean): Packed {
   const { attributes, bytes, keys, method } = publication
@@ -205,12 +205,12 @@ function packed(publication: Publication, tellsHeaders: boolean): Packed {
   return { destination, bytes, attributes: attributes && { ...attributes, requireQueue: undefined } }
 }
 
-/** The cluster did not store the message, and may do so later. */
+/** The cluster did not store the message, but a retry may succeed. */
 function isTemporary(error: unknown): error is MeshError {
   return error instanceof MeshError && temporary.includes(error.code)
 }
 
-/** Says in RabbitMQ's words why nobody can publish the message. */
+/** Maps the rejection of a publish to RabbitMQ's error. */
 function publishRefusal(error: unknown, exchange: string): unknown {
   if (isRefusal(error, 'NotFound')) return notFound('exchange', exchange)
   return error
@@ -220,7 +220,7 @@ function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
   const keys = headers[name]
   if (keys === undefined) return []
   if (Array.isArray(keys)) return keysOfList(keys)
-  throw new AmqpError(406, `invalid message: the header ${name} is no list of routing keys`)
+  throw new AmqpError(406, `invalid message: the header ${name} is not a list of routing keys`)
 }
 
 function attributesOf(

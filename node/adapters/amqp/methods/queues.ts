@@ -1,18 +1,18 @@
-/** The methods of AMQP that make, bind, empty and delete queues. */
+/** The AMQP methods that declare, bind, purge and delete queues. */
 import type { Direct } from '../../../../client/raw/index.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { encodeName } from '../../shared/name-escape.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { isRefusal, locked, named, notFound, ofQueue, reserved } from '../errors.ts'
 import { generatedName } from '../mapping/generated-name.ts'
-import { encodeName } from '../mapping/names.ts'
 import { checkEquivalence, checkFit, readDeclaration } from '../mapping/queue-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, endOf } from './bindings.ts'
 import { isReplyAddress } from './reply-address.ts'
 
-/** The messages that wait in a queue, and its consumers. */
+/** The ready messages and the consumers of a queue. */
 interface Counts {
   readonly ready: number
   readonly consumers: number
@@ -23,7 +23,7 @@ const none: Counts = { ready: 0, consumers: 0 }
 export class Queues {
   readonly #direct: Direct
   readonly #unknown: UnknownArguments
-  /** The queue that this channel has declared last. Methods without a name mean this one. */
+  /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
   constructor(direct: Direct, unknown: UnknownArguments) {
@@ -31,7 +31,7 @@ export class Queues {
     this.#unknown = unknown
   }
 
-  /** Returns the queue that a method means. Throws AmqpError 404 if there is none. */
+  /** Resolves an empty name to the last declared queue. Throws AmqpError 404 if there is none. */
   resolve(queue: string): string {
     if (queue !== '') return queue
     if (this.#last === '') throw new AmqpError(404, 'no previously declared queue')
@@ -40,7 +40,7 @@ export class Queues {
 
   async declare(method: Methods['queue.declare']): Promise<Method> {
     const given = method.queue.replaceAll(/[\r\n]/g, '')
-    // Those who answer declare the address of a requester to see whether it is still there.
+    // Responders declare a reply address to check whether the requester is still connected.
     const isPassive = method.passive || isReplyAddress(given)
     const queue = isPassive || given !== '' ? given : generatedName('amq.gen')
     if (!isPassive) await this.#make(queue, given, method)
@@ -66,7 +66,7 @@ export class Queues {
     const from = this.resolve(queue)
     const binding = { queue: encodeName(from), ...endOf(exchange, this.#keyOf(queue, routingKey), table) }
     await this.#direct.command({ type: 'unbindExchange', ...binding }).catch((error: unknown) => {
-      // There is no such binding either way.
+      // Removing a binding that does not exist is not an error.
       if (!isRefusal(error, 'NotFound')) throw ofQueue(error, from)
     })
     return { name: 'queue.unbind-ok' }
@@ -80,7 +80,7 @@ export class Queues {
 
   async delete({ queue: name, ifUnused, ifEmpty }: Methods['queue.delete']): Promise<Method> {
     const queue = this.resolve(name)
-    // The two commands follow each other, so these are the messages that the second one deletes.
+    // The two commands are applied back to back, so the count is the number of deleted messages.
     const counting = this.#count(queue).catch((error: unknown) => {
       if (error instanceof AmqpError && error.code === 404) return undefined
       throw error
@@ -98,7 +98,7 @@ export class Queues {
     return { name: 'queue.delete-ok', messageCount: ready }
   }
 
-  /** Makes the queue, or checks that the existing one is as the client says. `given` is the name that the client gave. */
+  /** Creates the queue, or checks that the existing one matches. `given` is the client's name for it, possibly empty. */
   async #make(queue: string, given: string, method: Methods['queue.declare']): Promise<void> {
     if (given.startsWith('amq.')) throw reserved('queue', given)
     const settings = readDeclaration(queue, method)
@@ -110,7 +110,7 @@ export class Queues {
     })
   }
 
-  /** The queue differs from these settings. Throws AmqpError unless a client of AMQP has no reason to mind. */
+  /** The queue's settings differ from `wanted`. Throws AmqpError unless the difference is invisible to AMQP clients. */
   async #compare(queue: string, wanted: QueueSettings): Promise<void> {
     // Rejects if the queue belongs to another connection.
     await this.#counts(queue)
@@ -127,13 +127,13 @@ export class Queues {
     )
   }
 
-  /** The figures include everything that the connection has sent before. Throws AmqpError 404 or 405. */
+  /** The counts reflect all earlier methods of the connection. Throws AmqpError 404 or 405. */
   async #counts(queue: string): Promise<Counts> {
     const counted = await this.#count(queue)
-    // The command has counted before consumers got their messages.
+    // The command counts before messages are dispatched to consumers, so a query counts again.
     const query = this.#direct.query('queue', { name: encodeName(queue) }) as Promise<Counts>
     return await query.catch((error: unknown) => {
-      // The queue was there, and has gone since.
+      // The queue was deleted between the two counts.
       if (isRefusal(error, 'NotFound')) return counted
       throw error
     })

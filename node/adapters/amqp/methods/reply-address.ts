@@ -1,7 +1,7 @@
 /**
- * Direct reply-to: a client that consumes from the pseudo-queue `amq.rabbitmq.reply-to` gets the answers to its requests
- * without declaring a queue. Here a queue stands behind it all the same, which goes with its consumer. So answers find
- * their way whichever node the two clients are connected to. On the same node they need no queue (local-replies.ts).
+ * Direct reply-to: a client that consumes from the pseudo-queue `amq.rabbitmq.reply-to` gets its replies without declaring
+ * a queue. A real queue backs it here, deleted with its consumer, so replies arrive whichever nodes the two clients are
+ * connected to. Replies on the same node bypass the queue (local-replies.ts).
  */
 import type { Direct } from '../../../../client/raw/index.ts'
 import type { Content } from '../codec/types.ts'
@@ -10,10 +10,10 @@ import type { Answers } from './local-replies.ts'
 
 export const REPLY_TO = 'amq.rabbitmq.reply-to'
 
-/** The queue goes with its consumer. It needs this time only if there was never one, milliseconds. */
+/** The queue's expiry, milliseconds. It applies only if the consumer was never created. */
 const UNUSED_MS = 60_000
 
-/** Whether the name is an address that a requester has told to those who answer. */
+/** Whether the name is a generated reply address. */
 export function isReplyAddress(queue: string): boolean {
   return queue.startsWith(`${REPLY_TO}.`)
 }
@@ -29,7 +29,7 @@ export class ReplyAddress {
     this.#answers = answers
   }
 
-  /** The name of the queue that gets the answers. Undefined while the channel has no consumer for them. */
+  /** The name of the reply queue. Undefined while the channel has no reply consumer. */
   get address(): string | undefined {
     return this.#address
   }
@@ -42,12 +42,12 @@ export class ReplyAddress {
     return address
   }
 
-  /** Answers from this node go to `take` from now on. Those that it does not take come through the queue. */
+  /** Passes replies from this node to `take`. If it returns false, the reply goes through the queue. */
   begin(take: (answer: Content) => boolean): void {
     this.#stop = this.#answers.await(this.#address!, take)
   }
 
-  /** The consumer is gone, and the queue with it. */
+  /** The consumer has ended, which deletes the queue. */
   close(): void {
     this.#stop()
     this.#address = undefined

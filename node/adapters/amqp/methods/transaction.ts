@@ -1,48 +1,91 @@
 /**
- * A channel in transaction mode: its publishes and acknowledgements wait for the commit, and then take effect together or
- * not at all.
+ * A channel in transaction mode. Its publishes and acknowledgements are buffered until the commit, and then applied
+ * atomically as one transaction of the cluster.
  */
 import type { DirectDelivery } from '../../../../client/raw/index.ts'
+import { acksSize } from '../../../../wire/frames/transaction-acks.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { MemoryBudget } from '../../shared/memory-budget.ts'
+import { AmqpError } from '../codec/errors.ts'
 import type { Consumers, Verdict } from './consumers.ts'
 import type { Publication, Publications } from './publisher.ts'
 import type { Tagged } from './unacknowledged.ts'
 
+/** The estimated memory of a buffered publish in addition to its message, bytes. */
+const PUBLISH_OVERHEAD_BYTES = 512
+
 export class Transaction {
   readonly #publications: Publications
   readonly #consumers: Consumers
+  readonly #budget: MemoryBudget
   #published: Publication[] = []
   #settled: { readonly taken: Tagged<DirectDelivery>; readonly verdict: Verdict }[] = []
+  #messageBytes = 0
+  #acks = 0
 
-  constructor(publications: Publications, consumers: Consumers) {
+  /** `budget` is shared by the transactions of all channels of the connection. */
+  constructor(publications: Publications, consumers: Consumers, budget: MemoryBudget) {
     this.#publications = publications
     this.#consumers = consumers
+    this.#budget = budget
   }
 
+  /** Throws AmqpError 406 if the message exceeds a limit. */
   publish(publication: Publication): void {
+    const { bytes, content, forwarded } = publication
+    // The header `BCC` is buffered too, although it is not part of the stored message.
+    const size = bytes.length + Math.max(0, content.properties.length - forwarded.properties.length)
+    if (this.#published.length === limits.frameMessagesMax) throw tooLarge(`${limits.frameMessagesMax} messages`)
+    this.#checkSize(size)
+    if (!this.#budget.fits(size + PUBLISH_OVERHEAD_BYTES)) {
+      const limit = `${this.#budget.bytesMax} bytes`
+      throw new AmqpError(406, `the open transactions of this connection have more than ${limit}: commit more often`)
+    }
+    this.#budget.add(size + PUBLISH_OVERHEAD_BYTES)
+    this.#messageBytes += size
     this.#published.push(publication)
   }
 
+  /** Throws AmqpError 406 if the acknowledgements exceed the size limit. `rollBack` then returns the deliveries. */
   settle(deliveries: readonly Tagged<DirectDelivery>[], verdict: Verdict): void {
     for (const taken of deliveries) this.#settled.push({ taken, verdict })
+    if (verdict === 'ack') this.#acks += deliveries.length
+    this.#checkSize(0)
   }
 
   async commit(): Promise<void> {
     const published = this.#published
     const settled = this.#settled
-    this.#published = []
-    this.#settled = []
+    const charged = this.#reset()
     const acknowledged = settled.filter(({ verdict }) => verdict === 'ack').map(({ taken: [, delivery] }) => delivery)
-    await this.#publications.sendAll(
-      published,
-      acknowledged.filter(({ isOpen }) => isOpen),
-    )
+    const open = acknowledged.filter(({ isOpen }) => isOpen)
+    await this.#publications.sendAll(published, open).finally(() => this.#budget.add(-charged))
     for (const { taken, verdict } of settled) if (verdict !== 'ack') this.#consumers.settle(taken[1], verdict)
   }
 
-  /** The messages are forgotten, and the client has its deliveries again, which it may settle anew. */
+  /** Discards the messages. The deliveries are unacknowledged again, and the client may settle them anew. */
   rollBack(): void {
     this.#consumers.unacknowledged.putBack(this.#settled.map(({ taken }) => taken))
+    this.#budget.add(-this.#reset())
+  }
+
+  /** Counts only messages and acknowledgements. The commit checks the exact size of the frame. */
+  #checkSize(moreBytes: number): void {
+    const bytes = this.#messageBytes + moreBytes + acksSize(this.#acks)
+    if (bytes > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)
+  }
+
+  /** Starts an empty transaction. Returns the bytes that the previous one has charged to the budget. */
+  #reset(): number {
+    const charged = this.#messageBytes + this.#published.length * PUBLISH_OVERHEAD_BYTES
     this.#published = []
     this.#settled = []
+    this.#messageBytes = 0
+    this.#acks = 0
+    return charged
   }
+}
+
+function tooLarge(limit: string): AmqpError {
+  return new AmqpError(406, `the transaction has more than ${limit}: commit more often`)
 }

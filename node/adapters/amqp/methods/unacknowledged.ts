@@ -43,7 +43,7 @@ export class Unacknowledged<Delivery> {
     return taken
   }
 
-  /** Takes back what `take` has given. */
+  /** Restores entries that `take` has removed. */
   putBack(taken: readonly Tagged<Delivery>[]): void {
     if (taken.length > 0) this.#open = new Map([...this.#open, ...taken].sort(([a], [b]) => a - b))
   }

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { readProperties } from '../../../node/adapters/amqp/codec/properties.ts'
-import { jsonOf } from '../../../node/adapters/amqp/mapping/json.ts'
-import { largeJsonOf } from '../../../node/adapters/amqp/mapping/large-json.ts'
 import { contentOf } from '../../../node/adapters/amqp/mapping/message.ts'
+import { jsonOf } from '../../../node/adapters/shared/json.ts'
+import { largeJsonOf } from '../../../node/adapters/shared/large-json.ts'
 import { decodeBody, encodeMessage } from '../../../wire/message/message.ts'
 import { fc } from '../../support/property.ts'
 

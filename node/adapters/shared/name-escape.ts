@@ -1,9 +1,9 @@
 /**
- * Names of queues and exchanges on their way between AMQP and the cluster. RabbitMQ allows any text, while names here
- * are words between dots. So each character that the cluster forbids becomes `%` and two hex digits for each of its
- * bytes in UTF-8, as in URLs. Usual names stay as they are: `orders.new` is `orders.new` on both sides.
+ * Maps the queue, exchange and topic names of other protocols to the cluster's names, and back. Other brokers allow any
+ * string, while the cluster's names are dot-separated words. Each character that the cluster forbids is percent-encoded
+ * as UTF-8, as in URLs. Ordinary names such as `orders.new` are the same on both sides.
  */
-import { limits } from '../../../../wire/limits.ts'
+import { limits } from '../../../wire/limits.ts'
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what it looks for
 const forbidden = /[\s\u0000-\u001f\u007f*#]/u
@@ -11,7 +11,7 @@ const escapedByte = /^%[0-9A-Fa-f]{2}/
 const escapes = /(?:%[0-9A-Fa-f]{2})+/g
 const plain = /^[\w-]+(?:\.[\w-]+)?$/
 
-/** Returns the cluster's name for a name of AMQP. Different names stay different. */
+/** Returns the cluster's name for a protocol's name. Distinct names stay distinct. */
 export function encodeName(name: string): string {
   if (plain.test(name)) return name
   let encoded = ''
@@ -31,14 +31,14 @@ export function encodeName(name: string): string {
   return encoded
 }
 
-/** Returns the name of AMQP for a name of the cluster. */
+/** Returns the protocol's name for a name of the cluster. */
 export function decodeName(name: string): string {
   if (!name.includes('%')) return name
   return name.replace(escapes, (bytes) => {
     try {
       return decodeURIComponent(bytes)
     } catch {
-      // A program of the SDK gave this name, and the bytes are no text.
+      // An SDK client chose this name, and the bytes are not valid UTF-8.
       return bytes
     }
   })

@@ -1,6 +1,6 @@
 /** Names of AMQP become names of the cluster, and come back as they were. */
 import { expect, test } from 'vitest'
-import { decodeName, encodeName } from '../../../node/adapters/amqp/mapping/names.ts'
+import { decodeName, encodeName } from '../../../node/adapters/shared/name-escape.ts'
 import { hasHalfCharacter } from '../../../wire/model/name-checks.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import { fc } from '../../support/property.ts'

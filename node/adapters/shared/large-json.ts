@@ -1,8 +1,8 @@
 /**
- * Turns a large body of the SDK into JSON without decoding it. Millions of small objects would take seconds and hundreds
- * of megabytes, at each delivery to a client of AMQP.
+ * Converts a large MessagePack body to JSON without decoding it. Decoding millions of small objects would take seconds
+ * and hundreds of megabytes at each delivery through an adapter.
  */
-import { decodeBody } from '../../../../wire/message/message.ts'
+import { decodeBody } from '../../../wire/message/message.ts'
 import { jsonOf } from './json.ts'
 
 /** Shorter bodies are decoded, which is faster for most of them. */
@@ -11,8 +11,8 @@ const QUOTE = 0x22
 const BACKSLASH = 0x5c
 
 /**
- * Returns what `jsonOf` makes of the decoded body. Undefined if the body must be decoded: it is short, no array or map,
- * malformed, or has an extension type or a key that is no string.
+ * Returns the same JSON as `jsonOf` for the decoded body. Returns undefined if the body must be decoded instead: it is
+ * short, is neither an array nor a map, is malformed, or has an extension type or a non-string key.
  */
 export function largeJsonOf(body: Uint8Array): Uint8Array | undefined {
   const token = body[0]!
@@ -109,7 +109,7 @@ class Converter {
     this.#json = larger
   }
 
-  /** Returns where the skipped bytes begin. */
+  /** Returns the offset of the skipped bytes. */
   #skip(length: number): number {
     this.#at += length
     if (this.#at > this.#body.length) throw new RangeError('the value is cut short')
