@@ -2,7 +2,7 @@ import process from 'node:process'
 import { defineConfig } from 'vitest/config'
 import { SlowestFiles } from './test/support/slowest-files.ts'
 
-/** Set by scripts/check.js, which counts from the report what passed, failed and was skipped. */
+/** Set by scripts/check.js, which reads the counts of passed, failed and skipped tests from the report. */
 const report = process.env.MESHMQ_TEST_REPORT
 
 const json: ['json', { outputFile?: string }] = ['json', { outputFile: report }]
@@ -59,7 +59,7 @@ const projects = [
     ),
     ...withProcesses,
   },
-  // These watch or change their whole process.
+  // These observe or change process-wide state.
   {
     name: 'quick-isolated',
     include: files(

@@ -19,13 +19,13 @@ import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
 import { readCheckpoint } from './checkpointing/read-checkpoint.ts'
 import { formatHostPort, type HostPort } from './config/address.ts'
 import { type BaseNodeOptions, type NodeConfig, parseNodeOptions } from './config/config.ts'
-import { tellStart } from './config/startup-warnings.ts'
+import { logStart } from './config/startup-warnings.ts'
 import { GROUP, NodeCore } from './core/core.ts'
 import { WriteWatch } from './disk/stall-detector.ts'
 import { LABEL_CHARS, labelAlphabet, labelledClusterId } from './gateway/cluster-label.ts'
 import type { RecoveredState } from './group/group.ts'
 import { ClientDoor } from './listeners/client-listener.ts'
-import { HttpDoor } from './listeners/http-listener.ts'
+import { HttpListener } from './listeners/http-listener.ts'
 import { HttpPort } from './listeners/http-port.ts'
 import { HttpPublisher } from './listeners/http-publisher.ts'
 import { localSockets } from './listeners/in-process-socket.ts'
@@ -55,7 +55,7 @@ const PEER_PING_MS = 2_000
 /** The interval at which a persistent error is logged, milliseconds. */
 const LOG_INTERVAL_MS = 10_000
 
-const mintLabel = customAlphabet(labelAlphabet, LABEL_CHARS)
+const generateLabel = customAlphabet(labelAlphabet, LABEL_CHARS)
 
 /** Dependencies of a node that are not options. */
 export interface NodeExtras<List extends AdapterList> {
@@ -72,7 +72,7 @@ interface NodeParts {
   readonly config: NodeConfig
   readonly storage: NodeStorage
   readonly metrics: NodeMetrics
-  readonly patience: Patience
+  readonly shortageRetry: Patience
   /** The process's limit of open files. */
   readonly limit: number | undefined
   readonly recovered: RecoveredState | undefined
@@ -96,19 +96,19 @@ export class Node {
   /** Authenticates in-process clients. */
   readonly #ownToken = nanoid()
   readonly #clocks = new PeerClocks(Date.now, systemClock.now)
-  readonly #watch: ClusterWatch
+  readonly #diagnostics: ClusterWatch
   readonly #mesh: Mesh
   readonly #core: NodeCore
   readonly #port: HttpPort
-  readonly #doors: readonly Listener[]
+  readonly #listeners: readonly Listener[]
   readonly #adapterServers: ReadonlyMap<string, TcpServer>
   readonly #httpPublisher = new HttpPublisher((signal) => {
     return this.connect({ name: 'http', logger: false, signal })
   })
   readonly #descriptors: Descriptors
   readonly #certificates: Certificates | undefined
-  readonly #patience: Patience
-  readonly #writeWatch: WriteWatch
+  readonly #shortageRetry: Patience
+  readonly #stallDetector: WriteWatch
   #stopped: Promise<void> | undefined
 
   /**
@@ -126,8 +126,8 @@ export class Node {
     const limit = descriptorLimit()
     const descriptors = { limit, count: openDescriptors }
     const metrics = new NodeMetrics({ descriptors, queueSeriesMax: config.queueSeriesMax })
-    const patience = makePatience(config.logger)
-    const files = patientFiles(extras.files ?? nodeFiles, patience)
+    const shortageRetry = makeShortageRetry(config.logger)
+    const files = patientFiles(extras.files ?? nodeFiles, shortageRetry)
     let node: Node | undefined
     const onFailure = (error: Error): void => {
       if (node !== undefined) node.#core.fail(error)
@@ -136,7 +136,7 @@ export class Node {
       files,
       dataDir: config.dataDir,
       nodeId: config.id,
-      openStore: (directory) => LevelStore.open({ files, directory, onFailure, patience }),
+      openStore: (directory) => LevelStore.open({ files, directory, onFailure, shortageRetry }),
       group: GROUP,
       alone: Object.keys(config.cluster).length === 1,
       segmentBytes: config.segmentBytes,
@@ -146,11 +146,11 @@ export class Node {
       onSync: (durationMs) => metrics.observeSync(durationMs / 1000),
       onFailure,
     })
-    tellDamage(config.logger, storage)
+    logDamage(config.logger, storage)
     try {
       const recovered = await readCheckpoint(storage.checkpoints)
       const doors = extras.doors ?? (() => [])
-      const parts = { config, storage, metrics, patience, limit, recovered, repeatedLines, certificates, adapters }
+      const parts = { config, storage, metrics, shortageRetry, limit, recovered, repeatedLines, certificates, adapters }
       node = new Node({ ...parts, doors })
       await node.#listen()
     } catch (error) {
@@ -158,22 +158,22 @@ export class Node {
       throw error
     }
     // Nothing is awaited from here on, so the core has started before the first connection is accepted.
-    patience.serve()
+    shortageRetry.serve()
     certificates?.start()
-    node.#writeWatch.start()
-    tellStart(options, config, node.#port.address, storage.identity)
+    node.#stallDetector.start()
+    logStart(options, config, node.#port.address, storage.identity)
     node.#core.start()
-    node.#watch.start()
+    node.#diagnostics.start()
     return node
   }
 
   private constructor(parts: NodeParts) {
-    const { config, storage, metrics, patience, limit, recovered, repeatedLines, certificates, doors } = parts
+    const { config, storage, metrics, shortageRetry, limit, recovered, repeatedLines, certificates, doors } = parts
     this.#repeatedLines = repeatedLines
     this.#certificates = certificates
     this.config = config
     this.#metrics = metrics
-    this.#patience = patience
+    this.#shortageRetry = shortageRetry
     metrics.start()
     let rejectFailed: (error: Error) => void = () => {}
     this.failed = new Promise<never>((_, reject) => {
@@ -193,10 +193,10 @@ export class Node {
       adapters: () => this.#adapterStatus(),
       certificate: certificates,
       random: Math.random,
-      mintClusterId: () => labelledClusterId(mintLabel(), nanoid()),
+      mintClusterId: () => labelledClusterId(generateLabel(), nanoid()),
       mintNonce: () => nonces.next(),
       ownToken: this.#ownToken,
-      standsStill: () => this.#writeWatch.isStill,
+      isWriteStalled: () => this.#stallDetector.isStill,
       memoryBytes: () => process.memoryUsage.rss(),
       durations: metrics,
       onFailed: (failure) => {
@@ -204,9 +204,9 @@ export class Node {
         rejectFailed(failure)
       },
     })
-    this.#writeWatch = this.#makeWriteWatch()
+    this.#stallDetector = this.#makeStallDetector()
     this.#descriptors = this.#makeDescriptors(limit)
-    this.#watch = new ClusterWatch({
+    this.#diagnostics = new ClusterWatch({
       clock: backgroundClock,
       config,
       group: this.#core.group,
@@ -222,8 +222,8 @@ export class Node {
       certificates,
     })
     this.#adapterServers = this.#makeAdapterServers(parts.adapters)
-    this.#doors = [
-      new HttpDoor(this.#core.report, {
+    this.#listeners = [
+      new HttpListener(this.#core.report, {
         metrics,
         access: this.#core.access,
         logger: config.logger,
@@ -237,7 +237,7 @@ export class Node {
     ]
   }
 
-  #makeWriteWatch(): WriteWatch {
+  #makeStallDetector(): WriteWatch {
     const { logger } = this.config
     return new WriteWatch({
       clock: systemClock,
@@ -281,7 +281,7 @@ export class Node {
       bufferBytesMax: peerBufferBytesMax,
       handshakeTimeoutMs,
       pingIntervalMs: PEER_PING_MS,
-      onVoteRequest: (request) => this.#watch.heard(request),
+      onVoteRequest: (request) => this.#diagnostics.heard(request),
     })
   }
 
@@ -365,17 +365,17 @@ export class Node {
 
   async #listen(): Promise<void> {
     await this.#descriptors.start()
-    for (const door of this.#doors) await door.start(this.#port)
+    for (const listener of this.#listeners) await listener.start(this.#port)
     await this.#port.listen(this.config.listen)
   }
 
   async #close(): Promise<void> {
-    this.#watch.stop()
+    this.#diagnostics.stop()
     // New connections are refused from here on, so clients try another node and peers detect that this one is down.
-    const closed = Promise.all([this.#port.close(), ...this.#doors.map((door) => door.stop?.())])
+    const closed = Promise.all([this.#port.close(), ...this.#listeners.map((listener) => listener.stop?.())])
     this.#certificates?.stop()
-    this.#patience.end()
-    this.#writeWatch.stop()
+    this.#shortageRetry.end()
+    this.#stallDetector.stop()
     await this.#core.stop()
     await this.#httpPublisher.close()
     this.#port.hangUp()
@@ -391,7 +391,7 @@ async function openCertificates({ cluster, id, logger, tls }: NodeConfig): Promi
   return tls && Certificates.open(tls, { clock: backgroundClock, wallNow: Date.now, logger, ...member })
 }
 
-function makePatience(logger: Logger): Patience {
+function makeShortageRetry(logger: Logger): Patience {
   const message = 'the system is out of file descriptors or memory: file operations are retried'
   return new Patience({
     clock: systemClock,
@@ -400,14 +400,17 @@ function makePatience(logger: Logger): Patience {
 }
 
 /** Logs the corruption that recovery found on the disk. */
-function tellDamage(logger: Logger, { report, checkpoints, doubt }: NodeStorage): void {
+function logDamage(logger: Logger, { report, checkpoints, doubt }: NodeStorage): void {
   const { torn, damages } = report
   if (torn !== undefined) logger.warn('cut an unfinished batch off the log: a crash tore it', { ...torn })
   for (const damage of damages) logger.error('the log is damaged', { ...damage })
   if (checkpoints.damaged) logger.error('the checkpoint is damaged')
   if (doubt !== undefined) {
-    logger.warn('this node may have forgotten what it promised: it counts again once the cluster has made sure', {
-      ...doubt,
-    })
+    logger.warn(
+      'this node may have forgotten what it promised: it is excluded from quorums until the cluster clears the doubt',
+      {
+        ...doubt,
+      },
+    )
   }
 }

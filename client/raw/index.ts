@@ -2,5 +2,5 @@
 export { accepted, type Ending, givenBack } from '../message/settlement.ts'
 export type { Packed } from '../publish/pending-items.ts'
 export { Direct } from './raw-client.ts'
-export type { DirectConsumer } from './raw-consumer.ts'
-export type { DirectDelivery } from './raw-delivery.ts'
+export type { RawConsumer } from './raw-consumer.ts'
+export type { RawDelivery } from './raw-delivery.ts'

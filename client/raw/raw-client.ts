@@ -16,8 +16,8 @@ import type { Delivery } from '../message/message.ts'
 import type { OnResult, Packed, PubAck, Result } from '../publish/pending-items.ts'
 import { contentOf, type TransactionContent, type TransactionResult } from '../publish/pending-transaction.ts'
 import type { Session } from '../session.ts'
-import { type DirectConsumeOptions, DirectConsumer, type DirectUser } from './raw-consumer.ts'
-import { DirectDelivery } from './raw-delivery.ts'
+import { type RawConsumeOptions, RawConsumer, type RawConsumerCallbacks } from './raw-consumer.ts'
+import { RawDelivery } from './raw-delivery.ts'
 
 const QUERY_RETRY_MS = 100
 /** The machine version that introduced TTLs above one year. */
@@ -69,19 +69,19 @@ export class Direct {
   }
 
   /** Creates a consumer whose messages go only to `callbacks`. Rejects with the cluster's error. */
-  async consume(queue: string, options: DirectConsumeOptions, user: DirectUser): Promise<DirectConsumer> {
+  async consume(queue: string, options: RawConsumeOptions, callbacks: RawConsumerCallbacks): Promise<RawConsumer> {
     this.#session.checkOpen()
     checkQueueName(queue)
-    const consumer = new DirectConsumer(queue, options, this.#host, user)
+    const consumer = new RawConsumer(queue, options, this.#host, callbacks)
     await consumer.begin()
     return consumer
   }
 
   /** Receives the queue's next message, if there is one. It stays in flight until the adapter settles it. */
-  async receive(queue: string): Promise<DirectDelivery | undefined> {
+  async receive(queue: string): Promise<RawDelivery | undefined> {
     const untilSettled = { visibilityTimeoutMs: limits.delayMsMax, autoExtend: { maxMs: Number.POSITIVE_INFINITY } }
     const [message] = await this.#session.receives.receive(queue, undefined, untilSettled)
-    return message === undefined ? undefined : new DirectDelivery(message as Delivery)
+    return message === undefined ? undefined : new RawDelivery(message as Delivery)
   }
 
   /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the command deadline. */
@@ -99,16 +99,16 @@ export class Direct {
    * Acknowledges deliveries and sends messages atomically. If the cluster rejects the transaction, the deliveries stay
    * open. Throws a TypeError or LeaseLost if one of them is not open.
    */
-  async transaction(acks: readonly DirectDelivery[], messages: readonly Packed[]): Promise<TransactionResult> {
+  async transaction(acks: readonly RawDelivery[], messages: readonly Packed[]): Promise<TransactionResult> {
     if (acks.length === 0 && messages.length === 0) return { ids: [] }
     return await this.#session.publisher.transact(enlist(acks, messages), undefined, undefined)
   }
 }
 
-function enlist(deliveries: readonly DirectDelivery[], messages: readonly Packed[]): TransactionContent {
+function enlist(deliveries: readonly RawDelivery[], messages: readonly Packed[]): TransactionContent {
   const rows: DeliveryAck[] = []
-  const decided = (refusal: MeshError | undefined) => {
-    for (const delivery of deliveries.slice(0, rows.length)) delivery.decided(refusal)
+  const decided = (rejection: MeshError | undefined) => {
+    for (const delivery of deliveries.slice(0, rows.length)) delivery.decided(rejection)
   }
   try {
     for (const delivery of deliveries) rows.push(delivery.enlist())

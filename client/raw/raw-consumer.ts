@@ -13,9 +13,9 @@ import type { Delivery } from '../message/message.ts'
 import { defaultRetry } from '../message/retry.ts'
 import { givenBack } from '../message/settlement.ts'
 import type { OnResult } from '../publish/pending-items.ts'
-import { DirectDelivery } from './raw-delivery.ts'
+import { RawDelivery } from './raw-delivery.ts'
 
-export interface DirectConsumeOptions {
+export interface RawConsumeOptions {
   /** The maximum number of messages in flight, up to 10,000. */
   readonly prefetch: number
   /** Consumers with the same number share the limit of `limitChannel`. */
@@ -27,11 +27,11 @@ export interface DirectConsumeOptions {
 }
 
 /** The adapter's callbacks for one consumer. */
-export interface DirectUser {
+export interface RawConsumerCallbacks {
   /** True from the time that the adapter takes no more messages. They stay buffered, so they count as never delivered. */
   isClosing?(): boolean
   /** Delivers a message. Not called before the promise of `consume` has resolved. */
-  deliver(delivery: DirectDelivery): void
+  deliver(delivery: RawDelivery): void
   /**
    * The consumer has ended, and its deliveries are invalid. The error's code is `Cancelled` if the queue was deleted,
    * `SessionLost`, or `Closed`. Not called if the adapter itself ended the consumer.
@@ -40,7 +40,7 @@ export interface DirectUser {
 }
 
 /** What a raw consumer needs from its session. */
-export interface DirectHost extends ClaimHost {
+export interface RawConsumerContext extends ClaimHost {
   readonly settles: Settles
   readonly clock: Clock
 }
@@ -51,21 +51,26 @@ export interface DirectHost extends ClaimHost {
  */
 const VISIBILITY_TIMEOUT_MS = limits.delayMsMax
 
-export class DirectConsumer implements ConsumerUser {
+export class RawConsumer implements ConsumerUser {
   readonly queue: string
-  readonly #claim: Omit<DirectConsumeOptions, 'prefetch'>
-  readonly #host: DirectHost
+  readonly #options: Omit<RawConsumeOptions, 'prefetch'>
+  readonly #host: RawConsumerContext
   readonly #consumer: Consumer
-  readonly #user: DirectUser
+  readonly #callbacks: RawConsumerCallbacks
   /** `cancelling`: the cluster may still assign messages. `cancelled`: it assigns none. */
   #state: 'beginning' | 'open' | 'cancelling' | 'cancelled' | 'over' = 'beginning'
-  #isDealing = false
+  #isDispatching = false
 
-  constructor(queue: string, { prefetch, ...claim }: DirectConsumeOptions, host: DirectHost, user: DirectUser) {
+  constructor(
+    queue: string,
+    { prefetch, ...options }: RawConsumeOptions,
+    host: RawConsumerContext,
+    callbacks: RawConsumerCallbacks,
+  ) {
     this.queue = queue
-    this.#claim = claim
+    this.#options = options
     this.#host = host
-    this.#user = user
+    this.#callbacks = callbacks
     const settings: ConsumerSettings = {
       prefetch,
       ...defaultRetry,
@@ -87,7 +92,7 @@ export class DirectConsumer implements ConsumerUser {
       this.#consumer.begin(consumer, queue, undefined)
       this.#host.enroll(this.#consumer)
     }
-    const command = { type: 'consume', queue, prefetch, ...this.#claim, ...this.#consumer.timeout } as const
+    const command = { type: 'consume', queue, prefetch, ...this.#options, ...this.#consumer.timeout } as const
     await this.#host.command(command, this.#host.commandTimeoutMs, onResult)
     void callerGoneOn(this.#host.clock).then(() => {
       if (this.#state !== 'beginning') return
@@ -116,25 +121,25 @@ export class DirectConsumer implements ConsumerUser {
     this.#state = 'cancelled'
     // Settlements of this event-loop turn are sent with the command, so the consumer must stay registered until then.
     await this.#command({ type: 'cancel', consumer: incarnation, touched })
-    this.#part(new MeshError('Closed', 'the consumer is closed'))
+    this.#unregister(new MeshError('Closed', 'the consumer is closed'))
   }
 
   ready(): void {
     // An adapter that settles a message synchronously frees a prefetch slot, which re-enters this method.
-    if (this.#isDealing || this.#state === 'beginning') return
-    this.#isDealing = true
+    if (this.#isDispatching || this.#state === 'beginning') return
+    this.#isDispatching = true
     try {
       for (let next = this.#take(); next !== undefined; next = this.#take()) {
         if (this.#state === 'cancelled') this.#consumer.settleQuietly(next, givenBack)
-        else this.#user.deliver(new DirectDelivery(next))
+        else this.#callbacks.deliver(new RawDelivery(next))
       }
     } finally {
-      this.#isDealing = false
+      this.#isDispatching = false
     }
   }
 
   #take(): Delivery | undefined {
-    return this.#state !== 'cancelled' && this.#user.isClosing?.() === true ? undefined : this.#consumer.take()
+    return this.#state !== 'cancelled' && this.#callbacks.isClosing?.() === true ? undefined : this.#consumer.take()
   }
 
   /** A lost lease needs no notification: the adapter finds it when it settles the message. */
@@ -142,18 +147,18 @@ export class DirectConsumer implements ConsumerUser {
 
   cancelled(error: MeshError): void {
     const isExpected = this.#state === 'cancelling' || this.#state === 'cancelled'
-    this.#part(error)
-    if (!isExpected) this.#user.cancelled(error)
+    this.#unregister(error)
+    if (!isExpected) this.#callbacks.cancelled(error)
   }
 
   /** The cluster ends the consumer by itself when its last delivery is settled. */
   async #endWhenSettled(): Promise<void> {
     await this.#consumer.finished()
     await this.#host.settles.barrier()
-    if (this.#state !== 'over') this.#part(new MeshError('Closed', 'the consumer is cancelled'))
+    if (this.#state !== 'over') this.#unregister(new MeshError('Closed', 'the consumer is cancelled'))
   }
 
-  #part(error: MeshError): void {
+  #unregister(error: MeshError): void {
     this.#state = 'over'
     this.#host.dismiss(this.#consumer)
     this.#consumer.end(error)

@@ -4,7 +4,7 @@ import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Delivery } from '../message/message.ts'
 import type { Ending } from '../message/settlement.ts'
 
-export class DirectDelivery {
+export class RawDelivery {
   readonly #delivery: Delivery
 
   constructor(delivery: Delivery) {
@@ -56,13 +56,13 @@ export class DirectDelivery {
   }
 
   /** Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued. */
-  settle(ending: Ending): Promise<void> {
-    return this.#delivery.end(ending)
+  settle(settlement: Ending): Promise<void> {
+    return this.#delivery.end(settlement)
   }
 
   /** Settles the message without waiting for the result, which is cheaper. Does nothing if the delivery is not open. */
-  end(ending: Ending): void {
-    if (this.isOpen) this.#delivery.holder.settleQuietly(this.#delivery, ending)
+  end(settlement: Ending): void {
+    if (this.isOpen) this.#delivery.holder.settleQuietly(this.#delivery, settlement)
   }
 
   /** Makes the delivery part of a transaction. Throws if it is not open. */
@@ -71,7 +71,7 @@ export class DirectDelivery {
   }
 
   /** Reports the result of the transaction: undefined if it was applied, otherwise the error. */
-  decided(refusal: Parameters<Delivery['decided']>[0]): void {
-    this.#delivery.decided(refusal)
+  decided(rejection: Parameters<Delivery['decided']>[0]): void {
+    this.#delivery.decided(rejection)
   }
 }

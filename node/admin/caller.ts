@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
-import type { Verdict } from './source.ts'
+import type { ProbeResult } from './source.ts'
 
 /** Rejects with MeshError: Unauthorized or Overloaded. */
 export function callerOf(request: IncomingMessage, access: Access): Promise<User> {
@@ -13,15 +13,15 @@ export function callerOf(request: IncomingMessage, access: Access): Promise<User
  * Returns the error for rejected credentials or missing permissions. A node that has never been ready may not know all
  * users yet, for example after its disk was emptied. Clients do not retry after 401 or 403, so such a node returns 503.
  */
-export function refusalFor(error: unknown, { ok, reason }: Verdict): unknown {
-  const isRefusal = error instanceof MeshError && (error.code === 'Unauthorized' || error.code === 'Forbidden')
-  if (ok || !isRefusal) return error
+export function rejectionFor(error: unknown, { ok, reason }: ProbeResult): unknown {
+  const isRejection = error instanceof MeshError && (error.code === 'Unauthorized' || error.code === 'Forbidden')
+  if (ok || !isRejection) return error
   const message = `${error.message}, but this node may not know all users and rights yet: ${reason}`
   return new MeshError('NoQuorum', message, { outcome: 'not-applied' })
 }
 
 /** Sets the authentication challenge. `Basic` makes browsers prompt for a password, so it is offered only with users. */
-export function askForLogin(response: ServerResponse, access: Access): void {
+export function setChallenge(response: ServerResponse, access: Access): void {
   response.setHeader(
     'WWW-Authenticate',
     access.hasUsers ? ['Bearer', 'Basic realm="meshmq", charset="UTF-8"'] : 'Bearer',

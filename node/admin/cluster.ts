@@ -72,13 +72,13 @@ export async function changeCluster(
       throw new MeshError('Unauthorized', 'web pages may not change the cluster')
     const operation = readOperation(path, await readJson(request))
     subject = ('id' in operation ? operation.id : 'to' in operation ? operation.to : undefined) ?? ''
-    const answer = await control.run(operation)
-    if (answer.done) {
+    const result = await control.run(operation)
+    if (result.done) {
       caller.report(action, subject, 'done')
-      const { voters, learners, leader } = answer
+      const { voters, learners, leader } = result
       return sendJson(response, 200, { voters, learners, leader })
     }
-    sendElsewhere(control, path, answer.leader, response)
+    redirectToLeader(control, path, result.leader, response)
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
     caller.report(action, subject, error.code)
@@ -86,7 +86,7 @@ export async function changeCluster(
   }
 }
 
-function sendElsewhere(
+function redirectToLeader(
   control: ClusterControl,
   path: Path,
   leader: string | undefined,

@@ -74,9 +74,9 @@ function sendFile(
   caching: string,
   vary = 'Accept-Encoding',
 ): void {
-  const isSmall = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(String(request.headers['accept-encoding'] ?? ''))
-  const body = isSmall ? gzip : bytes
-  const etag = isSmall ? `"${hash}-gzip"` : `"${hash}"`
+  const acceptsGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(String(request.headers['accept-encoding'] ?? ''))
+  const body = acceptsGzip ? gzip : bytes
+  const etag = acceptsGzip ? `"${hash}-gzip"` : `"${hash}"`
   const known = request.headers['if-none-match']?.split(',').map((each) => each.trim().replace(/^W\//, ''))
   const isKnown = known?.includes(etag) ?? false
   response.writeHead(isKnown ? 304 : 200, {
@@ -87,7 +87,7 @@ function sendFile(
     'Referrer-Policy': 'no-referrer',
     'X-Content-Type-Options': 'nosniff',
     ...(!isKnown && { 'Content-Type': type, 'Content-Length': body.length }),
-    ...(!isKnown && isSmall && { 'Content-Encoding': 'gzip' }),
+    ...(!isKnown && acceptsGzip && { 'Content-Encoding': 'gzip' }),
   })
   response.end(isKnown ? undefined : body)
 }

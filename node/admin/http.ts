@@ -19,13 +19,13 @@ import { Access, type User } from '../auth/access.ts'
 import { tellAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import { send, sendError, sendJson, sendMeshError } from './answers.ts'
-import { askForLogin, callerOf, refusalFor } from './caller.ts'
+import { callerOf, rejectionFor, setChallenge } from './caller.ts'
 import { type ClusterControl, changeCluster, isClusterPath } from './cluster.ts'
 import type { Dashboard } from './dashboard.ts'
 import { NodeMetrics } from './metrics.ts'
 import { acceptsHtml, renderPage } from './page.ts'
 import { isPublishPath, type MessagePublisher, publishMessage } from './publish.ts'
-import type { AdminSource, Verdict } from './source.ts'
+import type { AdminSource, ProbeResult } from './source.ts'
 import { parseTarget } from './target.ts'
 
 export interface AdminOptions {
@@ -86,7 +86,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           access.require(user, right, subject)
           if (!access.isCurrent(user)) throw new MeshError('Forbidden', 'the credentials are no longer accepted')
         } catch (error) {
-          throw refusalFor(error, source.knowsUsers())
+          throw rejectionFor(error, source.knowsUsers())
         }
       }
       if (changes) {
@@ -135,10 +135,10 @@ async function serveCaller({ request, response, access, source, right, serve }: 
     user = await callerOf(request, access)
     if (right !== undefined) access.require(user, right)
   } catch (thrown) {
-    const error = refusalFor(thrown, readiness)
+    const error = rejectionFor(thrown, readiness)
     if (!(error instanceof MeshError)) throw error
     if (error.code !== 'Unauthorized') return sendMeshError(response, error)
-    askForLogin(response, access)
+    setChallenge(response, access)
     return sendError(response, 401, 'Unauthorized', error.message)
   }
   await serve(user)
@@ -148,13 +148,13 @@ function openRoutes(source: AdminSource, access: Access, dashboard: Dashboard | 
   return {
     '/': async ({ request, response }) => {
       if (dashboard?.isBuilt && acceptsHtml(request.headers.accept)) return dashboard.sendPage(request, response)
-      const facts = (await maySeeStatus(request, access)) ? source.status() : undefined
-      const { contentType, headers, body } = renderPage(request.headers.accept, facts)
+      const info = (await maySeeStatus(request, access)) ? source.status() : undefined
+      const { contentType, headers, body } = renderPage(request.headers.accept, info)
       send(response, 200, contentType, body, headers)
     },
-    '/livez': ({ response }) => sendVerdict(response, { ok: true }),
-    '/healthz': ({ response }) => sendVerdict(response, source.healthy()),
-    '/readyz': ({ response }) => sendVerdict(response, source.ready()),
+    '/livez': ({ response }) => sendProbeResult(response, { ok: true }),
+    '/healthz': ({ response }) => sendProbeResult(response, source.healthy()),
+    '/readyz': ({ response }) => sendProbeResult(response, source.ready()),
   }
 }
 
@@ -180,7 +180,7 @@ async function maySeeStatus(request: IncomingMessage, access: Access): Promise<b
   return access.may(user, 'observe')
 }
 
-function sendVerdict(response: ServerResponse, { ok, reason, warnings = [] }: Verdict): void {
+function sendProbeResult(response: ServerResponse, { ok, reason, warnings = [] }: ProbeResult): void {
   const warned = warnings.length > 0 ? { warnings } : {}
   if (ok) sendJson(response, 200, { status: 'ok', ...warned })
   else sendJson(response, 503, { status: 'unavailable', reason: reason ?? 'unknown', ...warned })

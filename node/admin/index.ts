@@ -12,9 +12,9 @@ export type {
   MessageTotals,
   MetricsSnapshot,
   NodeStatus,
+  ProbeResult,
   RaftMetrics,
   StateMetrics,
   TrafficMetrics,
-  Verdict,
 } from './source.ts'
 export { parseTarget } from './target.ts'

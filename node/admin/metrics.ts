@@ -10,7 +10,7 @@ import { deathReasons } from '../../wire/frames/deliver.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
 import { LoopStall } from './loop-stall.ts'
-import { addLoopDelays, addProcess, type DescriptorFigures } from './process-metrics.ts'
+import { addLoopDelays, addProcess, type DescriptorStats } from './process-metrics.ts'
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { MessageTotals, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
@@ -23,10 +23,10 @@ const publishBuckets = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
 const deliveryBuckets = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600]
 
 /** These error codes have a series from the start, so that the first rejection shows as an increase. */
-const usualRefusals = ['DiskFull', 'LimitExceeded', 'QueueFull', 'Unroutable', 'Validation']
+const usualRejections = ['DiskFull', 'LimitExceeded', 'QueueFull', 'Unroutable', 'Validation']
 
 export interface NodeMetricsOptions {
-  readonly descriptors?: DescriptorFigures
+  readonly descriptors?: DescriptorStats
   /** How many queues get their own series. The queues with the most messages are chosen. */
   readonly queueSeriesMax?: number
 }
@@ -82,31 +82,36 @@ export class NodeMetrics {
     const { descriptors, queueSeriesMax = QUEUE_SERIES_MAX } = this.#options
     const { raft, storage, state, traffic, connections, failedLogins, warnings } = snapshot
     const { adapters = {}, clockAheadMs, certificateEnds } = snapshot
-    const taken = new Registry()
-    addRaft(taken, raft)
-    addStorage(taken, storage)
+    const scrape = new Registry()
+    addRaft(scrape, raft)
+    addStorage(scrape, storage)
     if (state !== undefined) {
-      addTotals(taken, state.totals)
-      await addQueues(taken, state, queueSeriesMax)
+      addTotals(scrape, state.totals)
+      await addQueues(scrape, state, queueSeriesMax)
     }
-    addTraffic(taken, traffic)
-    addGauge(taken, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)
-    addGauge(taken, 'meshmq_connections', 'Client connections on this node', connections)
-    addCounter(taken, 'meshmq_failed_logins_total', 'Rejected logins of clients and HTTP requests', failedLogins)
+    addTraffic(scrape, traffic)
+    addGauge(scrape, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)
+    addGauge(scrape, 'meshmq_connections', 'Client connections on this node', connections)
+    addCounter(scrape, 'meshmq_failed_logins_total', 'Rejected logins of clients and HTTP requests', failedLogins)
     for (const [name, adapter] of Object.entries(adapters)) {
-      addGauge(taken, `meshmq_${name}_connections`, `Connections on the ${name} port of this node`, adapter.connections)
+      addGauge(
+        scrape,
+        `meshmq_${name}_connections`,
+        `Connections on the ${name} port of this node`,
+        adapter.connections,
+      )
     }
     if (clockAheadMs !== undefined) {
       const help = "How far this machine's clock is ahead of the other members' clocks"
-      addGauge(taken, 'meshmq_clock_ahead_seconds', help, clockAheadMs / 1_000)
+      addGauge(scrape, 'meshmq_clock_ahead_seconds', help, clockAheadMs / 1_000)
     }
     if (certificateEnds !== undefined) {
       const help = 'When the certificate of this node or one of its CAs expires, in seconds since 1970'
-      addGauge(taken, 'meshmq_certificate_expiration_timestamp_seconds', help, certificateEnds.getTime() / 1_000)
+      addGauge(scrape, 'meshmq_certificate_expiration_timestamp_seconds', help, certificateEnds.getTime() / 1_000)
     }
-    await addProcess(taken, descriptors)
-    addLoopDelays(taken, await this.#stall.take())
-    return (await textOf(taken)) + (await textOf(this.#registry))
+    await addProcess(scrape, descriptors)
+    addLoopDelays(scrape, await this.#stall.take())
+    return (await textOf(scrape)) + (await textOf(this.#registry))
   }
 }
 
@@ -146,7 +151,7 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
   counter('received', 'Messages that clients of this node published since its start', received)
   counter('confirmed', 'Messages that the cluster accepted from clients of this node', confirmed)
   counter('unroutable_returned', 'Messages rejected because they matched no binding', refused.get('Unroutable') ?? 0)
-  const codes = [...new Set([...usualRefusals, ...refused.keys()])].sort()
+  const codes = [...new Set([...usualRejections, ...refused.keys()])].sort()
   addCounters(
     registry,
     'meshmq_messages_refused_total',

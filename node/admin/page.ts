@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 
 /** The node's details on the page. */
-export interface PageFacts {
+export interface PageInfo {
   readonly node: string
   readonly version: string
 }
@@ -32,9 +32,9 @@ const styleHash = createHash('sha256').update(style).digest('base64')
 const policy = `default-src 'none'; style-src 'sha256-${styleHash}'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`
 
 /** `info` is undefined if the request may not read /status. */
-export function renderPage(accept: string | undefined, facts: PageFacts | undefined): Page {
-  const title = facts === undefined ? 'meshmq' : `meshmq ${facts.version}, node ${facts.node}`
-  const access = facts === undefined ? ['/status and /metrics need a token: Authorization: Bearer <token>'] : []
+export function renderPage(accept: string | undefined, info: PageInfo | undefined): Page {
+  const title = info === undefined ? 'meshmq' : `meshmq ${info.version}, node ${info.node}`
+  const access = info === undefined ? ['/status and /metrics need a token: Authorization: Bearer <token>'] : []
   const headers = { Vary: 'Accept', 'Content-Security-Policy': policy, 'Referrer-Policy': 'no-referrer' }
   if (!acceptsHtml(accept)) {
     const rows = links.map(([path, about]) => `  /${path.padEnd(8)} ${about}`)

@@ -8,12 +8,12 @@ import type { LoopDelays } from './loop-stall.ts'
 import { addCounter, addGauge } from './series.ts'
 
 /** The process's file descriptors; undefined where the system does not report them. */
-export interface DescriptorFigures {
+export interface DescriptorStats {
   readonly limit: number | undefined
   readonly count: () => Promise<number | undefined>
 }
 
-export async function addProcess(registry: Registry, descriptors: DescriptorFigures | undefined): Promise<void> {
+export async function addProcess(registry: Registry, descriptors: DescriptorStats | undefined): Promise<void> {
   const cpu = process.cpuUsage()
   const memory = process.memoryUsage()
   const loop = performance.eventLoopUtilization()

@@ -43,15 +43,15 @@ const countersOf = {
 /** The label of the series that sums up the queues without series of their own. */
 const others = { others: 'true' }
 
-interface Known {
+interface QueueReading {
   readonly queue: QueueMetrics
   /** A point-in-time copy, so that the sum for the other queues is consistent. */
-  readonly figures: Sum
+  readonly stats: Sum
 }
 
 interface Survey {
   /** The queues with the most messages. */
-  readonly deepest: readonly Known[]
+  readonly deepest: readonly QueueReading[]
   readonly count: number
   readonly paused: number
   readonly deadLetters: number
@@ -61,19 +61,19 @@ interface Survey {
 export async function addQueues(registry: Registry, state: StateMetrics, seriesMax: number): Promise<void> {
   const { deepest, count, paused, deadLetters, sum } = await survey(state.queues, seriesMax)
   const rest = count - deepest.length
-  const samples = (value: (known: Known) => number): Sample[] =>
-    deepest.map((known) => [{ queue: known.queue.name }, value(known)])
-  for (const [name, figure] of Object.entries(gaugesOf)) {
-    const shown = samples(({ figures }) => figures[figure])
-    const left = shown.reduce((left, [, value]) => left - value, sum[figure])
-    addGauges(registry, `meshmq_queue_${name}`, helps[figure], rest > 0 ? [...shown, [others, left]] : shown)
+  const samples = (value: (reading: QueueReading) => number): Sample[] =>
+    deepest.map((reading) => [{ queue: reading.queue.name }, value(reading)])
+  for (const [name, field] of Object.entries(gaugesOf)) {
+    const shown = samples(({ stats }) => stats[field])
+    const left = shown.reduce((left, [, value]) => left - value, sum[field])
+    addGauges(registry, `meshmq_queue_${name}`, helps[field], rest > 0 ? [...shown, [others, left]] : shown)
     // A thousand series take about a millisecond.
     await nextTurn(systemClock)
   }
   const isPaused = samples(({ queue }) => Number(queue.isPaused))
   addGauges(registry, 'meshmq_queue_paused', '1 while delivery from the queue is paused', isPaused)
-  for (const [name, [figure, help]] of Object.entries(countersOf)) {
-    const counts = samples(({ queue }) => queue[figure])
+  for (const [name, [field, help]] of Object.entries(countersOf)) {
+    const counts = samples(({ queue }) => queue[field])
     addCounters(registry, `meshmq_queue_${name}_total`, help, counts)
     await nextTurn(systemClock)
   }
@@ -100,7 +100,7 @@ async function addAges(registry: Registry, state: StateMetrics, queues: readonly
 
 /** Scans all queues in time slices. It holds at most about twice `seriesMax` of them in memory. */
 async function survey(queues: Iterable<QueueMetrics>, seriesMax: number): Promise<Survey> {
-  const deepest: Known[] = []
+  const deepest: QueueReading[] = []
   const cut = () => {
     deepest.sort((a, b) => depthOf(b) - depthOf(a) || (a.queue.name < b.queue.name ? -1 : 1))
     deepest.length = Math.min(deepest.length, seriesMax)
@@ -118,12 +118,12 @@ async function survey(queues: Iterable<QueueMetrics>, seriesMax: number): Promis
     sum.unsettled += unsettled
     sum.delayed += delayed
     sum.consumers += consumers
-    if (deepest.push({ queue, figures: { ready, unsettled, delayed, consumers } }) > 2 * seriesMax) cut()
+    if (deepest.push({ queue, stats: { ready, unsettled, delayed, consumers } }) > 2 * seriesMax) cut()
   })
   cut()
   return { deepest, count, paused, deadLetters, sum }
 }
 
-function depthOf({ figures: { ready, unsettled, delayed } }: Known): number {
+function depthOf({ stats: { ready, unsettled, delayed } }: QueueReading): number {
   return ready + unsettled + delayed
 }

@@ -6,7 +6,7 @@
  */
 import type { Role } from '../../raft/index.ts'
 
-export interface Verdict {
+export interface ProbeResult {
   readonly ok: boolean
   /** A human-readable reason; absent if `ok` is true. */
   readonly reason?: string
@@ -16,11 +16,11 @@ export interface Verdict {
 
 export interface AdminSource {
   /** Liveness. A failure calls for a restart, so a missing leader is not a failure. */
-  healthy(): Verdict
+  healthy(): ProbeResult
   /** Whether the node serves clients: it knows an established leader and has caught up with it. */
-  ready(): Verdict
+  ready(): ProbeResult
   /** Whether the node has been ready since it started. Until then its users and permissions may be incomplete. */
-  knowsUsers(): Verdict
+  knowsUsers(): ProbeResult
   /** The state hash is computed only on request, because it reads the whole state. */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
   metrics(): MetricsSnapshot

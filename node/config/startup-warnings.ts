@@ -6,7 +6,7 @@ import { formatHostPort, isLoopbackHost } from './address.ts'
 import type { BaseNodeOptions, NodeConfig } from './config.ts'
 
 /** `bound` is the address to which `listen` resolved. `bootstrapped`: the data directory belongs to a cluster. */
-export function tellStart(
+export function logStart(
   options: BaseNodeOptions,
   config: NodeConfig,
   bound: AddressInfo,

@@ -27,10 +27,10 @@ import { MembershipOperations } from '../members/membership-operations.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
 import { Requests } from '../requests/requests.ts'
-import { Doubting } from './data-loss-guard.ts'
+import { DataLossGuard } from './data-loss-guard.ts'
 import type { NodeCoreOptions } from './options.ts'
-import { Admission } from './readiness.ts'
-import { NodeReport } from './status-report.ts'
+import { Readiness } from './readiness.ts'
+import { StatusReporter } from './status-report.ts'
 
 /** The cluster's only Raft group. Its incarnation increases if the group is ever recreated. */
 export const GROUP: GroupId = { id: 0, incarnation: 1 }
@@ -40,7 +40,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly mesh: Mesh
   readonly space: FreeSpace
   readonly group: Group
-  readonly doubting: Doubting
+  readonly doubting: DataLossGuard
   readonly checkpointing: Checkpointing
   readonly backups: BackupSource
   readonly machineUpgrade: MachineUpgrade
@@ -48,8 +48,8 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly keeper: MembershipKeeper
   readonly gateway: Gateway
   readonly requests: Requests
-  readonly admission: Admission
-  readonly report: NodeReport
+  readonly admission: Readiness
+  readonly report: StatusReporter
   readonly #options: NodeCoreOptions
   /** The group may increase the boot id until the cluster has registered this start. */
   readonly #boot: { readonly node: string; bootId: number }
@@ -73,15 +73,15 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.mesh = options.mesh
     this.space = this.#makeSpace()
     this.group = this.#makeGroup()
-    this.doubting = new Doubting({ storage, logger: config.logger, group: this.group, onFatal: this.#onFatal })
+    this.doubting = new DataLossGuard({ storage, logger: config.logger, group: this.group, onFatal: this.#onFatal })
     this.checkpointing = this.#makeCheckpointing()
     this.backups = this.#makeBackups()
     this.machineUpgrade = this.#makeMachineUpgrade()
     this.operations = this.#makeOperations()
-    this.keeper = this.#makeKeeper()
+    this.keeper = this.#makeReplacer()
     this.gateway = this.#makeGateway()
     this.requests = this.#makeRequests()
-    this.admission = new Admission({ config, clock: options.clock, group: this.group, gateway: this.gateway })
+    this.admission = new Readiness({ config, clock: options.clock, group: this.group, gateway: this.gateway })
     this.report = this.#makeReport()
   }
 
@@ -201,7 +201,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     })
   }
 
-  #makeKeeper(): MembershipKeeper {
+  #makeReplacer(): MembershipKeeper {
     const { clock, config, mesh } = this.#options
     return new MembershipKeeper({
       clock,
@@ -236,9 +236,9 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     })
   }
 
-  #makeReport(): NodeReport {
-    const { adapters, certificate, clockAheadMs, config, memoryBytes, standsStill, storage } = this.#options
-    return new NodeReport({
+  #makeReport(): StatusReporter {
+    const { adapters, certificate, clockAheadMs, config, memoryBytes, isWriteStalled, storage } = this.#options
+    return new StatusReporter({
       config,
       boot: this.#boot,
       incarnation: storage.identity.incarnation,
@@ -250,7 +250,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       machineUpgrade: this.machineUpgrade,
       wal: storage.wal,
       hasServed: () => this.admission.hasServed,
-      standsStill: () => standsStill?.() ?? false,
+      isWriteStalled: () => isWriteStalled?.() ?? false,
       memoryBytes,
       failure: () => this.#failure,
       clockAheadMs: () => clockAheadMs?.(),
@@ -296,7 +296,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.admission.close(new MeshError('Closed', 'the node is stopped'))
     this.keeper.stop()
     this.machineUpgrade.stop()
-    if (!hasFailed && this.group.ready) await this.#takeLeave()
+    if (!hasFailed && this.group.ready) await this.#drain()
     this.admission.end()
     this.space.stop()
     this.gateway.shut('Connection', 'the node stops')
@@ -312,7 +312,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
    * while clients move. Then the clients are drained; their sessions need a leader to attach to another node. Last, the
    * requests and replies that other nodes may still send here are handed over.
    */
-  async #takeLeave(): Promise<void> {
+  async #drain(): Promise<void> {
     const { clock, config } = this.#options
     const untilMs = clock.now() + config.drainMs
     await this.group.handOver()

@@ -14,7 +14,7 @@ import type { Machine } from '../machine/index.ts'
 import type { BootWitness } from '../peers/ports.ts'
 import type { NodeStorage } from '../storage/open-storage.ts'
 
-export interface DoubtingOptions {
+export interface DataLossGuardOptions {
   readonly storage: Pick<NodeStorage, 'bootId' | 'formerBootId' | 'clearDoubt' | 'raiseDoubt'>
   readonly logger: Logger
   readonly group: {
@@ -24,25 +24,25 @@ export interface DoubtingOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-export class Doubting implements DoubtKeeper, BootWitness {
-  readonly #options: DoubtingOptions
+export class DataLossGuard implements DoubtKeeper, BootWitness {
+  readonly #options: DataLossGuardOptions
   #isProved = false
 
-  constructor(options: DoubtingOptions) {
+  constructor(options: DataLossGuardOptions) {
     this.#options = options
   }
 
   onTrusted(doubt: number): void {
     const { logger, onFatal, storage } = this.#options
-    logger.info('this node counts again: the cluster has made sure of what it may have forgotten', { doubt })
+    logger.info('this node counts again: the cluster has verified that nothing depends on lost data', { doubt })
     storage.clearDoubt(doubt).catch(onFatal)
   }
 
   onForgotten(why: string): void {
     const { group, logger, onFatal, storage } = this.#options
-    const advice = 'nothing has to be done; never put an older copy of a directory back, empty it instead'
+    const advice = 'no action is needed; never restore an older copy of a directory, empty it instead'
     const what = 'this data directory is an older copy of itself, or its disk has lost writes'
-    logger.error(`${what}: the node gets the log again, and counts once the cluster has made sure`, { why, advice })
+    logger.error(`${what}: the node fetches the log again, and is in doubt meanwhile`, { why, advice })
     storage
       .raiseDoubt(why)
       .then((doubt) => group.driver.beginDoubt(doubt))

@@ -33,7 +33,7 @@ export interface NodeCoreOptions {
   /** How long all members must support a newer machine version before the leader activates it. Default: one hour. */
   readonly raiseAfterMs?: number
   /** Whether a write to the log is stalled. Default: not checked. */
-  readonly standsStill?: () => boolean
+  readonly isWriteStalled?: () => boolean
   /** The memory use of the process. Default: not measured. */
   readonly memoryBytes?: () => number
   /** Records the durations of publishes and deliveries. Default: not recorded. */

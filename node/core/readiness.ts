@@ -7,22 +7,22 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { Group } from '../group/group.ts'
 import type { GroupObserver, MemberRole } from '../group/ports.ts'
 
-export interface AdmissionOptions {
+export interface ReadinessOptions {
   readonly config: NodeConfig
   readonly clock: Clock
   readonly group: Group
   readonly gateway: Gateway
 }
 
-export class Admission implements GroupObserver {
-  readonly #options: AdmissionOptions
+export class Readiness implements GroupObserver {
+  readonly #options: ReadinessOptions
   readonly #waiters: (() => void)[] = []
   /** The reason why the node has stopped serving for good. */
-  #over: Error | undefined
+  #stopReason: Error | undefined
   #cancelLeaderless: (() => void) | undefined
   #hasServed = false
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: ReadinessOptions) {
     this.#options = options
   }
 
@@ -34,15 +34,15 @@ export class Admission implements GroupObserver {
   /** Resolves when the node serves clients. Rejects when the node fails or stops first. */
   async ready(): Promise<void> {
     for (;;) {
-      if (this.#over !== undefined) throw this.#over
+      if (this.#stopReason !== undefined) throw this.#stopReason
       if (this.#options.group.ready) return
       await new Promise<void>((resolve) => this.#waiters.push(resolve))
     }
   }
 
   /** The node is about to stop, and accepts no more clients. Pending and later calls of `ready` reject with `reason`. */
-  close(why: Error): void {
-    this.#over ??= why
+  close(reason: Error): void {
+    this.#stopReason ??= reason
   }
 
   /** The node has stopped. */
@@ -74,7 +74,7 @@ export class Admission implements GroupObserver {
   /** The timeout counts from the loss of the leader. Failed elections do not reset it. */
   #armLeaderless(): () => void {
     const { clock, config, gateway } = this.#options
-    if (this.#over === undefined) {
+    if (this.#stopReason === undefined) {
       return clock.setTimer(config.leaderlessCloseMs, () => gateway.shut('NoQuorum', 'this node has no leader'))
     }
     // A stopping node without a leader, as when the whole cluster stops, cannot move its clients, so its drain ends early.
@@ -82,7 +82,7 @@ export class Admission implements GroupObserver {
   }
 
   #open(): void {
-    if (!this.#options.group.ready || this.#over !== undefined) return
+    if (!this.#options.group.ready || this.#stopReason !== undefined) return
     this.#hasServed = true
     this.#options.gateway.open()
     this.#wake()

@@ -7,9 +7,9 @@ import type {
   MemberStatus,
   MetricsSnapshot,
   NodeStatus,
+  ProbeResult,
   StateMetrics,
   TrafficMetrics,
-  Verdict,
 } from '../admin/index.ts'
 import { packageVersion } from '../base/version.ts'
 import type { Checkpointing } from '../checkpointing/checkpointing.ts'
@@ -32,7 +32,7 @@ export interface CertificateReport {
   warnings(): readonly string[]
 }
 
-export interface ReportOptions {
+export interface StatusReporterOptions {
   readonly config: NodeConfig
   readonly boot: Boot
   readonly incarnation: string
@@ -45,7 +45,7 @@ export interface ReportOptions {
   readonly wal: Wal
   readonly hasServed: () => boolean
   /** Whether a write to the log is stalled. */
-  readonly standsStill: () => boolean
+  readonly isWriteStalled: () => boolean
   /** How far the wall clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs: () => number | undefined
   readonly adapters: () => Readonly<Record<string, AdapterStatus>>
@@ -56,24 +56,24 @@ export interface ReportOptions {
   readonly failure: () => Error | undefined
 }
 
-export class NodeReport implements AdminSource, StatusReport {
-  readonly #options: ReportOptions
+export class StatusReporter implements AdminSource, StatusReport {
+  readonly #options: StatusReporterOptions
   readonly #version = packageVersion()
 
-  constructor(options: ReportOptions) {
+  constructor(options: StatusReporterOptions) {
     this.#options = options
   }
 
-  healthy(): Verdict {
+  healthy(): ProbeResult {
     const failure = this.#options.failure()
     return failure === undefined ? { ok: true } : { ok: false, reason: failure.message }
   }
 
-  knowsUsers(): Verdict {
+  knowsUsers(): ProbeResult {
     return this.#options.hasServed() ? { ok: true } : this.ready()
   }
 
-  ready(): Verdict {
+  ready(): ProbeResult {
     const health = this.healthy()
     const reason = health.ok ? this.#whyNotReady() : health.reason
     const warnings = this.#warnings()
@@ -85,8 +85,9 @@ export class NodeReport implements AdminSource, StatusReport {
   }
 
   #whyNotReady(): string | undefined {
-    const { checkpointing, group, standsStill } = this.#options
-    if (standsStill()) return 'a write of the log does not come back: the disk stands still, or all threads are taken'
+    const { checkpointing, group, isWriteStalled } = this.#options
+    if (isWriteStalled())
+      return 'a write of the log does not come back: the disk is stalled, or the thread pool is exhausted'
     if (checkpointing.status.installing !== undefined) return "the leader's checkpoint is being installed"
     if (group.ready) return undefined
     if (group.membership !== undefined && group.member === 'none') {
@@ -106,16 +107,16 @@ export class NodeReport implements AdminSource, StatusReport {
     const { missingBodiesLong } = checkpointing.status
     if (group.driver.status().doubt !== 0) {
       warnings.push(
-        'in doubt: this node may have forgotten what it promised, and does not count until the cluster has made sure',
+        'in doubt: this node may have lost acknowledged data, and is excluded from quorums until the cluster clears the doubt',
       )
     }
     if (group.role.leader === undefined) {
       const lost = lostMajority(group.driver.status().membership, (id) => this.#options.mesh.identities(id))
       if (lost !== undefined) warnings.push(lost)
     }
-    const strangers = this.#unaddressed()
-    if (strangers.length > 0) {
-      warnings.push(`no address of ${strangers.join(', ')}: name every member in the --cluster of every node`)
+    const unaddressedIds = this.#unaddressed()
+    if (unaddressedIds.length > 0) {
+      warnings.push(`no address of ${unaddressedIds.join(', ')}: name every member in the --cluster of every node`)
     }
     const clock = clockWarning(this.#options.clockAheadMs())
     if (clock !== undefined) warnings.push(clock)

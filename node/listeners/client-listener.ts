@@ -18,7 +18,7 @@ export class ClientDoor implements Listener {
   readonly #config: NodeConfig
   readonly #gateway: Pick<Gateway, 'adopt' | 'connections'>
   readonly #origins: OriginGuard
-  readonly #hasRoom: () => boolean
+  readonly #hasCapacity: () => boolean
   readonly #server = new WebSocketServer({
     noServer: true,
     perMessageDeflate: false,
@@ -26,11 +26,11 @@ export class ClientDoor implements Listener {
   })
 
   /** `hasCapacity`: whether the process can spare a file descriptor for the client, whose socket is already open. */
-  constructor(config: NodeConfig, gateway: Pick<Gateway, 'adopt' | 'connections'>, hasRoom: () => boolean) {
+  constructor(config: NodeConfig, gateway: Pick<Gateway, 'adopt' | 'connections'>, hasCapacity: () => boolean) {
     this.#config = config
     this.#gateway = gateway
     this.#origins = new OriginGuard(config)
-    this.#hasRoom = hasRoom
+    this.#hasCapacity = hasCapacity
   }
 
   start(port: HttpPort): void {
@@ -46,7 +46,7 @@ export class ClientDoor implements Listener {
     this.#server.handleUpgrade(request, socket, head, (accepted) => {
       const frames = new WebFrameSocket(accepted, socket, true)
       frames.limitFirstFrame()
-      if (this.#hasRoom()) return this.#gateway.adopt(frames)
+      if (this.#hasCapacity()) return this.#gateway.adopt(frames)
       // Clients try the next server, and report this reason if there is none.
       fault(frames, 'Overloaded', 'this node has as many clients as its limit of open files allows')
     })

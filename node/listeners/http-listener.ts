@@ -3,7 +3,7 @@ import { type AdminOptions, type AdminSource, createAdminHandler, Dashboard } fr
 import type { HttpPort } from './http-port.ts'
 import type { Listener } from './listener.ts'
 
-export class HttpDoor implements Listener {
+export class HttpListener implements Listener {
   readonly #source: AdminSource
   readonly #options: AdminOptions
 

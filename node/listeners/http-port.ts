@@ -18,7 +18,7 @@ import { refuseHttp } from './tls-required.ts'
 /** The timeout for a whole request, milliseconds. Node requires it to be at least the headers timeout. */
 const REQUEST_MS = 300_000
 /** The interval at which a persistent error is logged, milliseconds. */
-const TELL_MS = 10_000
+const LOG_INTERVAL_MS = 10_000
 
 /** Takes over the socket of an upgrade request. */
 export type UpgradeHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void
@@ -93,10 +93,10 @@ export class HttpPort {
     })
     this.#address = this.#server.address() as AddressInfo
     // An accept can fail, for example without free file descriptors. Existing connections are not affected.
-    const tell = atMostEvery(systemClock, TELL_MS, (error: Error) =>
+    const logError = atMostEvery(systemClock, LOG_INTERVAL_MS, (error: Error) =>
       this.#logger.error('cannot accept connections', { error }),
     )
-    this.#server.on('error', tell)
+    this.#server.on('error', logError)
   }
 
   /** The bound address. Available after `listen`, and still after `close`. */

@@ -13,7 +13,7 @@ import type { FrameSocket } from '../net/frame-socket.ts'
 type Defer = Clock['defer']
 
 /** The remote client to which an adapter's in-process SDK client forwards the node's messages. */
-export interface FarEnd {
+export interface RemoteClient {
   /** The remote IP address. */
   readonly address: string | undefined
   /** The bytes in this process that are not yet sent to the remote client. */
@@ -26,11 +26,11 @@ export interface FarEnd {
 export function localSockets(
   gateway: Pick<Gateway, 'adopt'>,
   defer: Defer = systemClock.defer,
-  farEnd?: FarEnd,
+  remote?: RemoteClient,
 ): OpenSocket {
   return (_, handlers) => {
     const [own, nodes] = LocalSocket.pair(defer)
-    if (farEnd !== undefined) nodes.serve(farEnd)
+    if (remote !== undefined) nodes.serve(remote)
     own.receive = (frame) => handlers.onFrame(frame)
     own.onClose(() => handlers.onClose('the node closed the socket'))
     defer(() => {
@@ -50,7 +50,7 @@ export class LocalSocket implements FrameSocket {
   readonly isLocal = true
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
-  #farEnd: FarEnd | undefined
+  #remote: RemoteClient | undefined
   /** Set by `pair` before it returns the two ends. */
   #peer: LocalSocket = this
   #open = true
@@ -80,17 +80,17 @@ export class LocalSocket implements FrameSocket {
   }
 
   get bufferedBytes(): number {
-    return this.#peer.#inboxBytes + (this.#farEnd?.bufferedBytes ?? 0)
+    return this.#peer.#inboxBytes + (this.#remote?.bufferedBytes ?? 0)
   }
 
   get address(): string | undefined {
-    return this.#farEnd?.address
+    return this.#remote?.address
   }
 
   /** Counts the remote client's unsent bytes as this socket's, so that backpressure reaches the gateway. */
-  serve(farEnd: FarEnd): void {
-    this.#farEnd = farEnd
-    farEnd.onDrain(() => {
+  serve(remote: RemoteClient): void {
+    this.#remote = remote
+    remote.onDrain(() => {
       for (const handler of this.#onDrain) handler()
     })
   }
@@ -126,7 +126,7 @@ export class LocalSocket implements FrameSocket {
     this.#open = false
     this.#defer(() => {
       for (const handler of this.#onClose) handler()
-      this.#peer.#hangUp()
+      this.#peer.#onPeerClosed()
     })
   }
 
@@ -151,12 +151,12 @@ export class LocalSocket implements FrameSocket {
       const frames = this.#inbox
       this.#inbox = []
       this.#inboxBytes = 0
-      for (const frame of frames) this.#hand(frame)
+      for (const frame of frames) this.#deliver(frame)
       for (const handler of this.#peer.#onDrain) handler()
     }
   }
 
-  #hand(frame: Uint8Array): void {
+  #deliver(frame: Uint8Array): void {
     try {
       this.receive(frame)
     } catch (error) {
@@ -166,7 +166,7 @@ export class LocalSocket implements FrameSocket {
   }
 
   /** The other end has closed. */
-  #hangUp(): void {
+  #onPeerClosed(): void {
     if (!this.#open) return
     this.#open = false
     for (const handler of this.#onClose) handler()

@@ -32,8 +32,8 @@ export class OriginGuard {
     return false
   }
 
-  #isOwn({ host, hostname }: URL, asked: string | undefined): boolean {
+  #isOwn({ host, hostname }: URL, requestHost: string | undefined): boolean {
     const isAddress = isIP(hostname.replace(/^\[(.*)\]$/, '$1')) !== 0
-    return host === asked && (isAddress || hostname === this.#ownHost)
+    return host === requestHost && (isAddress || hostname === this.#ownHost)
   }
 }

@@ -12,16 +12,16 @@ import type { Listener } from './listener.ts'
 
 export class PeerDoor implements Listener {
   readonly #mesh: Pick<Mesh, 'accept'>
-  readonly #surroundings: PeerSurroundings
+  readonly #options: PeerSurroundings
   readonly #server = new WebSocketServer({
     noServer: true,
     perMessageDeflate: false,
     maxPayload: PEER_MESSAGE_BYTES_MAX,
   })
 
-  constructor(mesh: Pick<Mesh, 'accept'>, surroundings: PeerSurroundings = {}) {
+  constructor(mesh: Pick<Mesh, 'accept'>, options: PeerSurroundings = {}) {
     this.#mesh = mesh
-    this.#surroundings = surroundings
+    this.#options = options
   }
 
   start(port: HttpPort): void {
@@ -33,7 +33,7 @@ export class PeerDoor implements Listener {
     if (request.headers.origin !== undefined) return refuseUpgrade(socket, '403 Forbidden')
     if (!(socket instanceof NetSocket)) return refuseUpgrade(socket, '400 Bad Request')
     this.#server.handleUpgrade(request, socket, head, (accepted) => {
-      const frames = new PeerFrameSocket(accepted, socket, true, this.#surroundings)
+      const frames = new PeerFrameSocket(accepted, socket, true, this.#options)
       frames.limitFirstFrame()
       this.#mesh.accept(frames)
     })

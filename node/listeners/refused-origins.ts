@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../logging/logger.ts'
 
-const QUIET_MS = 60_000
+const LOG_INTERVAL_MS = 60_000
 /** The limit of tracked origins, so that a client that invents origins fills neither the memory nor the log. */
 const ORIGINS_MAX = 100
 const ORIGIN_CHARS_MAX = 200
@@ -12,7 +12,7 @@ const ORIGIN_CHARS_MAX = 200
 export class RefusedOrigins {
   readonly #logger: Logger
   readonly #now: () => number
-  readonly #refusals = new Map<string, { readonly sinceMs: number; unsaid: number }>()
+  readonly #refusals = new Map<string, { readonly sinceMs: number; suppressed: number }>()
 
   /** `now`: monotonic milliseconds. */
   constructor(logger: Logger, now: () => number) {
@@ -23,21 +23,22 @@ export class RefusedOrigins {
   add(origin: string): void {
     const nowMs = this.#now()
     const known = this.#refusals.get(origin)
-    if (known !== undefined && nowMs - known.sinceMs < QUIET_MS) {
-      known.unsaid++
+    if (known !== undefined && nowMs - known.sinceMs < LOG_INTERVAL_MS) {
+      known.suppressed++
       return
     }
     if (known === undefined && this.#refusals.size >= ORIGINS_MAX && !this.#forgetOld(nowMs)) return
-    this.#refusals.set(origin, { sinceMs: nowMs, unsaid: 0 })
+    this.#refusals.set(origin, { sinceMs: nowMs, suppressed: 0 })
     this.#logger.warn('refused a web page: its origin is not listed in the option `origins`', {
       origin: origin.slice(0, ORIGIN_CHARS_MAX),
-      times: 1 + (known?.unsaid ?? 0),
+      times: 1 + (known?.suppressed ?? 0),
     })
   }
 
   /** Evicts expired origins, and returns whether another one fits. */
   #forgetOld(nowMs: number): boolean {
-    for (const [origin, { sinceMs }] of this.#refusals) if (nowMs - sinceMs >= QUIET_MS) this.#refusals.delete(origin)
+    for (const [origin, { sinceMs }] of this.#refusals)
+      if (nowMs - sinceMs >= LOG_INTERVAL_MS) this.#refusals.delete(origin)
     return this.#refusals.size < ORIGINS_MAX
   }
 }

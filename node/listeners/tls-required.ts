@@ -2,11 +2,11 @@
 import type { Socket } from 'node:net'
 
 /** How long the client has to read the rejection, milliseconds. */
-const ANSWER_MS = 1_000
+const LINGER_MS = 1_000
 
 const message = 'this port takes only connections with TLS: write wss:// or https://'
 const body = `${JSON.stringify({ error: { code: 'Precondition', message } })}\n`
-const httpAnswer = [
+const httpResponse = [
   'HTTP/1.1 426 Upgrade Required',
   'Upgrade: TLS/1.2, HTTP/1.1',
   'Connection: Upgrade, close',
@@ -18,14 +18,14 @@ const httpAnswer = [
 
 /** Rejects an HTTP or WebSocket client. */
 export function refuseHttp(socket: Socket): void {
-  refuseWith(socket, httpAnswer)
+  refuseWith(socket, httpResponse)
 }
 
 /** Sends a rejection that is encoded in the port's protocol, and closes the connection. */
-export function refuseWith(socket: Socket, answer: string | Uint8Array): void {
+export function refuseWith(socket: Socket, reply: string | Uint8Array): void {
   socket.on('error', () => socket.destroy())
-  socket.end(answer)
+  socket.end(reply)
   // Input is drained, because closing a socket with unread bytes resets it, and the client would lose the rejection.
   socket.resume()
-  setTimeout(() => socket.destroy(), ANSWER_MS).unref()
+  setTimeout(() => socket.destroy(), LINGER_MS).unref()
 }

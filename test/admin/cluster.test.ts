@@ -46,7 +46,7 @@ async function serve(answer: OperationAnswer | Error, tokens: string[] = []) {
 
 const done: OperationAnswer = { done: true, voters: ['n1', 'n2'], learners: ['n4'], leader: 'n1' }
 
-describe('changes of the members over HTTP', () => {
+describe('membership changes over HTTP', () => {
   it.each([
     ['/cluster/add', { id: 'n4' }, { what: 'add', id: 'n4', promote: false, timeoutMs: 30_000 }],
     ['/cluster/add', { id: 'n4', promote: true, timeoutMs: 5 }, { what: 'add', id: 'n4', promote: true, timeoutMs: 5 }],
@@ -54,7 +54,7 @@ describe('changes of the members over HTTP', () => {
     ['/cluster/remove', { id: 'n4' }, { what: 'remove', id: 'n4', timeoutMs: 30_000 }],
     ['/cluster/transfer', {}, { what: 'transfer', to: undefined, timeoutMs: 30_000 }],
     ['/cluster/transfer', { to: 'n2' }, { what: 'transfer', to: 'n2', timeoutMs: 30_000 }],
-  ])('%s with %o is understood, and answered with the members', async (path, body, operation) => {
+  ])('%s with %o is accepted, and returns the members', async (path, body, operation) => {
     const { post, seen } = await serve(done)
     expect(await post(path, body)).toEqual({
       status: 200,
@@ -77,7 +77,7 @@ describe('changes of the members over HTTP', () => {
     expect(follower.audit).toEqual([])
   })
 
-  it('are sent on to the leader, if one is known', async () => {
+  it('are redirected to the leader, if one is known', async () => {
     const known = await serve({ done: false, leader: 'n2' })
     expect(await known.post('/cluster/remove', { id: 'n3' })).toEqual({
       status: 307,
@@ -112,20 +112,20 @@ describe('changes of the members over HTTP', () => {
     ['an invalid timeout', { id: 'n3', timeoutMs: -1 }, /^timeoutMs: /],
     ['no JSON', '{"id"', /^the body is not valid JSON$/],
     ['no object', '"n3"', /^Invalid input: expected object/],
-  ])('with %s are refused, and nothing is done', async (_, body, message) => {
+  ])('with %s are rejected, and nothing is done', async (_, body, message) => {
     const { post, seen } = await serve(done)
     const refused = { code: 'Validation', message: expect.stringMatching(message) }
     expect(await post('/cluster/remove', body)).toMatchObject({ status: 400, value: { error: refused } })
     expect(seen).toEqual([])
   })
 
-  it('are refused if they are too long', async () => {
+  it('are rejected if they are too long', async () => {
     const { post, seen } = await serve(done)
     expect(await post('/cluster/remove', { id: 'x'.repeat(10_000) })).toMatchObject({ status: 413 })
     expect(seen).toEqual([])
   })
 
-  it('from web pages are refused, and so are bodies that any page might send', async () => {
+  it('from web pages are rejected, and so are bodies that any page might send', async () => {
     const { post, seen } = await serve(done)
     const body = { id: 'n3' }
     expect((await post('/cluster/remove', body, { origin: 'http://127.0.0.1:8080' })).status).toBe(403)
@@ -148,7 +148,7 @@ describe('changes of the members over HTTP', () => {
     expect(seen).toEqual([])
   })
 
-  it('do no harm if they are cut short', async () => {
+  it('have no effect if they are truncated', async () => {
     const { port, post, seen } = await serve(done)
     const socket = connect(port, '127.0.0.1')
     const head =

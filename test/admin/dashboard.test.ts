@@ -29,7 +29,7 @@ afterAll(() => {
 })
 
 describe('the dashboard', () => {
-  it('is what browsers get at /, without a login and with a policy that allows only its own files', async () => {
+  it('is served to browsers at /, without a login and with a policy that allows only its own files', async () => {
     const answer = await ask('/', browser)
     const { status, headers } = answer
     expect([status, headers.get('content-type'), headers.get('vary')]).toEqual([
@@ -43,14 +43,14 @@ describe('the dashboard', () => {
     expect((await ask('/')).headers.get('content-type')).toBe('text/plain; charset=utf-8')
   })
 
-  it('is asked for again, but sent only if it has changed', async () => {
+  it('is revalidated, and sent only if it has changed', async () => {
     const { headers } = await ask('/', browser)
     expect(headers.get('cache-control')).toBe('no-cache')
     const again = await ask('/', { ...browser, 'if-none-match': headers.get('etag')! })
     expect([again.status, await again.text()]).toEqual([304, ''])
   })
 
-  it('has files that browsers may keep for ever, and no others', async () => {
+  it('has files that browsers may cache indefinitely, and no others', async () => {
     const answer = await ask('/dashboard/dashboard-AB.js')
     expect([answer.status, answer.headers.get('content-type')]).toEqual([200, 'text/javascript; charset=utf-8'])
     expect(answer.headers.get('cache-control')).toContain('immutable')

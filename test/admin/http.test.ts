@@ -10,7 +10,7 @@ import {
   type NodeStatus,
 } from '../../node/admin/index.ts'
 import { QUEUE_SERIES_MAX } from '../../node/admin/queue-metrics.ts'
-import type { QueueMetrics, Verdict } from '../../node/admin/source.ts'
+import type { ProbeResult, QueueMetrics } from '../../node/admin/source.ts'
 import { Access } from '../../node/auth/access.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -72,8 +72,8 @@ class HandMadeSource implements AdminSource {
       deadLettered: 6,
     },
   ]
-  well: Verdict = { ok: true }
-  serving: Verdict = { ok: true }
+  well: ProbeResult = { ok: true }
+  serving: ProbeResult = { ok: true }
   hashesTaken = 0
   isRestored = true
 
@@ -173,7 +173,7 @@ async function serve(source: AdminSource, options?: AdminOptions) {
 }
 
 describe('the probes', () => {
-  it('answer 200 while all is well', async () => {
+  it('return 200 while the node is healthy', async () => {
     const ask = await serve(new HandMadeSource())
     for (const path of ['/livez', '/healthz', '/readyz']) {
       const answer = await ask(path)
@@ -181,7 +181,7 @@ describe('the probes', () => {
     }
   })
 
-  it('answer 503 with the reason, each one by itself', async () => {
+  it('return 503 with the reason, independently of each other', async () => {
     const source = new HandMadeSource()
     source.serving = { ok: false, reason: 'no leader is known' }
     const ask = await serve(source)
@@ -195,7 +195,7 @@ describe('the probes', () => {
     expect((await ask('/livez')).status).toBe(200)
   })
 
-  it('tell warnings whether or not the node serves', async () => {
+  it('include warnings whether or not the node is ready', async () => {
     const source = new HandMadeSource()
     const ask = await serve(source)
     source.serving = { ok: true, warnings: ['in doubt'] }
@@ -209,7 +209,7 @@ describe('the probes', () => {
     })
   })
 
-  it('answer HEAD without a body', async () => {
+  it('respond to HEAD without a body', async () => {
     const answer = await (await serve(new HandMadeSource()))('/readyz', { method: 'HEAD' })
     expect([answer.status, answer.body]).toEqual([200, ''])
   })
@@ -261,7 +261,7 @@ describe('the page at /', () => {
     },
   )
 
-  it('hides node and version where a token is needed and not shown', async () => {
+  it('hides node and version where a token is required and missing', async () => {
     const ask = await serve(new HandMadeSource(), { access: new Access(['t1']) })
     const hidden = await ask('/', { headers: browser })
     expect(hidden.status).toBe(200)
@@ -278,7 +278,7 @@ describe('/status', () => {
     expect(JSON.parse(answer.body)).toEqual(status)
   })
 
-  it('hashes the state unless it is told not to', async () => {
+  it('hashes the state unless stateHash=0 is given', async () => {
     const source = new HandMadeSource()
     const ask = await serve(source)
     expect(JSON.parse((await ask('/status?stateHash=0')).body)).toEqual(status)
@@ -373,7 +373,7 @@ describe('/metrics', () => {
     expect(names.filter((name) => !new RegExp(`\\b${name}\\b`).test(spelt))).toEqual([])
   })
 
-  it('leaves out the figures of the replicated state until the node has that state again', async () => {
+  it('omits the metrics of the replicated state until the node has restored that state', async () => {
     const source = new HandMadeSource()
     source.isRestored = false
     const ask = await serve(source)
@@ -410,24 +410,24 @@ describe('/metrics', () => {
     const ask = await serve(new HandMadeSource(), { metrics })
     const stall = async () =>
       Number(/^meshmq_event_loop_stall_max_seconds (\S+)$/m.exec((await ask('/metrics')).body)?.[1])
-    const standStill = async (ms: number) => {
-      // This is longer than the first look of a span takes.
+    const stallFor = async (ms: number) => {
+      // This is longer than the unmonitored start of a measurement window.
       await new Promise((resolve) => setTimeout(resolve, 20))
       const startedAt = performance.now()
       while (performance.now() - startedAt < ms);
     }
-    await standStill(100)
+    await stallFor(100)
     expect(await stall()).toBe(0)
     metrics.start()
-    await standStill(100)
+    await stallFor(100)
     expect(await stall()).toBe(0)
-    await standStill(100)
+    await stallFor(100)
     expect(await stall()).toBeGreaterThanOrEqual(0.08)
-    // The next answer covers only the time since then: the stall is shorter, unless the machine stands still.
+    // The next scrape covers only the time since then: the stall is shorter, unless the machine itself stalls.
     await eventually(async () => (await stall()) < 0.05)
     metrics.stop()
     await stall()
-    await standStill(100)
+    await stallFor(100)
     expect(await stall()).toBe(0)
   })
 
@@ -447,7 +447,7 @@ describe('/metrics', () => {
     expect(body).toContain(`meshmq_messages_ready ${(count * (count - 1)) / 2}\n`)
   })
 
-  it('lets other work come in between, however many queues there are', async () => {
+  it('yields to other work, however many queues there are', async () => {
     let read = 0
     let mostInTurn = 0
     const source = new HandMadeSource()

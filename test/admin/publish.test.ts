@@ -60,7 +60,7 @@ describe('a message over HTTP', () => {
     expect(seen).toEqual([{ topic: 'orders.created', body, headers: {}, ...contentType }])
   })
 
-  it('gets the headers that are meant for it, and its trace', async () => {
+  it('gets its Meshmq-Header headers and its trace context', async () => {
     const { post, seen } = await serve()
     const grüße = Buffer.from('grüße').toString('latin1')
     const headers = { 'Meshmq-Header-Tenant': 'acme', 'meshmq-header-greeting': grüße, traceparent: '00-a-b-01' }
@@ -78,14 +78,14 @@ describe('a message over HTTP', () => {
     ['a compressed body', 'a', 'x', { 'content-encoding': 'gzip' }, /must not be encoded as gzip/],
     ['a topic with slashes', 'orders/created', 'x', {}, /words joined by dots: \/publish\/orders\.created/],
     ['a topic with a lonely %', '100%', 'x', {}, /a % that begins no encoded character/],
-  ])('is refused for %s', async (_problem, topic, body, headers, message) => {
+  ])('is rejected for %s', async (_problem, topic, body, headers, message) => {
     const { post, seen } = await serve()
     const error = { code: 'Validation', outcome: 'not-applied', message: expect.stringMatching(message) }
     expect(await post(`/publish/${topic}`, body, headers)).toEqual({ status: 400, value: { error } })
     expect(seen).toEqual([])
   })
 
-  it('is refused if it is too large, whether or not its length is known before', async () => {
+  it('is rejected if it is too large, whether or not its length is known in advance', async () => {
     const { post, port } = await serve()
     const large = new Uint8Array(limits.messageBytesMax + 1)
     const tooLarge = { status: 413, value: { error: { code: 'PayloadTooLarge', outcome: 'not-applied' } } }
@@ -128,7 +128,7 @@ describe('a message over HTTP', () => {
     expect(await post('/publish/a', 'x', { origin: 'http://localhost:3000' })).toMatchObject({ status: 200 })
   })
 
-  it('is only posted', async () => {
+  it('is accepted only as POST', async () => {
     const { port } = await serve()
     const answer = await fetch(`http://127.0.0.1:${port}/publish/a`)
     expect([answer.status, answer.headers.get('allow')]).toEqual([405, 'POST'])

@@ -1,4 +1,4 @@
-/** Tests what `meshmq dev` says about folders and ports that a cluster cannot use. */
+/** Tests the options of `meshmq dev`, and its errors for unusable folders and ports. */
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -29,7 +29,7 @@ afterEach(async () => {
   rmSync(data, { recursive: true, force: true })
 })
 
-it('a folder with nodes of two clusters is refused, and the error names the nodes and says what to do', async () => {
+it('a folder with nodes of two clusters is rejected, and the error names the nodes and the remedy', async () => {
   const port = await freePortRow(2)
   const ids = ['n1', 'n2']
   const urls = ids.map((_, i) => `ws://127.0.0.1:${port + i}`)
@@ -60,20 +60,20 @@ it('with --tls the cluster uses TLS, and the commands that dev prints work with 
   const port = await freePortRow(1)
   const dev = start(['dev', '--nodes', '1', '--port', String(port), '--data', data, '--tls'])
   const [, options] = await dev.printed(/cluster status (--server wss:.*)/)
-  const told = options!.split(' ')
+  const printed = options!.split(' ')
   for (const command of ['cluster status', 'queue ls']) {
-    expect(await runCli([...command.split(' '), ...told])).toMatchObject({ code: 0, stderr: '' })
+    expect(await runCli([...command.split(' '), ...printed])).toMatchObject({ code: 0, stderr: '' })
   }
-  const change = await runCli(['cluster', 'transfer-leader', 'n1', ...told])
+  const change = await runCli(['cluster', 'transfer-leader', 'n1', ...printed])
   expect(change.stderr).toContain("'n1' leads already")
-  const [, , , ca] = told
+  const [, , , ca] = printed
   const environment = { MESHMQ_SERVERS: `wss://127.0.0.1:${port}`, MESHMQ_TLS_CA: ca! }
   expect(await runCli(['queue', 'ls'], { environment })).toMatchObject({ code: 0, stderr: '' })
   const blind = await runCli(['cluster', 'status'], { environment: { ...environment, MESHMQ_TLS_CA: '' } })
   expect(blind.stderr).toContain('no authority that this program trusts has signed the certificate')
 })
 
-it('with --amqp-port each node takes programs that speak AMQP, and dev says where', async () => {
+it('with --amqp-port each node accepts AMQP clients, and dev prints the ports', async () => {
   const port = await freePortRow(4)
   const places = ['--nodes', '2', '--port', String(port), '--amqp-port', String(port + 2), '--data', data]
   const dev = start(['dev', ...places])

@@ -1,4 +1,4 @@
-/** Tests `meshmq start` as an operator runs it: one node, with options from every place that they may come from. */
+/** Tests `meshmq start` as an operator runs it: one node, with options from a file, the environment and flags. */
 import { execFileSync } from 'node:child_process'
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
@@ -69,7 +69,7 @@ it('counts two signals that come together as one request', async () => {
   node.child.kill('SIGTERM')
   const { code, stdout } = await node.ended()
   expect(code).toBe(0)
-  expect(stdout).toContain('the node was asked to stop, and stops in good order')
+  expect(stdout).toContain('the node was asked to stop, and stops gracefully')
 })
 
 it('stops without having started when the signal comes while the program loads', async () => {
@@ -77,7 +77,7 @@ it('stops without having started when the signal comes while the program loads',
   execFileSync('mkfifo', [args.at(-1)!])
   const node = new CliProcess(args)
   running.push(node)
-  // The program waits for its configuration, so its handlers are there once the file has a reader.
+  // The program waits for its configuration, so its handlers are installed once the file has a reader.
   const config = await open(args.at(-1)!, 'w')
   node.child.kill('SIGTERM')
   await config.writeFile('{}')
@@ -87,7 +87,7 @@ it('stops without having started when the signal comes while the program loads',
   expect(existsSync(path.join(directory, 'n1'))).toBe(false)
 })
 
-it('takes options from a file, secrets from the environment, and lets the command line win', async () => {
+it('reads options from a file and secrets from the environment, and flags take precedence', async () => {
   const config = path.join(directory, 'n1.json')
   const inFile = {
     id: 'n1',
@@ -107,7 +107,7 @@ it('takes options from a file, secrets from the environment, and lets the comman
   expect(lines.map((line) => JSON.parse(line))).toContainEqual(expect.objectContaining({ level: 30 }))
 })
 
-it('lets clients in only with a token once it has tokens', async () => {
+it('requires a token from clients once it has tokens', async () => {
   await startReady(nodeArgs('--token', 't1'))
   const refused = await runCli(['pub', 'a.b', 'x', '--server', url])
   expect(refused.code).toBe(1)
@@ -118,7 +118,7 @@ it('lets clients in only with a token once it has tokens', async () => {
   expect(status.stdout).toMatch(/^n1 +leader /m)
 })
 
-describe('a node that cannot start says why on one line, with exit code 1, or 2 for wrong options', () => {
+describe('a node that cannot start prints the reason on one line, with exit code 1, or 2 for invalid options', () => {
   it.each([
     ['no id', 2, (args: string[]) => ['start', ...args.slice(3)], /Validation: start needs --id, or a --config/],
     [

@@ -9,7 +9,7 @@ describe('parseHostPort', () => {
     ['[::1]:7101', { host: '::1', port: 7101 }],
     ['[fe80::1]:80', { host: 'fe80::1', port: 80 }],
     ['[::]:7101', { host: '::', port: 7101 }],
-  ])('reads %s', (text, expected) => {
+  ])('parses %s', (text, expected) => {
     expect(parseHostPort(text)).toEqual(expected)
     expect(formatHostPort(expected)).toBe(text)
   })
@@ -29,19 +29,19 @@ describe('parseHostPort', () => {
     '[nonsense]:7101',
     'a b:7101',
     'ws://localhost:7101',
-  ])('refuses %j', (text) => {
+  ])('rejects %j', (text) => {
     expect(parseHostPort(text)).toBeUndefined()
   })
 })
 
 describe('isLoopbackHost', () => {
   it.each(['127.0.0.1', '127.9.9.9', 'localhost', 'LocalHost', '::1', '[::1]', '::ffff:127.0.0.1', '[::ffff:7f00:1]'])(
-    'knows %s as loopback',
+    'treats %s as loopback',
     (host) => expect(isLoopbackHost(host)).toBe(true),
   )
 
   it.each(['0.0.0.0', '::', '[::]', '128.0.0.1', '10.0.0.1', '::2', '::ffff:10.0.0.1', 'n1', 'localhost.example.com'])(
-    'takes %s for reachable from elsewhere',
+    'treats %s as beyond loopback',
     (host) => expect(isLoopbackHost(host)).toBe(false),
   )
 })

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { MEMBERS_MAX } from '../../node/config/cluster-size.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
@@ -8,7 +9,7 @@ import { MeshError } from '../../wire/errors.ts'
 const three = { n1: 'ws://127.0.0.1:7101', n2: 'ws://127.0.0.1:7102', n3: 'ws://127.0.0.1:7103' }
 const valid: NodeOptions = { id: 'n1', listen: '127.0.0.1:7101', dataDir: './data/n1', cluster: three, logger: false }
 
-function refusal(input: unknown): string {
+function rejection(input: unknown): string {
   try {
     parseNodeOptions(input)
   } catch (error) {
@@ -70,7 +71,7 @@ describe('parseNodeOptions', () => {
     expect(parseNodeOptions({ ...valid, ...given, logger })).toMatchObject({ ...given, logger })
   })
 
-  it('takes the largest and the smallest file of the log, and a reserve that follows from it', () => {
+  it('accepts the largest and the smallest segment size, and derives the reserve from it', () => {
     const reserveOf = (change: Partial<NodeOptions>) => parseNodeOptions({ ...valid, ...change }).diskReserveBytes
     expect(reserveOf({ segmentBytes: 2 ** 30 })).toBe(2 ** 32)
     expect(reserveOf({ segmentBytes: 2 ** 21 })).toBe(2 ** 28)
@@ -82,7 +83,7 @@ describe('parseNodeOptions', () => {
     expect(parseNodeOptions({ ...valid, cluster: { n1: 'ws://127.0.0.1:7101/' } }).cluster).toEqual({ n1: three.n1 })
   })
 
-  it('accepts port 0 for a node that nobody dials', () => {
+  it('accepts port 0 for a node that no peer dials', () => {
     const single = { ...valid, listen: '127.0.0.1:0', cluster: { n1: 'ws://127.0.0.1:0' } }
     expect(parseNodeOptions(single).listen.port).toBe(0)
   })
@@ -135,23 +136,44 @@ describe('parseNodeOptions', () => {
       /^diskReserveBytes: must be 0 or at least 12582912: two files/,
     ],
     ['a buffer below one frame', { ...valid, clientBufferBytesMax: 1024 }, /^clientBufferBytesMax: /],
-  ])('refuses %s', (_, input, message) => {
-    expect(refusal(input)).toMatch(message)
+  ])('rejects %s', (_, input, message) => {
+    expect(rejection(input)).toMatch(message)
   })
 
-  it('refuses more members than it allows', () => {
+  it('rejects too many members', () => {
     const ids = Array.from({ length: MEMBERS_MAX + 1 }, (_, i) => `n${i}`)
     const cluster = Object.fromEntries(ids.map((id, i) => [id, `ws://127.0.0.1:${7101 + i}`]))
-    expect(refusal({ ...valid, cluster })).toMatch(/^cluster: has 10 members/)
+    expect(rejection({ ...valid, cluster })).toMatch(/^cluster: has 10 members/)
   })
 
-  it('names every field that it refuses', () => {
-    expect(refusal({ ...valid, id: '', tickMs: 0 })).toMatch(/^id: .*; tickMs: /)
+  it('names every invalid field', () => {
+    expect(rejection({ ...valid, id: '', tickMs: 0 })).toMatch(/^id: .*; tickMs: /)
   })
 
   it('never repeats a secret in its message', () => {
-    expect(refusal({ ...valid, secret: 5, tokens: ['hunter2', 7], id: '' })).not.toMatch(/hunter2/)
+    expect(rejection({ ...valid, secret: 5, tokens: ['hunter2', 7], id: '' })).not.toMatch(/hunter2/)
   })
+})
+
+it('an adapter that listens beyond loopback requires tokens', () => {
+  const options = { ...valid, line: { listen: '0.0.0.0:4242' } }
+  const problem = 'tokens: must hold at least one, because line.listen is beyond loopback'
+  expect(() => parseNodeOptions(options, { line: {} })).toThrow(problem)
+  expect(parseNodeOptions({ ...options, tokens: ['t1'] }, { line: {} }).adapters).toEqual({
+    line: { listen: { host: '0.0.0.0', port: 4242 } },
+  })
+})
+
+it('the doc comment of each numeric option states its default', () => {
+  const source = readFileSync(new URL('../../node/config/config.ts', import.meta.url), 'utf8')
+  const comments = source.replaceAll(/\n +\* /g, ' ').matchAll(/Default: ([\d,]*\d(?: MiB)?)[^/]*\/\s+readonly (\w+)/g)
+  // The default of machineVersionMax rises with each release.
+  const { machineVersionMax: _, ...config } = parseNodeOptions(valid)
+  const defaults = Object.entries(config).flatMap(([name, value]) => {
+    if (typeof value !== 'number') return []
+    return [[name, name.includes('Bytes') ? `${value / 2 ** 20} MiB` : value.toLocaleString('en')]]
+  })
+  expect(Object.fromEntries([...comments].map(([, text, name]) => [name, text]))).toEqual(Object.fromEntries(defaults))
 })
 
 describe('a node that others can reach', () => {
@@ -163,9 +185,9 @@ describe('a node that others can reach', () => {
     ['a member on another machine', { cluster: { ...three, n2: 'ws://10.0.0.2:7102' } }],
     ['its own name in the network', { cluster: { ...three, n1: 'ws://n1:7101' } }],
   ])('does not start without a secret and tokens: %s', (_, change) => {
-    expect(refusal({ ...valid, ...change })).toMatch(/^secret: must be given/)
-    expect(refusal({ ...valid, ...change, secret: 's3cret' })).toMatch(/^tokens: must hold at least one/)
-    expect(refusal({ ...valid, ...change, ...closed, secret: 'meshmq-loopback' })).toMatch(/^secret: must not be/)
+    expect(rejection({ ...valid, ...change })).toMatch(/^secret: must be given/)
+    expect(rejection({ ...valid, ...change, secret: 's3cret' })).toMatch(/^tokens: must hold at least one/)
+    expect(rejection({ ...valid, ...change, ...closed, secret: 'meshmq-loopback' })).toMatch(/^secret: must not be/)
     expect(parseNodeOptions({ ...valid, ...change, ...closed }).loopbackOnly).toBe(false)
   })
 
@@ -174,7 +196,7 @@ describe('a node that others can reach', () => {
   })
 })
 
-it('takes an origin as browsers send it, also that of an extension, an app or a file', () => {
+it('accepts an origin as browsers send it, including that of an extension, an app or a file', () => {
   const origins = [
     'https://app.example.com:8443',
     'chrome-extension://ddkjiahejlhfcafbddmgiahcphecmpfh',
@@ -190,7 +212,7 @@ describe('TLS', () => {
   const files = { cert: 'n1.pem', key: 'n1-key.pem' }
   const far = { listen: '10.0.0.1:7101', cluster: { n1: 'ws://10.0.0.1:7101', n2: 'ws://n2' }, tokens: ['t'] }
 
-  it('makes a secret unnecessary if all members have to show certificates', () => {
+  it('makes a secret unnecessary if all members must present certificates', () => {
     const withAuthority = { ...files, ca: 'ca.pem' }
     expect(() => parseNodeOptions({ ...valid, ...far, tls: withAuthority })).not.toThrow()
     const needed = 'secret: must be given'
@@ -205,7 +227,7 @@ describe('TLS', () => {
     expect(allowed.cluster).toEqual({ n1: 'ws://10.0.0.1:7101', n2: 'ws://n2' })
   })
 
-  it('names an option that it does not have', () => {
+  it('reports an unknown field with a suggestion', () => {
     expect(() => parseNodeOptions({ ...valid, tls: { ...files, cart: 'a' } })).toThrow(
       "tls.cart: there is no such option; did you mean 'cert'?",
     )

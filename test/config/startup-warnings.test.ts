@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { parseNodeOptions } from '../../node/config/config.ts'
-import { tellStart, unmountedVolume } from '../../node/config/startup-warnings.ts'
+import { logStart, unmountedVolume } from '../../node/config/startup-warnings.ts'
 import type { LogFields, Logger } from '../../node/logging/logger.ts'
 
 const table = [
@@ -26,17 +26,17 @@ function linesOf(listen: string, cluster: Record<string, string>, address: strin
     void lines.push([message, ...Object.values(fields)].join(' '))
   const logger: Logger = { debug: keep, info: keep, warn: keep, error: keep }
   const options = { id: 'n1', listen, dataDir: '/nowhere', cluster, logger, secret: 's', tokens: ['t'] }
-  tellStart(options, parseNodeOptions(options), { address, port: 7101, family: 'IPv4' }, { founded: true })
+  logStart(options, parseNodeOptions(options), { address, port: 7101, family: 'IPv4' }, { founded: true })
   return lines
 }
 
-it('says where the node listens', () => {
+it('logs the listening address', () => {
   expect(linesOf('127.0.0.1:7101', { n1: 'ws://127.0.0.1:7101' }, '127.0.0.1')).toEqual([
     'the node listens 127.0.0.1:7101 ws://127.0.0.1:7101 /nowhere',
   ])
 })
 
-it('warns of a name that means this machine alone', () => {
+it('warns of a host name that resolves to loopback', () => {
   const lines = linesOf('n1.example:7101', { n1: 'ws://n1.example:7101' }, '127.0.1.1')
   expect(lines[1]).toMatch(/^no other machine can reach this node.* n1\.example 127\.0\.1\.1$/)
 })

@@ -1,25 +1,25 @@
 import { describe, expect, it } from 'vitest'
-import { Doubting } from '../../node/core/data-loss-guard.ts'
+import { DataLossGuard } from '../../node/core/data-loss-guard.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { Machine } from '../../node/machine/index.ts'
 
-/** The reaction of a node that started as `ownBoot` to the starts that its peers know. */
+/** Returns the reaction of a node with the boot id `ownBoot` to the boot ids that its peers report. */
 function proofs(formerBootId: number, ownBoot: number, known: readonly number[]): string[] {
   const forgotten: string[] = []
   const storage = { bootId: ownBoot, formerBootId, clearDoubt: async () => {}, raiseDoubt: async () => 1 }
   const driver = { forget: (why: string) => void forgotten.push(why), beginDoubt() {} }
-  const doubting = new Doubting({
+  const guard = new DataLossGuard({
     storage,
     logger: silentLogger,
     group: { driver, machine: new Machine() },
     onFatal: () => expect.unreachable(),
   })
-  for (const bootId of known) doubting.onKnownBoot('n2', bootId)
+  for (const bootId of known) guard.onKnownBoot('n2', bootId)
   return forgotten
 }
 
 describe('a node whose peers know a start of this node', () => {
-  it('that its directory does not remember runs on an older copy of the directory, and reports this once', () => {
+  it('that its directory has no record of runs on an older copy of the directory, and reports this once', () => {
     expect(proofs(1_000, 9_000, [5_000, 5_000, 6_000])).toEqual([
       'n2 knows of a start of this node at 1970-01-01T00:00:05.000Z, but the last one that the directory remembers was at 1970-01-01T00:00:01.000Z',
     ])
@@ -30,7 +30,7 @@ describe('a node whose peers know a start of this node', () => {
     ['that was before its last one, since they lag', 5_000, [1_000]],
     ['that is this one', 5_000, [9_000]],
     ['of a former directory, when its own is new', 0, [5_000]],
-  ])('%s has forgotten nothing', (_, former, known) => {
+  ])('%s has lost nothing', (_, former, known) => {
     expect(proofs(former, 9_000, known)).toEqual([])
   })
 })

@@ -29,7 +29,7 @@ it('does not keep a node from stopping while it still connects', async () => {
   expect(await published).toBe('failed')
 })
 
-it('checks the caller after the client has connected, and publishes nothing for one who is refused then', async () => {
+it('checks the caller after the client has connected, and publishes nothing if the check fails', async () => {
   const events: string[] = []
   const publisher = new HttpPublisher(async () => {
     await Promise.resolve()

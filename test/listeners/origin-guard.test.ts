@@ -17,6 +17,6 @@ it.each([
   ["the node's own page, opened by its name in the cluster", 'http://n1.internal:7101', 'n1.internal:7101', true],
   ['a page of another server', 'http://10.0.0.6:7101', '10.0.0.5:7101', false],
   ["a stranger's name that leads to the node", 'http://stranger.example:7101', 'stranger.example:7101', false],
-])('The node decides about %s', (_, origin, host, isAccepted) => {
+])('the origin guard handles %s', (_, origin, host, isAccepted) => {
   expect(guard.accepts(origin, host)).toBe(isAccepted)
 })

@@ -9,7 +9,7 @@ function refusing() {
   return { lines, time, refused }
 }
 
-it('a refused origin is logged once a minute, with how often it came and the option that lets it in', () => {
+it('a rejected origin is logged once a minute, with its attempts and the option that allows it', () => {
   const { lines, time, refused } = refusing()
   for (let i = 0; i < 500; i++) refused.add('https://shop.example')
   refused.add('https://other.example')
@@ -22,7 +22,7 @@ it('a refused origin is logged once a minute, with how often it came and the opt
   expect(lines.at(-1)).toEqual([true, { origin: 'https://shop.example', times: 500 }])
 })
 
-it('made-up origins fill neither the memory nor the log', () => {
+it('invented origins fill neither the memory nor the log', () => {
   const { lines, time, refused } = refusing()
   for (let i = 0; i < 10_000; i++) refused.add(`https://${i}.example/${'x'.repeat(1_000)}`)
   expect(lines).toHaveLength(100)

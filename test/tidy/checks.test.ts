@@ -65,11 +65,11 @@ describe('the check of imports', () => {
     ['node/adapters/one/definition.ts', "import { a } from './adapter.ts'", 'import it in `load`'],
     ['node/adapters/list.ts', "import { a } from './one/adapter.ts'", 'import it in `load`'],
     ['node/group/router.ts', "import { WebSocket } from 'ws'", 'ws is not for this file'],
-  ])('refuses %s with %s', (file, text, problem) => {
+  ])('rejects %s with %s', (file, text, problem) => {
     expect(checkArrows(sourcesOf({ ...clean, [file]: text })).join('\n')).toContain(problem)
   })
 
-  it('refuses an import that bypasses the index file', () => {
+  it('rejects an import that bypasses the index file', () => {
     const table = [
       { name: 'raft', folder: 'raft', may: [], index: 'raft/index.ts' },
       { name: 'node', folder: 'node', may: ['raft'] },
@@ -128,7 +128,7 @@ describe('the check of purity', () => {
     ["const format = new Intl.NumberFormat('en')", 'Intl'],
     ['const all = { Date }', 'Date'],
     ['const world = globalThis', 'globalThis'],
-  ])('refuses %s', (text, what) => {
+  ])('rejects %s', (text, what) => {
     expect(checkPurity(sourcesOf({ 'node/machine/x.ts': text })).join('\n')).toMatch(
       new RegExp(`has ${what.replace(/[()]/g, '\\$&')}(\n|$)`),
     )
@@ -155,20 +155,20 @@ describe('the checks of shape', () => {
     expect(checkHeaders(sourcesOf({ 'wire/x.ts': 'export const a = 1\n/** Late. */\n' }))).toHaveLength(1)
   })
 
-  it('refuse notes about work for later', () => {
+  it('reject notes about work for later', () => {
     expect(checkPromises(sourcesOf({ 'wire/x.ts': '// TODO: later\n' }))).toEqual(['wire/x.ts says TODO'])
   })
 
-  it.each(['export default 1', 'export default function f() {}', 'export default class A {}'])('refuse %s', (text) => {
+  it.each(['export default 1', 'export default function f() {}', 'export default class A {}'])('reject %s', (text) => {
     expect(checkDefaultExports(sourcesOf({ 'wire/x.ts': text }))).toHaveLength(1)
   })
 
-  it('refuse properties that do not use the fixed seed', () => {
+  it('reject properties that do not use the fixed seed', () => {
     const text = "import fc from 'fast-check'"
     expect(checkDice(sourcesOf({ 'test/support/property.ts': text, 'test/raft/x.test.ts': text }))).toHaveLength(1)
   })
 
-  it('refuse the number of a trap that is not on the list', () => {
+  it('reject the number of a trap that is not on the list', () => {
     const text = '// trap 3, traps 7 and 49, traps 12, 50, trap 0'
     expect(checkTrapNumbers(sourcesOf({ 'wire/x.ts': text }), 49)).toEqual([
       'wire/x.ts cites trap 50',

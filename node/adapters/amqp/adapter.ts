@@ -12,7 +12,7 @@ import { FrameWriter } from './codec/frame-writer.ts'
 import type { Table } from './codec/types.ts'
 import { AmqpConnection } from './connection.ts'
 import { UnknownArguments } from './mapping/unknown-arguments.ts'
-import { Answers } from './methods/local-replies.ts'
+import { LocalReplies } from './methods/local-replies.ts'
 import { awaitHeader } from './protocol-header.ts'
 import { serverProperties } from './server-properties.ts'
 
@@ -36,7 +36,7 @@ class AmqpHandler implements ProtocolHandler {
     this.#host = host
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
     const unknown = new UnknownArguments(config.logger)
-    const localReplies = new Answers((name, address) => {
+    const localReplies = new LocalReplies((name, address) => {
       return !access.hasUsers || access.may({ name, kind: 'user' }, 'queues', address)
     })
     this.#openChannel = (context, number) => new Channel(context, number, unknown, localReplies)
@@ -57,7 +57,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   async drain(graceMs: number): Promise<void> {
-    await Promise.all([...this.#connections].map((connection) => connection.shut(graceMs)))
+    await Promise.all([...this.#connections].map((connection) => connection.shutDown(graceMs)))
   }
 
   #open(socket: Socket): void {
@@ -70,7 +70,7 @@ class AmqpHandler implements ProtocolHandler {
       bodyBytesMax: limits.messageBytesMax,
       largeBodies,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
-      isFull: isDiskFull,
+      isDiskFull: isDiskFull,
       connect: (login, name) => logIn(socket, login, name),
     })
     if (this.#connections.size === 0) this.#stopPolling = every(systemClock, POLL_MS, () => this.#unblock())

@@ -6,14 +6,14 @@ import type { AmqpError } from './codec/errors.ts'
 import type { Content, Method } from './codec/types.ts'
 
 /** What a channel needs from its connection. */
-export interface ChannelHost {
+export interface ChannelContext {
   readonly clock: Clock
   /** The SDK client of this connection, logged in as its user. */
   readonly client: Client
   /** The name with which the client has logged in. */
   readonly user: string
   /** The client expects `basic.cancel` when a consumer's queue is deleted. */
-  readonly hearsOfCancels: boolean
+  readonly supportsCancelNotify: boolean
   /** Bounds the messages in the open transactions of all channels of the connection. */
   readonly uncommitted: MemoryBudget
   /** Output can still reach the client. */
@@ -49,4 +49,4 @@ export interface ReceivingChannel {
   close(): Promise<void>
 }
 
-export type OpenChannel = (host: ChannelHost, number: number) => ReceivingChannel
+export type OpenChannel = (context: ChannelContext, number: number) => ReceivingChannel

@@ -6,7 +6,7 @@
 import type { Client } from '../../../client/index.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
-import type { ChannelHost, OpenChannel, ReceivingChannel } from './channel-context.ts'
+import type { ChannelContext, OpenChannel, ReceivingChannel } from './channel-context.ts'
 import { CommandReader } from './codec/command-reader.ts'
 import { AmqpError } from './codec/errors.ts'
 import { FrameType } from './codec/frame-reader.ts'
@@ -15,12 +15,12 @@ import type { Content, Method, MethodName } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
 
 /** What the frame level of a channel needs from its connection. */
-export interface ChannelEndUser {
+export interface ChannelFramesContext {
   readonly clock: Clock
   readonly client: Client
   /** The name with which the client has logged in. */
   readonly user: string
-  readonly hearsOfCancels: boolean
+  readonly supportsCancelNotify: boolean
   readonly uncommitted: MemoryBudget
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
   /** The client is connected, and the node has not sent `connection.close`. */
@@ -32,15 +32,15 @@ export interface ChannelEndUser {
   /** The channel's number is free again. */
   closed(): void
   /** Adds to the bytes of methods and messages that await their result. A negative number subtracts. */
-  undecided(bytes: number): void
+  addPendingBytes(bytes: number): void
 }
 
 /** The bytes counted for a pending method in addition to its message's body and properties. */
 const METHOD_BYTES = 256
 
-export class ChannelEnd {
+export class ChannelFrames {
   readonly number: number
-  readonly #user: ChannelEndUser
+  readonly #context: ChannelFramesContext
   readonly #reader: CommandReader
   #channel: ReceivingChannel | undefined
   /** Methods that the channel has received and not finished. */
@@ -53,11 +53,11 @@ export class ChannelEnd {
   #rejection: Method | undefined
   #isClosedByClient = false
   /** The close has been sent to the client, so no further frames may be sent on the channel. */
-  #isOver = false
+  #isClosed = false
 
-  constructor(number: number, user: ChannelEndUser) {
+  constructor(number: number, user: ChannelFramesContext) {
     this.number = number
-    this.#user = user
+    this.#context = user
     this.#reader = new CommandReader(user.bodyBytesMax, (method, content) => this.#receive(method, content))
   }
 
@@ -67,16 +67,19 @@ export class ChannelEnd {
   }
 
   read(type: number, payload: Uint8Array): void {
-    if (this.#rejection !== undefined) return this.#awaitAnswer(type, payload)
+    if (this.#rejection !== undefined) return this.#awaitCloseOk(type, payload)
     try {
       this.#reader.read(type, payload)
     } catch (error) {
-      this.#user.fail(error, this.#reader.unfinished?.name ?? (type === FrameType.method ? nameOf(payload) : undefined))
+      this.#context.fail(
+        error,
+        this.#reader.unfinished?.name ?? (type === FrameType.method ? nameOf(payload) : undefined),
+      )
     }
   }
 
   /** Closes the channel with this error. */
-  refuse({ code, replyText }: AmqpError, cause: { readonly classId: number; readonly methodId: number }): void {
+  reject({ code, replyText }: AmqpError, cause: { readonly classId: number; readonly methodId: number }): void {
     if (this.#rejection !== undefined) return
     this.#rejection = { name: 'channel.close', replyCode: code, replyText, ...cause }
     void this.close().then(() => this.#announceClose())
@@ -95,7 +98,7 @@ export class ChannelEnd {
   close(): Promise<void> {
     this.#closing ??= this.drain()
       .then(() => this.#channel?.close())
-      .catch((error: unknown) => this.#user.fail(error))
+      .catch((error: unknown) => this.#context.fail(error))
     return this.#closing
   }
 
@@ -112,8 +115,8 @@ export class ChannelEnd {
 
   #open(): void {
     if (this.#channel !== undefined) throw new AmqpError(504, "second 'channel.open' seen")
-    this.#channel = this.#user.openChannel(this.#makeHost(), this.number)
-    this.#user.stream.send(this.number, { name: 'channel.open-ok' })
+    this.#channel = this.#context.openChannel(this.#makeContext(), this.number)
+    this.#context.stream.send(this.number, { name: 'channel.open-ok' })
   }
 
   #pass(channel: ReceivingChannel, method: Method, content: Content | undefined): void {
@@ -122,16 +125,16 @@ export class ChannelEnd {
     try {
       done = channel.receive(method, content)
     } catch (error) {
-      return this.#user.fail(error, name)
+      return this.#context.fail(error, name)
     }
     if (done === undefined) return
     const bytes = METHOD_BYTES + (content === undefined ? 0 : content.body.length + content.properties.length)
     this.#pending++
-    this.#user.undecided(bytes)
+    this.#context.addPendingBytes(bytes)
     done.then(
       () => this.#finished(bytes),
       (error: unknown) => {
-        this.#user.fail(error, name)
+        this.#context.fail(error, name)
         this.#finished(bytes)
       },
     )
@@ -139,46 +142,46 @@ export class ChannelEnd {
 
   #finished(bytes: number): void {
     if (--this.#pending === 0) this.#onDrained()
-    this.#user.undecided(-bytes)
+    this.#context.addPendingBytes(-bytes)
   }
 
   #closeForClient(): void {
     this.#isClosedByClient = true
     // Both sides have closed the channel at the same time.
-    if (this.#isOver) this.#send({ name: 'channel.close-ok' })
+    if (this.#isClosed) this.#send({ name: 'channel.close-ok' })
     else void this.close().then(() => this.#announceClose())
   }
 
   /** If a method before the client's close has failed, the client gets the error first and then `close-ok`. */
   #announceClose(): void {
-    if (this.#isOver) return
-    this.#isOver = true
+    if (this.#isClosed) return
+    this.#isClosed = true
     if (this.#rejection !== undefined) this.#send(this.#rejection)
     if (this.#isClosedByClient) this.#send({ name: 'channel.close-ok' })
-    if (this.#rejection === undefined) this.#user.closed()
+    if (this.#rejection === undefined) this.#context.closed()
   }
 
   /** After an error, all frames are dropped except the client's close and close-ok. */
-  #awaitAnswer(type: number, payload: Uint8Array): void {
-    this.#reader.forget()
+  #awaitCloseOk(type: number, payload: Uint8Array): void {
+    this.#reader.reset()
     if (type !== FrameType.method) return
     const name = nameOf(payload)
     if (name === 'channel.close') this.#closeForClient()
-    if (name === 'channel.close-ok' && this.#isOver) this.#user.closed()
+    if (name === 'channel.close-ok' && this.#isClosed) this.#context.closed()
   }
 
   #send(method: Method, content?: Content): void {
-    if (this.#user.isConnected()) this.#user.stream.send(this.number, method, content)
+    if (this.#context.isConnected()) this.#context.stream.send(this.number, method, content)
   }
 
-  #makeHost(): ChannelHost {
-    const { clock, client, user, hearsOfCancels, uncommitted, stream, fail, isConnected } = this.#user
+  #makeContext(): ChannelContext {
+    const { clock, client, user, supportsCancelNotify, uncommitted, stream, fail, isConnected } = this.#context
     const isDraining = () => this.#draining !== undefined
     return {
       clock,
       client,
       user,
-      hearsOfCancels,
+      supportsCancelNotify,
       uncommitted,
       get isConnected() {
         return isConnected()
@@ -191,7 +194,7 @@ export class ChannelEnd {
       },
       onDrain: (callback) => stream.onDrain(callback),
       send: (method, content) => {
-        if (!this.#isOver) this.#send(method, content)
+        if (!this.#isClosed) this.#send(method, content)
       },
       fail: (error) => fail(error),
     }

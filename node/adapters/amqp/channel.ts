@@ -6,15 +6,15 @@
 
 import { Direct } from '../../../client/raw/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
-import type { ChannelHost, ReceivingChannel } from './channel-context.ts'
+import type { ChannelContext, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
 import { asAmqpError } from './errors.ts'
 import type { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { Consumers } from './methods/consumers.ts'
 import { Exchanges } from './methods/exchanges.ts'
-import type { Answers } from './methods/local-replies.ts'
-import { Publications } from './methods/publisher.ts'
+import type { LocalReplies } from './methods/local-replies.ts'
+import { Publisher } from './methods/publisher.ts'
 import { Queues } from './methods/queues.ts'
 import { ReplyAddress } from './methods/reply-address.ts'
 import { Transaction } from './methods/transaction.ts'
@@ -22,29 +22,29 @@ import { Transaction } from './methods/transaction.ts'
 type Publish = Methods['basic.publish']
 
 export class Channel implements ReceivingChannel {
-  readonly #host: ChannelHost
-  readonly #direct: Direct
+  readonly #context: ChannelContext
+  readonly #raw: Direct
   readonly #replies: ReplyAddress
   readonly #queues: Queues
   readonly #exchanges: Exchanges
   readonly #consumers: Consumers
-  readonly #publications: Publications
+  readonly #publisher: Publisher
   /** Set by `tx.select`. */
   #transaction: Transaction | undefined
   /** Methods that wait for a synchronous method to complete. */
   readonly #waiting = new Deque<() => void>()
   #isBusy = false
   /** The channel is closed, or its connection is about to close it because of an error. */
-  #isOver = false
+  #isClosed = false
 
-  constructor(host: ChannelHost, number: number, unknown: UnknownArguments, answers: Answers) {
-    this.#host = host
-    this.#direct = Direct.of(host.client)
-    this.#replies = new ReplyAddress(this.#direct, answers)
-    this.#queues = new Queues(this.#direct, unknown)
-    this.#exchanges = new Exchanges(this.#direct)
-    this.#consumers = new Consumers(host, this.#direct, number, this.#replies)
-    this.#publications = new Publications(host, this.#direct, this.#replies, answers)
+  constructor(context: ChannelContext, number: number, unknown: UnknownArguments, localReplies: LocalReplies) {
+    this.#context = context
+    this.#raw = Direct.of(context.client)
+    this.#replies = new ReplyAddress(this.#raw, localReplies)
+    this.#queues = new Queues(this.#raw, unknown)
+    this.#exchanges = new Exchanges(this.#raw)
+    this.#consumers = new Consumers(context, this.#raw, number, this.#replies)
+    this.#publisher = new Publisher(context, this.#raw, this.#replies, localReplies)
   }
 
   receive(method: Method, content?: Content): void | Promise<void> {
@@ -61,14 +61,14 @@ export class Channel implements ReceivingChannel {
   }
 
   async close(): Promise<void> {
-    this.#isOver = true
+    this.#isClosed = true
     this.#transaction?.rollBack()
     await this.#consumers.close()
-    this.#publications.checkNoneLost()
+    this.#publisher.checkNoneLost()
   }
 
   #perform(method: Method, content: Content | undefined): void | Promise<void> {
-    if (this.#isOver) return undefined
+    if (this.#isClosed) return undefined
     try {
       switch (method.name) {
         case 'basic.publish':
@@ -80,7 +80,7 @@ export class Channel implements ReceivingChannel {
         case 'basic.reject':
           return this.#settle(method.deliveryTag, false, method.requeue ? 'requeue' : 'reject')
         default:
-          return this.#inTurn(this.#reply(method))
+          return this.#synchronously(this.#reply(method))
       }
     } catch (error) {
       throw this.#failed(error)
@@ -88,7 +88,7 @@ export class Channel implements ReceivingChannel {
   }
 
   /** Holds back later methods until `done` settles. */
-  async #inTurn(done: Promise<void>): Promise<void> {
+  async #synchronously(done: Promise<void>): Promise<void> {
     this.#isBusy = true
     try {
       await done
@@ -96,42 +96,42 @@ export class Channel implements ReceivingChannel {
       throw this.#failed(error)
     } finally {
       this.#isBusy = false
-      this.#goOn()
+      this.#runWaiting()
     }
   }
 
-  #goOn(): void {
+  #runWaiting(): void {
     while (this.#waiting.size > 0 && !this.#isBusy) this.#waiting.shift()!()
   }
 
   /** The connection is about to close the channel. Methods after the failed one have no effect. */
   #failed(error: unknown): unknown {
-    this.#isOver = true
+    this.#isClosed = true
     return asAmqpError(error)
   }
 
   #publish(method: Publish, content: Content): void | Promise<void> {
-    const publication = this.#publications.prepare(method, content)
+    const publication = this.#publisher.prepare(method, content)
     if (this.#transaction !== undefined) return this.#transaction.publish(publication)
-    const sent = this.#publications.send(publication).catch((error: unknown) => {
+    const sent = this.#publisher.send(publication).catch((error: unknown) => {
       throw this.#failed(error)
     })
     // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no effect.
-    return this.#publications.isKnown(method.exchange) ? sent : this.#inTurn(sent)
+    return this.#publisher.isKnown(method.exchange) ? sent : this.#synchronously(sent)
   }
 
-  #settle(tag: number, multiple: boolean, verdict: 'ack' | 'requeue' | 'reject'): void {
+  #settle(tag: number, multiple: boolean, settlement: 'ack' | 'requeue' | 'reject'): void {
     const deliveries = this.#consumers.unacknowledged.take(tag, multiple)
-    if (this.#transaction !== undefined) this.#transaction.settle(deliveries, verdict)
-    else for (const [, delivery] of deliveries) this.#consumers.settle(delivery, verdict)
+    if (this.#transaction !== undefined) this.#transaction.settle(deliveries, settlement)
+    else for (const [, delivery] of deliveries) this.#consumers.settle(delivery, settlement)
   }
 
   async #reply(method: Method): Promise<void> {
-    const answer = await this.#answer(method)
-    if (answer !== undefined && !('noWait' in method && method.noWait)) this.#host.send(answer)
+    const reply = await this.#execute(method)
+    if (reply !== undefined && !('noWait' in method && method.noWait)) this.#context.send(reply)
   }
 
-  async #answer(method: Method): Promise<Method | undefined> {
+  async #execute(method: Method): Promise<Method | undefined> {
     switch (method.name) {
       case 'queue.declare':
         return await this.#queues.declare(method)
@@ -167,11 +167,11 @@ export class Channel implements ReceivingChannel {
         return { name: 'channel.flow-ok', active: true }
       case 'confirm.select':
         if (this.#transaction !== undefined) throw new AmqpError(406, 'cannot switch from tx to confirm mode')
-        this.#publications.confirm()
+        this.#publisher.confirm()
         return { name: 'confirm.select-ok' }
       case 'tx.select':
-        if (this.#publications.isConfirming) throw new AmqpError(406, 'cannot switch from confirm to tx mode')
-        this.#transaction ??= new Transaction(this.#publications, this.#consumers, this.#host.uncommitted)
+        if (this.#publisher.isConfirming) throw new AmqpError(406, 'cannot switch from confirm to tx mode')
+        this.#transaction ??= new Transaction(this.#publisher, this.#consumers, this.#context.uncommitted)
         return { name: 'tx.select-ok' }
       case 'tx.commit':
         await this.#transactional().commit()

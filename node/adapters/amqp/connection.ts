@@ -12,7 +12,7 @@ import type { Clock } from '../shared/adapter.ts'
 import type { Login } from '../shared/login.ts'
 import { MemoryBudget } from '../shared/memory-budget.ts'
 import type { OpenChannel } from './channel-context.ts'
-import { ChannelEnd } from './channel-frames.ts'
+import { ChannelFrames } from './channel-frames.ts'
 import { CommandReader } from './codec/command-reader.ts'
 import { AmqpError } from './codec/errors.ts'
 import { FrameType } from './codec/frame-reader.ts'
@@ -24,7 +24,7 @@ import { LargeBodies } from './large-bodies.ts'
 import { type Agreement, FRAME_MAX, Negotiation } from './negotiation.ts'
 
 /** Reading pauses while more bytes of messages than this await a result from the cluster. */
-const UNDECIDED_BYTES_MAX = 16 * 1024 * 1024
+const PENDING_BYTES_MAX = 16 * 1024 * 1024
 /** The limit for partly received messages, over all channels. */
 const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
 /** The limit for messages in open transactions, over all channels. */
@@ -44,7 +44,7 @@ export interface ConnectionOptions {
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
   /** Whether the cluster rejects publishes because its disks are full. */
-  readonly isFull: () => boolean
+  readonly isDiskFull: () => boolean
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
 }
@@ -56,14 +56,14 @@ export class AmqpConnection {
   readonly #stream: FrameStream
   readonly #negotiation: Negotiation
   readonly #control = new CommandReader(0, (method) => this.#receive(method))
-  readonly #channels = new Map<number, ChannelEnd>()
+  readonly #channels = new Map<number, ChannelFrames>()
   readonly #largeBodies: LargeBodies
   readonly #uncommitted = new MemoryBudget(UNCOMMITTED_BYTES_MAX)
   #agreement: Agreement | undefined
   #heartbeats: Heartbeats | undefined
   #cancelTimer: () => void
   #cancelBlockedTimer = () => {}
-  #undecidedBytes = 0
+  #pendingBytes = 0
   #unfinishedBytes = 0
   /** Reading is paused at a publish, because the cluster's disks are full. */
   #isBlocked = false
@@ -93,7 +93,7 @@ export class AmqpConnection {
         this.#fail(error)
         this.#stream.end()
       },
-      received: () => this.#heartbeats?.heard(),
+      received: () => this.#heartbeats?.recordInput(),
       disconnected: () => this.#limitBlockedWait(),
       closed: () => closed(),
     })
@@ -107,12 +107,12 @@ export class AmqpConnection {
     if (!this.#isBlocked) return
     this.#isBlocked = false
     this.#cancelBlockedTimer()
-    if (this.#agreement?.hearsOfBlocks === true) this.#stream.send(0, { name: 'connection.unblocked' })
+    if (this.#agreement?.supportsBlocked === true) this.#stream.send(0, { name: 'connection.unblocked' })
     this.#stream.resume('blocked')
   }
 
   /** Closes the connection for a shutdown, once its publishes have their results or after `graceMs`. */
-  async shut(graceMs: number): Promise<void> {
+  async shutDown(graceMs: number): Promise<void> {
     this.#stream.pause('shutdown')
     await new Promise<void>((resolve) => {
       const cancel = this.#options.clock.setTimer(graceMs, resolve)
@@ -146,7 +146,7 @@ export class AmqpConnection {
       },
       tuned: ({ frameMax, heartbeatSeconds }) => {
         stream.frameMax = frameMax
-        if (heartbeatSeconds > 0) this.#beat(heartbeatSeconds * 1_000)
+        if (heartbeatSeconds > 0) this.#startHeartbeats(heartbeatSeconds * 1_000)
       },
       agreed: (agreement) => {
         this.#cancelTimer()
@@ -154,7 +154,7 @@ export class AmqpConnection {
         void this.#watchClient(agreement.client)
       },
       failed: (error) => this.#fail(error, 'connection.start-ok'),
-      hangUp: () => stream.end(),
+      disconnect: () => stream.end(),
     })
   }
 
@@ -165,11 +165,11 @@ export class AmqpConnection {
     throw new MeshError('Closed', 'the client has left')
   }
 
-  #beat(intervalMs: number): void {
+  #startHeartbeats(intervalMs: number): void {
     const stream = this.#stream
     this.#heartbeats = new Heartbeats(this.#options.clock, intervalMs, {
       beat: () => stream.heartbeat(),
-      silent: () => {
+      timedOut: () => {
         this.#options.logger.warn('an AMQP client sent no heartbeats', { intervalMs })
         stream.terminate()
       },
@@ -187,17 +187,17 @@ export class AmqpConnection {
   }
 
   #frame(type: number, channel: number, payload: Uint8Array): boolean {
-    if (this.#isClosing) this.#awaitAnswer(type, channel, payload)
+    if (this.#isClosing) this.#awaitCloseOk(type, channel, payload)
     else if (channel === 0 && type === FrameType.heartbeat) return true
     else if (channel === 0) this.#readControl(type, payload)
-    else if (this.#options.isFull() && isPublish(type, payload)) return this.#leaveUnread()
-    else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitRoom()
+    else if (this.#options.isDiskFull() && isPublish(type, payload)) return this.#leaveUnread()
+    else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitBudget()
     else this.#readChannel(type, channel, payload)
     return true
   }
 
   /** Leaves the message's body in the socket until other large messages free the memory budget. */
-  #awaitRoom(): false {
+  #awaitBudget(): false {
     this.#options.largeBodies.onFreed(() => this.#stream.resume('room'))
     this.#stream.pause('room')
     return false
@@ -206,7 +206,7 @@ export class AmqpConnection {
   /** Leaves the publish in the socket until the cluster accepts messages again. */
   #leaveUnread(): false {
     this.#isBlocked = true
-    if (this.#agreement?.hearsOfBlocks === true)
+    if (this.#agreement?.supportsBlocked === true)
       this.#stream.send(0, { name: 'connection.blocked', reason: 'low on disk' })
     this.#stream.pause('blocked')
     if (!this.#stream.isConnected) this.#limitBlockedWait()
@@ -243,24 +243,24 @@ export class AmqpConnection {
     }
   }
 
-  #addChannel(number: number): ChannelEnd | undefined {
+  #addChannel(number: number): ChannelFrames | undefined {
     const agreement = this.#agreement
     if (agreement === undefined) {
       this.#fail(new AmqpError(503, "expected 'connection.open', got a method of a channel"))
       return undefined
     }
-    const { channelMax, client, hearsOfCancels, login } = agreement
+    const { channelMax, client, supportsCancelNotify, login } = agreement
     if (this.#channels.size >= channelMax) {
       const limit = `the negotiated channel_max (${channelMax})`
       this.#fail(new AmqpError(530, `number of channels opened (${this.#channels.size}) has reached ${limit}`))
       return undefined
     }
     const stream = this.#stream
-    const end = new ChannelEnd(number, {
+    const end = new ChannelFrames(number, {
       clock: this.#options.clock,
       client,
       user: login.user,
-      hearsOfCancels,
+      supportsCancelNotify,
       uncommitted: this.#uncommitted,
       stream,
       isConnected: () => stream.isConnected && !this.#isClosing,
@@ -271,23 +271,23 @@ export class AmqpConnection {
         this.#channels.delete(number)
         this.#largeBodies.ended(number)
       },
-      undecided: (bytes) => this.#countUndecided(bytes),
+      addPendingBytes: (bytes) => this.#addPendingBytes(bytes),
     })
     this.#channels.set(number, end)
     return end
   }
 
-  #countUndecided(bytes: number): void {
-    this.#undecidedBytes += bytes
-    this.#largeBodies.undecided(bytes)
-    if (this.#undecidedBytes > UNDECIDED_BYTES_MAX) this.#stream.pause('undecided')
-    else if (this.#undecidedBytes <= UNDECIDED_BYTES_MAX / 2) this.#stream.resume('undecided')
+  #addPendingBytes(bytes: number): void {
+    this.#pendingBytes += bytes
+    this.#largeBodies.addPending(bytes)
+    if (this.#pendingBytes > PENDING_BYTES_MAX) this.#stream.pause('undecided')
+    else if (this.#pendingBytes <= PENDING_BYTES_MAX / 2) this.#stream.resume('undecided')
   }
 
   #receive(method: Method): void {
     switch (method.name) {
       case 'connection.close':
-        return this.#answerClose()
+        return this.#acceptClose()
       case 'connection.close-ok':
         return
       case 'connection.update-secret':
@@ -300,7 +300,7 @@ export class AmqpConnection {
     }
   }
 
-  #answerClose(): void {
+  #acceptClose(): void {
     void this.#release().then(() => {
       this.#stream.send(0, { name: 'connection.close-ok' })
       this.#stream.end()
@@ -308,11 +308,11 @@ export class AmqpConnection {
   }
 
   /** Closes the channel if the error is a soft one, or else the connection. `cause` is the method that failed. */
-  #fail(reason: unknown, cause?: MethodName, end?: ChannelEnd): void {
+  #fail(reason: unknown, cause?: MethodName, end?: ChannelFrames): void {
     if (this.#isClosing) return
     const error = this.#errorOf(reason)
     const numbers = cause === undefined ? { classId: 0, methodId: 0 } : numbersOf(cause)
-    if (end !== undefined && !error.isHard) return end.refuse(error, numbers)
+    if (end !== undefined && !error.isHard) return end.reject(error, numbers)
     this.#isClosing = true
     const { code: replyCode, replyText } = error
     this.#stream.send(0, { name: 'connection.close', replyCode, replyText, ...numbers })
@@ -332,10 +332,10 @@ export class AmqpConnection {
   }
 
   /** After the node's `connection.close`, all frames are dropped except the client's close and close-ok. */
-  #awaitAnswer(type: number, channel: number, payload: Uint8Array): void {
+  #awaitCloseOk(type: number, channel: number, payload: Uint8Array): void {
     if (type !== FrameType.method || channel !== 0) return
     const name = nameOf(payload)
-    if (name === 'connection.close') this.#answerClose()
+    if (name === 'connection.close') this.#acceptClose()
     if (name === 'connection.close-ok') this.#stream.end()
   }
 

@@ -54,7 +54,7 @@ export function asAmqpError(error: unknown): unknown {
   return new AmqpError(codes[error.code] ?? 541, error.message, { cause: error })
 }
 
-export function isRefusal(error: unknown, code: MeshError['code']): error is MeshError {
+export function hasCode(error: unknown, code: MeshError['code']): error is MeshError {
   return error instanceof MeshError && error.code === code
 }
 
@@ -63,6 +63,6 @@ export function isRefusal(error: unknown, code: MeshError['code']): error is Mes
  * the queue is exclusive to another connection.
  */
 export function ofQueue(error: unknown, queue: string): unknown {
-  if (queue === '' || isRefusal(error, 'NotFound')) return notFound('queue', queue)
-  return isRefusal(error, 'Precondition') ? locked(queue) : error
+  if (queue === '' || hasCode(error, 'NotFound')) return notFound('queue', queue)
+  return hasCode(error, 'Precondition') ? locked(queue) : error
 }

@@ -4,52 +4,52 @@ import { every } from '../../base/clock.ts'
 import type { Clock } from '../shared/adapter.ts'
 
 /** The connection is checked twice per interval. A client times out after two intervals without input. */
-const LOOKS_PER_INTERVAL = 2
-const SILENT_LOOKS_MAX = 2 * LOOKS_PER_INTERVAL
+const CHECKS_PER_INTERVAL = 2
+const IDLE_CHECKS_MAX = 2 * CHECKS_PER_INTERVAL
 
-export interface HeartbeatUser {
+export interface HeartbeatCallbacks {
   /** Sends a heartbeat. */
   beat(): void
   /** The client has timed out. */
-  silent(): void
+  timedOut(): void
   /** Whether reading is paused, so that a lack of input says nothing about the client. */
   readonly isPaused: boolean
 }
 
 export class Heartbeats {
   readonly #clock: Clock
-  readonly #user: HeartbeatUser
+  readonly #callbacks: HeartbeatCallbacks
   readonly #stop: () => void
   /** The number of checks since the last input. */
-  #silentLooks = 0
+  #idleChecks = 0
 
-  constructor(clock: Clock, intervalMs: number, user: HeartbeatUser) {
+  constructor(clock: Clock, intervalMs: number, callbacks: HeartbeatCallbacks) {
     this.#clock = clock
-    this.#user = user
-    this.#stop = every(clock, intervalMs / LOOKS_PER_INTERVAL, () => this.#look())
+    this.#callbacks = callbacks
+    this.#stop = every(clock, intervalMs / CHECKS_PER_INTERVAL, () => this.#check())
   }
 
   /** Records input from the client. */
-  heard(): void {
-    this.#silentLooks = 0
+  recordInput(): void {
+    this.#idleChecks = 0
   }
 
   stop(): void {
     this.#stop()
   }
 
-  #look(): void {
-    this.#user.beat()
-    if (this.#user.isPaused) return this.heard()
-    this.#silentLooks++
-    if (!this.#isSilent) return
+  #check(): void {
+    this.#callbacks.beat()
+    if (this.#callbacks.isPaused) return this.recordInput()
+    this.#idleChecks++
+    if (!this.#isTimedOut) return
     // After a stall of this process, the client's input may be waiting in the socket. It is read before the timeout fires.
     this.#clock.defer(() => {
-      if (this.#isSilent) this.#user.silent()
+      if (this.#isTimedOut) this.#callbacks.timedOut()
     })
   }
 
-  get #isSilent(): boolean {
-    return this.#silentLooks > SILENT_LOOKS_MAX
+  get #isTimedOut(): boolean {
+    return this.#idleChecks > IDLE_CHECKS_MAX
   }
 }

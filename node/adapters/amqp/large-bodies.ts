@@ -46,7 +46,7 @@ export class LargeBodies {
   }
 
   /** Charges one message that awaits its result from the cluster. A negative size releases it. */
-  undecided(bytes: number): void {
+  addPending(bytes: number): void {
     if (Math.abs(bytes) > LARGE_BYTES) this.#budget.add(bytes)
   }
 

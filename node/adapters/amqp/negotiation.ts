@@ -23,12 +23,12 @@ export interface Agreement {
   readonly login: Login
   readonly channelMax: number
   /** The client understands `connection.blocked`. */
-  readonly hearsOfBlocks: boolean
+  readonly supportsBlocked: boolean
   /** The client expects `basic.cancel` when a consumer's queue is deleted. */
-  readonly hearsOfCancels: boolean
+  readonly supportsCancelNotify: boolean
 }
 
-export interface NegotiationUser {
+export interface NegotiationCallbacks {
   readonly serverProperties: Table
   send(method: Method): void
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
@@ -41,19 +41,19 @@ export interface NegotiationUser {
   agreed(agreement: Agreement): void
   failed(error: unknown): void
   /** Closes the socket without an error frame. */
-  hangUp(): void
+  disconnect(): void
 }
 
 export class Negotiation {
-  readonly #user: NegotiationUser
+  readonly #callbacks: NegotiationCallbacks
   #expected: 'connection.start-ok' | 'connection.tune-ok' | 'connection.open' = 'connection.start-ok'
   #login: Login = { user: '', password: '', isAnonymous: false }
   #client: Client | undefined
   #properties: Table = {}
   #channelMax = CHANNEL_MAX
 
-  constructor(user: NegotiationUser) {
-    this.#user = user
+  constructor(user: NegotiationCallbacks) {
+    this.#callbacks = user
   }
 
   /** The SDK client, as soon as the login has succeeded. */
@@ -62,9 +62,9 @@ export class Negotiation {
   }
 
   start(): void {
-    const { serverProperties } = this.#user
+    const { serverProperties } = this.#callbacks
     const [mechanisms, locales] = [Buffer.from(MECHANISMS), Buffer.from('en_US')]
-    this.#user.send({
+    this.#callbacks.send({
       name: 'connection.start',
       versionMajor: 0,
       versionMinor: 9,
@@ -87,26 +87,26 @@ export class Negotiation {
   #logIn({ clientProperties, mechanism, response }: Extract<Method, { name: 'connection.start-ok' }>): void {
     this.#properties = clientProperties
     this.#login = readLogin(mechanism, response)
-    this.#user.pause()
-    this.#user.connect(this.#login, nameOf(clientProperties)).then(
+    this.#callbacks.pause()
+    this.#callbacks.connect(this.#login, nameOf(clientProperties)).then(
       (client) => {
         this.#client = client
         this.#expected = 'connection.tune-ok'
         const limits = { channelMax: CHANNEL_MAX, frameMax: FRAME_MAX, heartbeat: HEARTBEAT_SECONDS }
-        this.#user.send({ name: 'connection.tune', ...limits })
-        this.#user.resume()
+        this.#callbacks.send({ name: 'connection.tune', ...limits })
+        this.#callbacks.resume()
       },
-      (error: unknown) => this.#refuse(error, mechanism),
+      (error: unknown) => this.#rejectLogin(error, mechanism),
     )
   }
 
-  #refuse(error: unknown, mechanism: string): void {
+  #rejectLogin(error: unknown, mechanism: string): void {
     const isWrong = error instanceof MeshError && error.code === 'Unauthorized'
-    if (!isWrong) return this.#user.failed(error)
+    if (!isWrong) return this.#callbacks.failed(error)
     // Clients without this capability treat a close at this point as a protocol error.
-    if (!this.#can('authentication_failure_close')) return this.#user.hangUp()
+    if (!this.#can('authentication_failure_close')) return this.#callbacks.disconnect()
     const text = `Login was refused using authentication mechanism ${mechanism}`
-    this.#user.failed(new AmqpError(403, text, { cause: error }))
+    this.#callbacks.failed(new AmqpError(403, text, { cause: error }))
   }
 
   #tune({ channelMax, frameMax, heartbeat }: Extract<Method, { name: 'connection.tune-ok' }>): void {
@@ -131,19 +131,19 @@ export class Negotiation {
     // Zero means that the client has no limit of its own.
     this.#channelMax = channelMax || CHANNEL_MAX
     this.#expected = 'connection.open'
-    this.#user.tuned({ frameMax: frameMax || FRAME_MAX, heartbeatSeconds: heartbeat })
+    this.#callbacks.tuned({ frameMax: frameMax || FRAME_MAX, heartbeatSeconds: heartbeat })
   }
 
   /** Some clients parse a URL that ends in `/` as the empty virtual host. */
   #open(virtualHost: string): void {
     if (virtualHost !== '/' && virtualHost !== '') throw new AmqpError(530, `vhost ${virtualHost} not found`)
-    this.#user.send({ name: 'connection.open-ok' })
-    this.#user.agreed({
+    this.#callbacks.send({ name: 'connection.open-ok' })
+    this.#callbacks.agreed({
       client: this.#client!,
       login: this.#login,
       channelMax: this.#channelMax,
-      hearsOfBlocks: this.#can('connection.blocked'),
-      hearsOfCancels: this.#can('consumer_cancel_notify'),
+      supportsBlocked: this.#can('connection.blocked'),
+      supportsCancelNotify: this.#can('consumer_cancel_notify'),
     })
   }
 

@@ -15,17 +15,17 @@ export function awaitHeader(
   clock: Clock,
   timeoutMs: number,
   accept: () => void,
-  refuse: (answer: Buffer) => void,
+  refuse: (reply: Buffer) => void,
 ): void {
   const destroy = () => void socket.destroy()
   const cancel = clock.setTimer(timeoutMs, destroy)
-  const look = () => {
+  const onReadable = () => {
     const header: Buffer | null = socket.read(HEADER.length)
     if (header === null) return
     cancel()
-    socket.off('readable', look).off('error', destroy).off('close', cancel)
+    socket.off('readable', onReadable).off('error', destroy).off('close', cancel)
     if (header.equals(HEADER) || header.equals(FORMER_HEADER)) accept()
     else refuse(HEADER)
   }
-  socket.on('readable', look).on('error', destroy).on('close', cancel)
+  socket.on('readable', onReadable).on('error', destroy).on('close', cancel)
 }

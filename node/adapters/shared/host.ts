@@ -5,7 +5,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { Access } from '../../auth/access.ts'
 import { backgroundClock } from '../../base/clock.ts'
 import type { NodeConfig } from '../../config/config.ts'
-import type { FarEnd } from '../../listeners/in-process-socket.ts'
+import type { RemoteClient } from '../../listeners/in-process-socket.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
 import type { AdapterList } from './adapter.ts'
 import { credentialsOf, type Login } from './login.ts'
@@ -27,7 +27,7 @@ export interface NodeContext {
   readonly certificates: Certificates | undefined
   readonly access: Access
   /** Connects an in-process SDK client on behalf of a remote client. */
-  readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: FarEnd) => Promise<Client>
+  readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: RemoteClient) => Promise<Client>
   /** Resolves when the node serves clients. */
   readonly ready: () => Promise<void>
   /** Whether the node can take one more client. */
@@ -65,7 +65,7 @@ function untilReady({ ready }: NodeContext): Promise<void> {
   })
 }
 
-function remoteOf(socket: Socket): FarEnd {
+function remoteOf(socket: Socket): RemoteClient {
   return {
     address: socket.remoteAddress,
     get bufferedBytes() {

@@ -33,9 +33,9 @@ export interface CertificateFiles {
 }
 
 const DAY_MS = 24 * 3_600_000
-const AUTHORITY_DAYS = 3650
+const CA_DAYS = 3650
 /** Certificates are backdated by this much to allow for clock skew, milliseconds. */
-const CLOCK_SPARE_MS = DAY_MS
+const CLOCK_SKEW_MS = DAY_MS
 /** One label of a host name. */
 const label = '[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?'
 /** Clients accept a wildcard only before two or more labels. */
@@ -47,7 +47,7 @@ export function addCertCommand(program: Command): void {
     .description('create TLS certificates for nodes, and a CA that signs them')
     .argument('<nodes...>', 'NAME=HOST,… of each node: the names and addresses in its URLs', collectNodes)
     .option('--out <dir>', 'folder for the files', 'certs')
-    .option('--days <n>', 'how long the certificates are valid', parseInteger(1, AUTHORITY_DAYS), 365)
+    .option('--days <n>', 'how long the certificates are valid', parseInteger(1, CA_DAYS), 365)
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
@@ -102,12 +102,12 @@ export async function writeCertificates(
   mkdirSync(folder, { recursive: true })
   const nowMs = Date.now()
   const lasting = (most: number) => ({
-    notBefore: new Date(nowMs - CLOCK_SPARE_MS),
+    notBefore: new Date(nowMs - CLOCK_SKEW_MS),
     notAfter: new Date(nowMs + most * DAY_MS),
   })
-  let authority = readAuthority(folder)
+  let authority = readCa(folder)
   if (authority === undefined) {
-    authority = await makeAuthority('meshmq test authority', lasting(AUTHORITY_DAYS))
+    authority = await makeAuthority('meshmq test authority', lasting(CA_DAYS))
     writePair(folder, 'ca', authority)
   }
   const made: CertificateFiles[] = []
@@ -120,7 +120,7 @@ export async function writeCertificates(
 }
 
 /** Throws MeshError `Precondition` if the folder has only one of the CA's two files. */
-function readAuthority(folder: string): Issued | undefined {
+function readCa(folder: string): Issued | undefined {
   const { cert, key } = filesOf(folder, 'ca')
   if (existsSync(cert) && existsSync(key)) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') }
   if (!existsSync(cert) && !existsSync(key)) return undefined

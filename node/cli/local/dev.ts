@@ -79,7 +79,7 @@ function collectOrigins(text: string, previous?: readonly string[]): string[] {
 
 async function runCluster(options: DevCommandOptions, adapters: AdapterList): Promise<void> {
   const { nodes, port, data } = options
-  refuseOtherSize(data, nodes)
+  checkStoredSize(data, nodes)
   const stop = stopSignal()
   const urls = Array.from({ length: nodes }, (_, i) => `${options.tls ? 'wss' : 'ws'}://127.0.0.1:${port + i}`)
   await refuseUsedPorts(options)
@@ -90,12 +90,12 @@ async function runCluster(options: DevCommandOptions, adapters: AdapterList): Pr
   const cluster = urls.map((url, i) => `n${i + 1}=${url}`).join(',')
   const processes = urls.map((url, i) => {
     const id = `n${i + 1}`
-    const place = ['--listen', new URL(url).host, '--data', path.join(data, id)]
+    const location = ['--listen', new URL(url).host, '--data', path.join(data, id)]
     const origins = (options.origin ?? []).flatMap((origin) => ['--origin', origin])
     const tls = Object.entries(certificate ?? {}).flatMap(([part, file]) => [`--tls-${part}`, file])
     const listeners = [...adapterPorts].flatMap(([name, first]) => [`--${name}`, `127.0.0.1:${first + i}`])
     const more = [...origins, ...tls, ...listeners, '--log-level', options.logLevel]
-    return new NodeProcess(id, ['start', '--id', id, ...place, '--cluster', cluster, ...more])
+    return new NodeProcess(id, ['start', '--id', id, ...location, '--cluster', cluster, ...more])
   })
   printHint(`starting ${nodes === 1 ? 'one node' : `${nodes} nodes`}, data in ${data}`)
   try {
@@ -120,7 +120,7 @@ async function makeCertificate(data: string): Promise<{ cert: string; key: strin
 }
 
 /** The membership is part of the stored state, so a data directory cannot be reused with another number of nodes. */
-function refuseOtherSize(data: string, nodes: number): void {
+function checkStoredSize(data: string, nodes: number): void {
   let stored: string[]
   try {
     stored = readdirSync(data).filter((name) => /^n\d+$/.test(name))
@@ -145,11 +145,11 @@ async function untilReady(
   for (const url of urls) {
     for (;;) {
       if (stop.aborted) return
-      const ended = processes.find((node) => node.ending !== undefined)
-      if (ended !== undefined) throw new MeshError('Connection', `${ended.id} ${ended.ending} before it was ready`)
-      const answer = await fetchAdmin(url, '/readyz', caller)
-      if (answer?.ok) break
-      await refuseStrangers(processes, urls, data, caller)
+      const ended = processes.find((node) => node.exitReason !== undefined)
+      if (ended !== undefined) throw new MeshError('Connection', `${ended.id} ${ended.exitReason} before it was ready`)
+      const response = await fetchAdmin(url, '/readyz', caller)
+      if (response?.ok) break
+      await checkSameCluster(processes, urls, data, caller)
       if (deadline.aborted) {
         throw new MeshError('Timeout', `the node at ${url} was not ready after ${READY_TIMEOUT_MS / 1000} s`)
       }
@@ -157,25 +157,25 @@ async function untilReady(
     }
   }
   // Nodes that each form a separate cluster are all ready too.
-  await refuseStrangers(processes, urls, data, caller)
+  await checkSameCluster(processes, urls, data, caller)
 }
 
 /**
  * Rejects nodes of different clusters, because they never merge. This happens after a node's data directory has been
  * copied or moved.
  */
-async function refuseStrangers(
+async function checkSameCluster(
   processes: readonly NodeProcess[],
   urls: readonly string[],
   data: string,
   caller: AdminCaller | undefined,
 ): Promise<void> {
-  const answers = await Promise.all(urls.map((url) => fetchAdmin(url, '/status?stateHash=0', caller)))
+  const responses = await Promise.all(urls.map((url) => fetchAdmin(url, '/status?stateHash=0', caller)))
   // The error names all nodes, so the check waits until all of them respond.
-  if (answers.some((answer) => !answer?.ok)) return
+  if (responses.some((response) => !response?.ok)) return
   const nodesOf = new Map<string, string[]>()
-  answers.forEach((answer, i) => {
-    const { clusterId } = answer!.value as NodeStatus
+  responses.forEach((response, i) => {
+    const { clusterId } = response!.value as NodeStatus
     if (clusterId !== undefined) nodesOf.set(clusterId, [...(nodesOf.get(clusterId) ?? []), processes[i]!.id])
   })
   if (nodesOf.size < 2) return

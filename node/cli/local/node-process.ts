@@ -15,7 +15,7 @@ export class NodeProcess {
   readonly id: string
   readonly ended: Promise<string>
   /** A human-readable description of the exit; undefined while the process runs. */
-  ending: string | undefined
+  exitReason: string | undefined
   readonly #child: ChildProcess
 
   constructor(id: string, args: readonly string[]) {
@@ -27,9 +27,9 @@ export class NodeProcess {
     createInterface(this.#child.stdout!).on('line', (line) => process.stdout.write(`${id} | ${line}\n`))
     createInterface(this.#child.stderr!).on('line', (line) => process.stderr.write(`${id} | ${line}\n`))
     this.ended = new Promise((resolve) => {
-      const end = (ending: string) => {
-        this.ending ??= ending
-        resolve(this.ending)
+      const end = (exitReason: string) => {
+        this.exitReason ??= exitReason
+        resolve(this.exitReason)
       }
       this.#child.once('error', (error) => end(`could not be started (${error.message})`))
       // 'close' comes after the last line of output, 'exit' may come before it.
@@ -45,7 +45,7 @@ export class NodeProcess {
 
   /** Stops the process. Resolves after its exit, with the node's id if it had to be killed. */
   async stop(): Promise<string | undefined> {
-    if (this.ending !== undefined) return undefined
+    if (this.exitReason !== undefined) return undefined
     let killed = false
     const timer = setTimeout(() => {
       killed = true

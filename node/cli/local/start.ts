@@ -74,7 +74,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
     keepHeapHeadroom()
     const why = await Promise.race([node.failed, request.made, parentGone()])
     const { logger } = nodeOptions
-    if (typeof logger === 'object') tellStop(logger, why)
+    if (typeof logger === 'object') logStop(logger, why)
     await node.stop()
   } finally {
     // The IPC channel to the parent would keep the process alive after a failed start or a fatal error.
@@ -83,8 +83,8 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   }
 }
 
-function tellStop(logger: Logger, why: string): void {
-  logger.info('the node was asked to stop, and stops in good order', { by: why })
+function logStop(logger: Logger, why: string): void {
+  logger.info('the node was asked to stop, and stops gracefully', { by: why })
 }
 
 /** Resolves when the parent process has exited. A node that `meshmq dev` started must not outlive it, even after a kill. */

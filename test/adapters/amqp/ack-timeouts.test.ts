@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { AckTimeouts } from '../../../node/adapters/amqp/methods/ack-timeouts.ts'
 
-/** A clock whose time passes when the test says so. */
+/** A clock that the test advances. */
 function handClock() {
   let nowMs = 0
   const timers = new Map<object, { readonly atMs: number; readonly callback: () => void }>()
@@ -19,7 +19,7 @@ function handClock() {
   return { now: () => nowMs, setTimer, defer: (callback: () => void) => callback(), advance, timers }
 }
 
-it('Each message has the time of its own consumer, and those that the client has settled have none', () => {
+it("each delivery has its own consumer's timeout, and settled deliveries do not time out", () => {
   const clock = handClock()
   const open = new Set<object>()
   const exceeded: number[] = []
@@ -47,7 +47,7 @@ it('Each message has the time of its own consumer, and those that the client has
   expect(exceeded).toEqual([1_000])
 })
 
-it('A time of years is not over at once, and no timer stays behind a channel that is closed', () => {
+it('a timeout of years does not fire at once, and a closed channel leaves no timer', () => {
   const clock = handClock()
   const delivery = {}
   const timeouts = new AckTimeouts(

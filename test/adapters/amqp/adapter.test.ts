@@ -1,4 +1,4 @@
-/** The door of real nodes: who may come in, over TLS too, and where its clients show up. */
+/** The AMQP adapter on real nodes: logins, TLS, limits, shutdown and metrics. */
 import { readFileSync } from 'node:fs'
 import amqp, { type ChannelModel } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -15,7 +15,7 @@ const listen = { amqp: { listen: '127.0.0.1:0' } }
 
 async function connect(url: string, options?: object): Promise<ChannelModel> {
   const connection = await amqp.connect(url, options)
-  // Tests end connections in ways that a client takes for errors.
+  // Tests close connections in ways that the client reports as errors.
   connection.on('error', () => {})
   return connection
 }
@@ -31,7 +31,7 @@ describe('a node without users and tokens', () => {
 
   afterAll(() => mesh.close())
 
-  it('lets guest in, and lists the client with its library', async () => {
+  it('accepts guest, and lists the client with its library', async () => {
     const connection = await connect(`amqp://127.0.0.1:${port}`, { clientProperties: { connection_name: 'worker' } })
     const { connections } = await (await mesh.client('n1')).admin.connections({ search: 'worker' })
     expect(connections).toMatchObject([
@@ -42,7 +42,7 @@ describe('a node without users and tokens', () => {
     await eventually(async () => (await metricOf(mesh.url('n1'), 'meshmq_amqp_connections')) === 0)
   })
 
-  it('calls itself a version of RabbitMQ for which Celery raises the prefetch of its channel', async () => {
+  it('reports a RabbitMQ version for which Celery raises the prefetch of its channel', async () => {
     const client = closeAfterTest(new RawClient(port))
     client.socket.write(header)
     expect((await client.next('connection.start')).serverProperties).toMatchObject({
@@ -60,14 +60,14 @@ describe('a node without users and tokens', () => {
     ['too large frames', 530, { frameMax: 1_000_000 }],
     ['too small frames', 530, { frameMax: 100 }],
     ['too many channels', 530, { channelMax: 60_000 }],
-  ])('refuses %s with %i', async (_, code, introduction) => {
+  ])('rejects %s with %i', async (_, code, introduction) => {
     const client = closeAfterTest(await RawClient.open(port, introduction))
     expect(await client.next('connection.close')).toMatchObject({ replyCode: code })
     client.send(0, { name: 'connection.close-ok' })
     await client.closed()
   })
 
-  it('only hangs up on a client with a wrong password that cannot be told', async () => {
+  it('closes the socket after a wrong password if the client lacks authentication_failure_close', async () => {
     const introduction = {
       login: ['PLAIN', '\0guest\0x'],
       capabilities: { authentication_failure_close: false },
@@ -80,19 +80,22 @@ describe('a node without users and tokens', () => {
   it.each<[string, Introduction]>([
     ['the virtual host without a name', { virtualHost: '' }],
     ['AMQPLAIN', { login: ['AMQPLAIN', '\x05LOGINS\0\0\0\x05guest\x08PASSWORDS\0\0\0\x05guest'] }],
-  ])('takes %s', async (_, introduction) => {
+  ])('accepts %s', async (_, introduction) => {
     const client = closeAfterTest(await RawClient.open(port, introduction))
     expect([client.isClosed, client.methods]).toEqual([false, []])
   })
 
-  it.each(['AMQP\x01\x01\x08\x00', 'GET / HTTP/1.1\r\n\r\n'])('answers %j with its own protocol', async (first) => {
-    const client = closeAfterTest(new RawClient(port))
-    const answer: Buffer[] = []
-    client.socket.removeAllListeners('data').on('data', (chunk) => answer.push(chunk))
-    client.socket.write(first)
-    await client.closed()
-    expect(Buffer.concat(answer)).toEqual(header)
-  })
+  it.each(['AMQP\x01\x01\x08\x00', 'GET / HTTP/1.1\r\n\r\n'])(
+    'replies to %j with the supported protocol header',
+    async (first) => {
+      const client = closeAfterTest(new RawClient(port))
+      const answer: Buffer[] = []
+      client.socket.removeAllListeners('data').on('data', (chunk) => answer.push(chunk))
+      client.socket.write(first)
+      await client.closed()
+      expect(Buffer.concat(answer)).toEqual(header)
+    },
+  )
 })
 
 describe('users and tokens', () => {
@@ -115,7 +118,7 @@ describe('users and tokens', () => {
     ['a password', 'ann:p%3Ass%20w%40rd'],
     ["a token of the user's own", 'ann:a-token-of-ann-with-enough-characters'],
     ['a token of the node with any name', 'anybody:the-token-of-the-node'],
-  ])('take %s', async (_, login) => {
+  ])('accept %s', async (_, login) => {
     const connection = await connect(`amqp://${login}@127.0.0.1:${port}`)
     const { admin } = await mesh.client('n1', { token: 'the-token-of-the-node' })
     const { connections } = await admin.connections({ search: 'amqplib' })
@@ -124,7 +127,7 @@ describe('users and tokens', () => {
   })
 
   it.each(['guest:guest', 'ann:wrong', 'root:a-token-of-ann-with-enough-characters', 'ann:', ':'])(
-    'refuse %s',
+    'reject %s',
     async (login) => {
       await expect(connect(`amqp://${login}@127.0.0.1:${port}`)).rejects.toThrow(/403|ACCESS_REFUSED/)
     },
@@ -132,7 +135,7 @@ describe('users and tokens', () => {
 })
 
 describe('a node with TLS', () => {
-  it('takes TLS on the same port, and tells others that it has to be', async () => {
+  it('accepts TLS on the same port, and rejects plaintext with an explanation', async () => {
     const authority = new TestAuthority()
     const tls = await authority.sign('amqp')
     const mesh = closeAfterTest(await TestMesh.start({ ...listen, tls }, 1))
@@ -145,7 +148,7 @@ describe('a node with TLS', () => {
   })
 })
 
-it('a node that stops sends its clients elsewhere, and does not wait for them', async () => {
+it('a stopping node closes its connections with 320, and does not wait for the drain timeout', async () => {
   const mesh = closeAfterTest(await TestMesh.start({ ...listen, drainMs: 60_000 }, 1))
   const connection = await connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)
   const closed = new Promise<Error>((resolve) => connection.once('close', resolve))
@@ -153,7 +156,7 @@ it('a node that stops sends its clients elsewhere, and does not wait for them', 
   expect((await closed).message).toContain('320')
 })
 
-it('a node with as many clients as it may have refuses further ones, and says so', async () => {
+it('a node at its connection limit rejects further clients with the reason', async () => {
   const mesh = closeAfterTest(await TestMesh.start({ ...listen, connectionsMax: 1 }, 1))
   await mesh.client('n1')
   const client = closeAfterTest(new RawClient(mesh.node('n1').amqpPort!))
@@ -163,14 +166,14 @@ it('a node with as many clients as it may have refuses further ones, and says so
   })
 })
 
-it('a port in use stops the start of a node', async () => {
+it('a port in use fails the start of a node', async () => {
   const mesh = closeAfterTest(await TestMesh.start(listen, 1))
   const other = closeAfterTest(await TestMesh.prepare({ amqp: { listen: `127.0.0.1:${mesh.node('n1').amqpPort}` } }, 1))
   await expect(other.startNode('n1')).rejects.toThrow(/^amqp\.listen: 127\.0\.0\.1:\d+ is in use$/)
 })
 
-it('tells a client that publishes while the disks are nearly full', async () => {
-  // No disk has so much room.
+it('sends connection.blocked to a client that publishes while the disks are nearly full', async () => {
+  // No disk has this much free space.
   const mesh = closeAfterTest(await TestMesh.start({ ...listen, diskReserveBytes: 2 ** 52 }, 1))
   const connection = await connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)
   const channel = await connection.createChannel()
@@ -201,7 +204,7 @@ it('a client that reads slowly holds back only its own messages', async () => {
   for (let i = 0; i < 60; i++) expect((await slow.next('basic.deliver')).content!.body.length).toBe(1_000_000)
 })
 
-it('a connection outlives the leader of the cluster, and its messages are confirmed by the next one', async () => {
+it('a connection survives a leader change, and its messages are confirmed by the new leader', async () => {
   const mesh = closeAfterTest(await TestMesh.start(listen))
   const leader = await mesh.leader()
   const other = mesh.ids.find((id) => id !== leader)!

@@ -1,4 +1,4 @@
-/** RabbitMQ's clients and programs with the SDK share topics and queues: bodies, headers, questions and answers. */
+/** AMQP and SDK clients share topics and queues: bodies, headers, requests and replies. */
 import type { ConsumeMessage } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import type { Message } from '../../../client/index.ts'
@@ -9,7 +9,7 @@ const json = { contentType: 'application/json' }
 const bytesOf = (value: unknown) => Buffer.from(JSON.stringify(value))
 
 describe('A topic', () => {
-  it('brings JSON of AMQP to handlers as an object, with its headers', async () => {
+  it('delivers JSON from AMQP to SDK handlers as an object, with its headers', async () => {
     const [client, channel, topic] = [await sdk(), await openChannel(), newName()]
     const seen: Message[] = []
     await client.subscribe(topic, (message) => void seen.push(message))
@@ -20,7 +20,7 @@ describe('A topic', () => {
     expect(seen[0]!.headers).toEqual({ tenant: 'acme', price: 19.99 })
   })
 
-  it('brings an object of the SDK to clients of AMQP as JSON, with its headers', async () => {
+  it('delivers an object from the SDK to AMQP clients as JSON, with its headers', async () => {
     const [client, channel, topic] = [await sdk(), await openChannel(), newName()]
     const { queue } = await channel.assertQueue('', { exclusive: true })
     await channel.bindQueue(queue, 'amq.topic', topic)
@@ -31,26 +31,29 @@ describe('A topic', () => {
   })
 })
 
-describe('A question', () => {
-  it.each(['a queue of its own', 'direct reply-to'])('of AMQP with %s gets its answer from a handler', async (kind) => {
-    const [client, channel, name] = [await sdk(), await openChannel(), newName()]
-    const work = client.queue(name)
-    await work.declare()
-    await work.consume(async ({ body, replyTo, correlationId }) => {
-      await client.queue(replyTo!).send({ double: 2 * body.n }, { correlationId: correlationId! })
-    })
-    const isDirect = kind === 'direct reply-to'
-    const replyTo = isDirect
-      ? 'amq.rabbitmq.reply-to'
-      : (await channel.assertQueue(`answers to ${name}`, { exclusive: true })).queue
-    const answers: ConsumeMessage[] = []
-    await channel.consume(replyTo, (answer) => void answers.push(answer!), { noAck: true })
-    channel.sendToQueue(name, bytesOf({ n: 4 }), { ...json, replyTo, correlationId: '7' })
-    await eventually(() => answers.length === 1)
-    expect([String(answers[0]!.content), answers[0]!.properties.correlationId]).toEqual(['{"double":8}', '7'])
-  })
+describe('A request', () => {
+  it.each(['a queue of its own', 'direct reply-to'])(
+    'from AMQP with %s gets its reply from an SDK handler',
+    async (kind) => {
+      const [client, channel, name] = [await sdk(), await openChannel(), newName()]
+      const work = client.queue(name)
+      await work.declare()
+      await work.consume(async ({ body, replyTo, correlationId }) => {
+        await client.queue(replyTo!).send({ double: 2 * body.n }, { correlationId: correlationId! })
+      })
+      const isDirect = kind === 'direct reply-to'
+      const replyTo = isDirect
+        ? 'amq.rabbitmq.reply-to'
+        : (await channel.assertQueue(`answers to ${name}`, { exclusive: true })).queue
+      const answers: ConsumeMessage[] = []
+      await channel.consume(replyTo, (answer) => void answers.push(answer!), { noAck: true })
+      channel.sendToQueue(name, bytesOf({ n: 4 }), { ...json, replyTo, correlationId: '7' })
+      await eventually(() => answers.length === 1)
+      expect([String(answers[0]!.content), answers[0]!.properties.correlationId]).toEqual(['{"double":8}', '7'])
+    },
+  )
 
-  it('of the SDK gets its answer from a server that speaks AMQP', async () => {
+  it('from the SDK gets its reply from an AMQP responder', async () => {
     const [client, channel, name] = [await sdk(), await openChannel(), newName()]
     await channel.assertQueue(name)
     await channel.consume(name, (question) => {
@@ -69,7 +72,7 @@ describe('A question', () => {
 })
 
 describe('A headers exchange for dead letters', () => {
-  it('judges the headers that the publisher gave, in either world', async () => {
+  it("matches the publisher's headers, from AMQP and from the SDK", async () => {
     const [client, channel, name] = [await sdk(), await openChannel(), newName()]
     const [failed, jobs] = [`${name}.failed`, `${name}.jobs`]
     await channel.assertExchange(failed, 'headers')

@@ -1,10 +1,10 @@
-/** Whatever a client has sent before it closes takes effect. The clients here send everything without awaiting replies. */
+/** All methods that a client sends before it closes take effect. The clients here do not await replies. */
 import { describe, expect, it } from 'vitest'
 import { Channel } from '../../../node/adapters/amqp/channel.ts'
-import type { ChannelHost } from '../../../node/adapters/amqp/channel-context.ts'
+import type { ChannelContext } from '../../../node/adapters/amqp/channel-context.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { UnknownArguments } from '../../../node/adapters/amqp/mapping/unknown-arguments.ts'
-import { Answers } from '../../../node/adapters/amqp/methods/local-replies.ts'
+import { LocalReplies } from '../../../node/adapters/amqp/methods/local-replies.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -30,7 +30,7 @@ const consume = (queue: string, noAck: boolean): Method => ({
 })
 const has = (client: RawClient, name: string) => client.methods.some((method) => method.name === name)
 
-/** Resolves when the node has ended the session of the raw client, which it does last. */
+/** Resolves when the node has ended the raw client's session, which is its last step. */
 async function sessionEnded(): Promise<void> {
   const { admin } = await sdk()
   await eventually(async () => (await admin.connections({ search: 'raw' })).connections.length === 0)
@@ -52,7 +52,7 @@ const closes: Record<string, (client: RawClient) => Promise<unknown>> = {
 }
 
 describe.each(Object.entries(closes))('before %s', (_, close) => {
-  it('publishes behind declarations and behind the first message to an exchange are stored', async () => {
+  it('publishes after declarations and after the first message to an exchange are stored', async () => {
     const [client, queue] = [await openRaw(), newName()]
     client.send(1, declare(queue))
     const binding = { queue, exchange: 'amq.direct', routingKey: queue, noWait: true, arguments: {} }
@@ -62,7 +62,7 @@ describe.each(Object.entries(closes))('before %s', (_, close) => {
     expect(await bodiesOf(await openChannel(), queue)).toEqual(['a', 'b', 'c'])
   })
 
-  it.each(['basic.get', 'basic.consume'])('acks, rejects and nacks of what %s gave are applied', async (how) => {
+  it.each(['basic.get', 'basic.consume'])('acks, rejects and nacks of deliveries from %s are applied', async (how) => {
     const [channel, client, queue, dead] = [await openChannel(), await openRaw(), newName(), newName()]
     await channel.assertQueue(dead)
     await channel.assertQueue(queue, { deadLetterExchange: '', deadLetterRoutingKey: dead })
@@ -92,7 +92,7 @@ describe.each(Object.entries(closes))('before %s', (_, close) => {
     expect(await bodiesOf(await openChannel(), queue)).toEqual(['a', 'b'])
   })
 
-  it('large messages that pause the socket are stored, and the small ones behind them', async () => {
+  it('large messages that pause the socket are stored, and so are the small ones after them', async () => {
     const [client, queue] = [await openRaw(), newName()]
     client.send(1, declare(queue))
     for (let i = 0; i < 2; i++) client.send(1, publish('', queue), message(Buffer.alloc(9 * MIB)))
@@ -133,7 +133,7 @@ it('connection.close finishes the methods of all channels before it ends the con
   expect(await bodiesOf(channel, queue)).toEqual(['kept'])
 })
 
-it('a method that fails behind a close is reported, and the close is answered too', async () => {
+it('a method that fails while a close is pending is reported, and the close gets its reply too', async () => {
   const client = await openRaw()
   client.send(1, publish(newName(), ''), message('a'))
   client.send(1, { name: 'channel.close', ...normal })
@@ -153,7 +153,7 @@ it('a message that is too large closes the channel after the methods before it',
   expect(await bodiesOf(await openChannel(), queue)).toEqual(['before'])
 })
 
-it('basic.get without acknowledgement takes nothing for a client that is gone', async () => {
+it('basic.get in no-ack mode removes no message for a disconnected client', async () => {
   const [channel, client, queue] = [await openChannel(), await openRaw(), newName()]
   await channel.assertQueue(queue)
   await fill(channel, queue, 'a')
@@ -166,8 +166,8 @@ it('basic.get without acknowledgement takes nothing for a client that is gone', 
 
 it('a close fails if a publish without a confirm was lost', async () => {
   // This client has no capacity for a second publish.
-  const host = { client: await sdk({ maxBufferedBytes: 1 }), clock: systemClock, user: '' } as unknown as ChannelHost
-  const channel = new Channel(host, 1, new UnknownArguments(silentLogger), new Answers(() => true))
+  const host = { client: await sdk({ maxBufferedBytes: 1 }), clock: systemClock, user: '' } as unknown as ChannelContext
+  const channel = new Channel(host, 1, new UnknownArguments(silentLogger), new LocalReplies(() => true))
   await Promise.all(['a', 'b'].map((body) => channel.receive(publish('', newName()), message(body))))
   await expect(channel.close()).rejects.toMatchObject({ code: 320, message: expect.stringContaining('may be lost') })
 })
@@ -207,7 +207,7 @@ describe('a client that has left its deliveries unread', () => {
     client.send(1, declare(queue))
     client.send(1, publish('', queue), message('a'))
     await eventually(() => observer.queue(queue).stats())
-    // These round trips are more than the rest of the declaration needs to run into the back pressure.
+    // These round trips give the rest of the declaration enough time to run into backpressure.
     for (let i = 0; i < 3; i++) await channel.checkQueue(queue)
     await close(client)
     expect(await bodiesOf(channel, queue)).toEqual(['a'])

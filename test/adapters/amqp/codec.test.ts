@@ -144,7 +144,7 @@ describe('tables', () => {
     )
   })
 
-  it('hold all types that RabbitMQ knows', () => {
+  it("support all of RabbitMQ's types", () => {
     const entries: readonly (readonly [type: string, bytes: string, value: Value])[] = [
       ['t', '01', true],
       ['b', 'ff', -1],
@@ -218,11 +218,11 @@ describe('malformed bytes', () => {
     ['a table that is longer than its frame', '01 0001 0000000c 0032 000a 0000 00 00 ffffffff ce', 501],
     ['a header without a method', '02 0001 0000000e 003c 0000 0000000000000002 0000 ce', 505],
     ['a body without a method', '03 0001 00000001 00 ce', 505],
-  ])('end with an error: %s', (_, bytes, code) => {
+  ])('cause an error: %s', (_, bytes, code) => {
     expect(codeOf(() => read(hex(bytes)))).toBe(code)
   })
 
-  it('end with an error: a method or too long a body instead of the announced message', () => {
+  it('cause an error: a method or too long a body instead of the announced message', () => {
     const method = '01 0002 00000010 003c 0028 0000 046c6f6773 03612e62 01 ce'
     expect(codeOf(() => read(hex(`${method} ${method}`)))).toBe(505)
     const header = '02 0002 0000000e 003c 0000 0000000000000001 0000 ce'
@@ -231,7 +231,7 @@ describe('malformed bytes', () => {
     expect(codeOf(() => read(hex(`${method} ${huge}`)))).toBe(406)
   })
 
-  it('end with an error: tables in tables without end', () => {
+  it('cause an error: endlessly nested tables', () => {
     const depth = 700
     const sizes = Array.from({ length: depth }, (_, i) => {
       const size = Buffer.alloc(5)
@@ -245,7 +245,7 @@ describe('malformed bytes', () => {
     expect(codeOf(() => readProperties(Buffer.concat([hex('2000'), size, table])))).toBe(502)
   })
 
-  it('never end with anything but an AmqpError', () => {
+  it('never cause anything but an AmqpError', () => {
     const whole = write({ channel: 1, method: publish, content: { properties: hex('0000'), body: hex('00') } })
     fc.assert(
       fc.property(fc.nat(whole.length - 1), fc.nat(255), (place, byte) => {
@@ -261,7 +261,7 @@ describe('malformed bytes', () => {
   })
 })
 
-it('a frame may have a payload of the whole maximum, since some clients do not count the rest of it', () => {
+it('a frame may have a payload of frame_max bytes, since some clients do not count the overhead', () => {
   const sizes: number[] = []
   const frames = new FrameReader(FRAME_MAX, (_, __, payload) => sizes.push(payload.length) > 0)
   const frameOf = (bytes: number) => {

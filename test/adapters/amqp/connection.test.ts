@@ -1,7 +1,7 @@
 /** AMQP connections on real sockets, with the SDK client of a real node behind them, and channels that the test controls. */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import type { ChannelHost, ReceivingChannel } from '../../../node/adapters/amqp/channel-context.ts'
+import type { ChannelContext, ReceivingChannel } from '../../../node/adapters/amqp/channel-context.ts'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { AmqpConnection } from '../../../node/adapters/amqp/connection.ts'
@@ -15,7 +15,7 @@ import { eventually } from '../../support/eventually.ts'
 import { header, type Introduction, RawClient } from './raw-client.ts'
 
 const MIB = 1024 * 1024
-/** A second of the connections' time takes this many milliseconds. */
+/** One second on the connections' clock takes this many real milliseconds. */
 const SECOND = 100
 const clock = {
   ...systemClock,
@@ -23,14 +23,14 @@ const clock = {
   setTimer: (ms: number, callback: () => void) => systemClock.setTimer((ms * SECOND) / 1_000, callback),
 }
 
-/** A channel that decides messages when the test says so. Its other methods fail as their fields tell. */
+/** A channel whose publishes resolve when the test calls `decideAll`. Some other methods fail on purpose. */
 class TestChannel implements ReceivingChannel {
-  readonly host: ChannelHost
+  readonly host: ChannelContext
   readonly published: Content[] = []
   isClosed = false
   #decide: (() => void)[] = []
 
-  constructor(host: ChannelHost) {
+  constructor(host: ChannelContext) {
     this.host = host
   }
 
@@ -59,7 +59,7 @@ let server: Server
 let port: number
 /** The node's end of the latest connection. */
 let accepted: Socket
-/** Those of the present test. */
+/** The connections of the current test. */
 let connections: AmqpConnection[] = []
 let channels: TestChannel[] = []
 let isFull = false
@@ -79,7 +79,7 @@ beforeAll(async () => {
           clock,
           logger: { ...silentLogger, error: (_, fields) => void logged.push(fields) },
           serverProperties: { product: 'meshmq' },
-          isFull: () => isFull,
+          isDiskFull: () => isFull,
           bodyBytesMax: 16 * MIB,
           largeBodies,
           handshakeTimeoutMs,
@@ -138,7 +138,7 @@ describe('an error', () => {
     expect(channels[0]!.isClosed).toBe(true)
   })
 
-  it('of the node itself is 541, and in the log', async () => {
+  it('inside the node is 541, and is logged', async () => {
     const client = await open()
     await client.openChannel(1)
     client.send(1, { name: 'queue.unbind', queue: 'q', exchange: '', routingKey: '', arguments: {} })
@@ -146,7 +146,7 @@ describe('an error', () => {
     expect(logged).toEqual([{ error: new Error('a bug') }])
   })
 
-  it('that is hard ends the connection even if the client does not answer', async () => {
+  it('that is hard ends the connection even if the client does not reply', async () => {
     const client = await open()
     client.send(0, { name: 'connection.open', virtualHost: '/' })
     await client.next('connection.close')
@@ -184,7 +184,7 @@ describe('an error', () => {
     expect(await client.next('connection.close')).toMatchObject({ replyCode: 530 })
   })
 
-  it('a message above the limit: 406, and the connection goes on', async () => {
+  it('a message above the limit: 406, and the connection stays open', async () => {
     const client = await open()
     await client.openChannel(1)
     client.send(1, publish, message(16 * MIB + 1))
@@ -195,7 +195,7 @@ describe('an error', () => {
 })
 
 describe('a close', () => {
-  it('by the client gives everything back before it is answered', async () => {
+  it('by the client releases its channels and session before close-ok', async () => {
     const client = await open()
     await client.openChannel(1)
     client.send(0, { name: 'connection.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 })
@@ -225,10 +225,10 @@ describe('a close', () => {
     await client.openChannel(1)
   })
 
-  it('by a node that stops comes when the messages are decided', async () => {
+  it('by a stopping node waits for the results of pending publishes', async () => {
     const client = await open()
     await client.openChannel(1)
-    void connections[0]!.shut(100_000)
+    void connections[0]!.shutDown(100_000)
     expect(await client.next('connection.close')).toMatchObject({ replyCode: 320 })
     expect(channels[0]!.isClosed).toBe(true)
   })
@@ -282,7 +282,7 @@ describe('a client that leaves while its publishes are blocked', () => {
     await unblock(COUNT)
   })
 
-  it('is given up if the disks stay full', async () => {
+  it('is dropped if the disks stay full', async () => {
     const client = await block(1)
     await client.close()
     await connections[0]!.ended
@@ -291,7 +291,7 @@ describe('a client that leaves while its publishes are blocked', () => {
   })
 })
 
-it('a client that does not say who it is has to go', async () => {
+it('a client that does not log in is disconnected after the handshake timeout', async () => {
   handshakeTimeoutMs = 1_000
   const client = closeAfterTest(new RawClient(port))
   client.socket.write(header)
@@ -301,7 +301,7 @@ it('a client that does not say who it is has to go', async () => {
 })
 
 describe('heartbeats', () => {
-  it('come while nothing else is sent, and a client that sends them may stay', async () => {
+  it('are sent on an idle connection, and keep a client connected', async () => {
     const client = await open({ heartbeat: 1 })
     await eventually(() => {
       client.heartbeat()
@@ -310,7 +310,7 @@ describe('heartbeats', () => {
     expect(client.isClosed).toBe(false)
   })
 
-  it('a frame that arrives byte by byte counts as a sign of life', async () => {
+  it('a frame that arrives byte by byte counts as activity', async () => {
     const client = await open({ heartbeat: 1 })
     await client.openChannel(1)
     // The beginning of a method frame of 10,000 bytes.
@@ -332,12 +332,12 @@ describe('heartbeats', () => {
 })
 
 describe('a client that publishes', () => {
-  it('faster than the cluster decides is not read any more', async () => {
+  it('faster than the cluster confirms is paused', async () => {
     const client = await open({ heartbeat: 1 })
     await client.openChannel(1)
     for (let i = 0; i < 64; i++) client.send(1, publish, message(MIB))
     await eventually(() => channels[0]!.published.length > 15)
-    // The client sends no heartbeats, but nobody reads them now.
+    // The client sends no heartbeats, but the timeout is suspended while reading is paused.
     await eventually(() => client.heartbeats >= 8)
     expect(channels[0]!.published.length).toBeLessThan(18)
     await eventually(() => {
@@ -356,7 +356,7 @@ describe('a client that publishes', () => {
     await second.openChannel(1)
     second.send(1, publish, message(3))
     second.send(1, publish, message(12 * MIB))
-    // The second client is heard up to its large message.
+    // The second client is read up to its large message.
     await eventually(() => channels[0]!.published.length === 1)
     expect(largeBodies.fits(12 * MIB)).toBe(false)
     busy.decideAll()
@@ -365,7 +365,7 @@ describe('a client that publishes', () => {
     await eventually(() => largeBodies.fits(100 * MIB))
   })
 
-  it('while the disks are full is told, and its message waits', async () => {
+  it('while the disks are full gets connection.blocked, and its message waits', async () => {
     const client = await open({ capabilities: { 'connection.blocked': true } })
     await client.openChannel(1)
     isFull = true
@@ -379,12 +379,12 @@ describe('a client that publishes', () => {
     await eventually(() => channels[0]!.published.length === 1)
   })
 
-  it('while the disks are full is not told if it would not understand', async () => {
+  it('while the disks are full gets no connection.blocked without that capability', async () => {
     const client = await open()
     await client.openChannel(1)
     isFull = true
     client.send(1, publish, message(3))
-    // The node has read the publish of the first client when it tells the second one.
+    // The node has read the first client's publish by the time that it blocks the second client.
     const other = closeAfterTest(await RawClient.open(port, { capabilities: { 'connection.blocked': true } }))
     await other.openChannel(1)
     other.send(1, publish, message(3))
@@ -392,7 +392,7 @@ describe('a client that publishes', () => {
     isFull = false
     for (const connection of connections) connection.unblock()
     await eventually(() => channels.every(({ published }) => published.length === 1))
-    // Nothing else has come before the answer.
+    // No other method has arrived before the reply.
     await client.openChannel(2)
   })
 
@@ -468,10 +468,10 @@ it('a client may renew its secret', async () => {
   await client.next('connection.update-secret-ok')
 })
 
-it('a session that the cluster ends closes the connection, so that the client connects anew', async () => {
+it('a session that the cluster ends closes the connection, so that the client reconnects', async () => {
   const client = await open()
   const other = await mesh.client('n1', { logger: false })
-  // From now on everybody has to log in.
+  // From now on the cluster requires a login.
   await other.admin.setUser('ann', { password: 'a long password', rights: { admin: true } })
   expect(await client.next('connection.close')).toMatchObject({ replyCode: 320 })
 })

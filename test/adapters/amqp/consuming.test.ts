@@ -1,8 +1,8 @@
-/** Consumers of RabbitMQ's clients: what they get, what they settle, and what becomes of the rest. */
+/** AMQP consumers: deliveries, settlements and requeueing. */
 import type { Channel, ConsumeMessage } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import { eventually } from '../../support/eventually.ts'
-import { bodiesOf, codeOf, connect, fill, newName, nextOf, openChannel, refusalOf, sdk } from './rabbit.ts'
+import { bodiesOf, codeOf, connect, fill, newName, nextOf, openChannel, rejectionOf, sdk } from './rabbit.ts'
 
 /** A queue with these messages. */
 async function queueWith(...bodies: readonly string[]) {
@@ -12,7 +12,7 @@ async function queueWith(...bodies: readonly string[]) {
   return { channel, queue }
 }
 
-/** Consumes on a channel of its own. Resolves when the first `count` messages are there. */
+/** Consumes on a new channel. Resolves when the first `count` messages have arrived. */
 async function consuming(queue: string, count: number, options: object = {}, prefetch = 0) {
   const channel = await (await connect()).createChannel()
   const messages: (ConsumeMessage | null)[] = []
@@ -53,8 +53,8 @@ describe('An acknowledgement', () => {
   })
 })
 
-describe('A message that is given back', () => {
-  it('is in its old place at once, marked as redelivered', async () => {
+describe('A requeued message', () => {
+  it('returns to its position at once, marked as redelivered', async () => {
     const { channel, queue } = await queueWith('a', 'b', 'c')
     const first = await nextOf(channel, queue)
     await nextOf(channel, queue)
@@ -68,7 +68,7 @@ describe('A message that is given back', () => {
     expect((again || undefined)?.properties.headers).toEqual({})
   })
 
-  it('comes from a channel that closes, or a client that recovers', async () => {
+  it('results from closing a channel, or from basic.recover', async () => {
     const { queue } = await queueWith('a', 'b', 'c')
     const first = await consuming(queue, 2, {}, 2)
     await first.channel.close()
@@ -80,7 +80,7 @@ describe('A message that is given back', () => {
     expect(second.bodies().slice(3)).toEqual(['a', 'b', 'c'])
   })
 
-  it('tells how often it came before, if its queue counts that', async () => {
+  it('carries its delivery count, if its queue counts deliveries', async () => {
     const channel = await openChannel()
     const [queue, dead] = [newName(), newName()]
     await channel.assertQueue(dead)
@@ -99,7 +99,7 @@ describe('A message that is given back', () => {
 })
 
 describe('A consumer', () => {
-  it('keeps what it has when it is cancelled, and gets nothing more', async () => {
+  it('keeps its unacknowledged messages when it is cancelled, and gets no more', async () => {
     const { queue } = await queueWith('a', 'b', 'c')
     const { channel, messages, consumerTag, bodies } = await consuming(queue, 2, {}, 2)
     await channel.cancel(consumerTag)
@@ -110,7 +110,7 @@ describe('A consumer', () => {
     expect(bodies()).toEqual(['a', 'b'])
   })
 
-  it('that acknowledges nothing gets everything, whatever its prefetch is', async () => {
+  it('in no-ack mode gets all messages, regardless of its prefetch', async () => {
     const bodies = Array.from({ length: 50 }, (_, i) => `${i}`)
     const { channel, queue } = await queueWith(...bodies)
     expect((await consuming(queue, 50, { noAck: true }, 1)).bodies()).toEqual(bodies)
@@ -118,7 +118,7 @@ describe('A consumer', () => {
     expect(await channel.checkQueue(queue)).toMatchObject({ messageCount: 0 })
   })
 
-  it('hears that its queue is gone, and its channel goes on', async () => {
+  it('is notified when its queue is deleted, and its channel stays open', async () => {
     const { channel: other, queue } = await queueWith()
     const { channel, messages, consumerTag } = await consuming(queue, 0)
     await other.deleteQueue(queue)
@@ -146,7 +146,7 @@ describe('A consumer', () => {
     expect([high.bodies(), low.bodies()]).toEqual([['a', 'b'], ['c']])
   })
 
-  it('with a priority that is no number is refused with 406', async () => {
+  it('with a non-numeric priority is rejected with 406', async () => {
     const { queue } = await queueWith()
     const options = { arguments: { 'x-priority': 'high' } }
     expect(await codeOf((channel) => channel.consume(queue, () => {}, options))).toBe(406)
@@ -169,7 +169,7 @@ describe('A consumer', () => {
     await eventually(() => count === 3)
     expect(await channel.checkQueue(left.queue)).toMatchObject({ messageCount: 1 })
     expect(await channel.checkQueue(right.queue)).toMatchObject({ messageCount: 2 })
-    // Messages that nobody acknowledges do not count.
+    // Deliveries in no-ack mode do not count.
     await channel.consume((await queueWith('a', 'b')).queue, () => count++, { noAck: true })
     await eventually(() => count === 5)
     await channel.close()
@@ -185,17 +185,17 @@ describe('x-consumer-timeout', () => {
   it.each([
     ['its queue', 30, {}],
     ['its consumer, which counts before that of the queue', 3_600_000, { 'x-consumer-timeout': 30 }],
-  ])('closes the channel of a client that keeps a message for longer, as %s says', async (_, ofQueue, ofConsumer) => {
+  ])('closes the channel of a client that exceeds the timeout set by %s', async (_, ofQueue, ofConsumer) => {
     const [channel, queue] = [await openChannel(), newName()]
     await channel.assertQueue(queue, { arguments: { 'x-consumer-timeout': ofQueue } })
     await channel.assertQueue(queue, { arguments: { 'x-consumer-timeout': 5 } })
     await fill(channel, queue, 'slow')
-    const refusal = await refusalOf((other) => other.consume(queue, () => {}, { arguments: ofConsumer }))
+    const refusal = await rejectionOf((other) => other.consume(queue, () => {}, { arguments: ofConsumer }))
     expect(refusal).toMatchObject({ code: 406, message: expect.stringContaining('timed out') })
     expect((await nextOf(channel, queue)).fields.redelivered).toBe(true)
   })
 
-  it('counts for single messages as well', async () => {
+  it('also applies to basic.get', async () => {
     const { channel, queue } = await queueWith()
     const timed = newName()
     await channel.assertQueue(timed, { arguments: { 'x-consumer-timeout': 30 } })
@@ -207,8 +207,8 @@ describe('x-consumer-timeout', () => {
   })
 })
 
-describe('Programs with the SDK', () => {
-  it('share topics and queues with clients of RabbitMQ', async () => {
+describe('SDK clients', () => {
+  it('share topics and queues with AMQP clients', async () => {
     const client = await sdk()
     const { channel, queue } = await queueWith()
     await channel.bindQueue(queue, 'amq.topic', 'orders.*')

@@ -1,6 +1,6 @@
 /** The chain of delay queues that Celery and NServiceBus declare: one for each bit of a delay, the longest for four years. */
 import { expect, it } from 'vitest'
-import { newName, nextOf, openChannel, refusalOf } from './rabbit.ts'
+import { newName, nextOf, openChannel, rejectionOf } from './rabbit.ts'
 
 const LEVELS = 28
 const YEAR_MS = 365 * 24 * 3_600_000
@@ -33,6 +33,6 @@ it('x-expires and the expiration of a message may be ten years too, and no longe
   await channel.assertQueue(queue, { expires: 10 * YEAR_MS })
   channel.sendToQueue(queue, Buffer.from('x'), { expiration: 10 * YEAR_MS })
   expect((await nextOf(channel, queue)).properties.expiration).toBe(`${10 * YEAR_MS}`)
-  const refusal = await refusalOf((other) => other.sendToQueue(queue, Buffer.from('x'), { expiration: 11 * YEAR_MS }))
+  const refusal = await rejectionOf((other) => other.sendToQueue(queue, Buffer.from('x'), { expiration: 11 * YEAR_MS }))
   expect(refusal).toMatchObject({ code: 406, message: expect.stringContaining('invalid expiration') })
 })

@@ -1,4 +1,4 @@
-/** Errors on their way to clients of AMQP. */
+/** The mapping of errors to AMQP reply codes. */
 import { expect, it } from 'vitest'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'
 import { asAmqpError } from '../../../node/adapters/amqp/errors.ts'
@@ -16,7 +16,7 @@ it.each([
   expect(error).toMatchObject({ code: replyCode, replyText: expect.stringContaining('why') })
 })
 
-it('a bug of the node stays as it is, so that the connection logs it', () => {
+it('an internal error is not converted, so that the connection logs it', () => {
   const bug = new TypeError('undefined is not a function')
   expect(asAmqpError(bug)).toBe(bug)
 })

@@ -27,13 +27,13 @@ async function take(client: RawClient, queue: string, noAck = true) {
 }
 
 describe('a short string', () => {
-  // Pieces of characters, whole ones, a surrogate, a byte-order mark, U+FFFD, and one of the escapes themselves.
+  // Partial and whole characters, a surrogate, a byte-order mark, U+FFFD, and one of the escapes themselves.
   const piece = fc.oneof(
     fc.uint8Array({ maxLength: 3 }),
     fc.constantFrom(...['c3a9', 'f09f9880', 'f09f', 'eda080', 'efbbbf', 'efbfbd', 'f48fbfa9'].map(hex)),
   )
 
-  it('is well-formed text whatever its bytes are, and is written as the same bytes', () => {
+  it('is a well-formed string for any bytes, and is encoded as the same bytes', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 60 }), (pieces) => {
         const bytes = Buffer.concat(pieces)
@@ -124,7 +124,7 @@ describe('a number', () => {
 })
 
 describe('headers above frame_max', () => {
-  it('are omitted from the largest on, and stay in the stored message', async () => {
+  it('are omitted, largest first, and stay in the stored message', async () => {
     const [client, raw] = [await sdk(), await openRaw()]
     const queue = client.queue(newName())
     await queue.declare()

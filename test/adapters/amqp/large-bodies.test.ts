@@ -13,20 +13,20 @@ function header(bytes: number): Uint8Array {
   return payload
 }
 
-it('A connection waits with a large body while those of others take the room, and goes on when one is decided', async () => {
+it('a large body waits while other connections use the budget, and continues when it is freed', async () => {
   const all = new MemoryBudget(20 * MIB)
   const [one, other] = [new LargeBodies(all), new LargeBodies(all)]
   const begins = (own: LargeBodies, bytes: number, channel = 1) => own.admits(FrameType.header, channel, header(bytes))
   expect(begins(one, 16 * MIB)).toBe(true)
   expect([begins(other, 16 * MIB), begins(other, 1_000), begins(other, 17 * MIB)]).toEqual([false, true, true])
-  // A body that has begun can only end if the connection is read, whatever else it begins.
+  // A body that has begun can complete only if the connection is read, so its further bodies do not wait.
   expect(begins(one, 16 * MIB, 2)).toBe(true)
   one.ended(2)
-  one.undecided(16 * MIB)
+  one.addPending(16 * MIB)
   one.ended(1)
   expect(begins(other, 16 * MIB)).toBe(false)
   const room = new Promise<void>((resolve) => all.onFreed(resolve))
-  one.undecided(-16 * MIB)
+  one.addPending(-16 * MIB)
   await room
   expect(begins(other, 16 * MIB)).toBe(true)
   other.close()

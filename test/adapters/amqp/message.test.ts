@@ -11,7 +11,7 @@ import { fc } from '../../support/property.ts'
 
 const body = Buffer.from('{"id":1}')
 
-/** What a client of AMQP gets. */
+/** Converts a message for an AMQP consumer. */
 function delivered(message: Uint8Array, deaths?: readonly Death[]) {
   const { properties, body } = contentOf({
     id: 'm-1',
@@ -20,7 +20,7 @@ function delivered(message: Uint8Array, deaths?: readonly Death[]) {
   return { ...readProperties(properties), body: Buffer.from(body), bytes: Buffer.from(properties) }
 }
 
-/** What a program with the SDK gets of a message of AMQP. */
+/** Converts an AMQP message for an SDK consumer. */
 async function received(properties: Properties, bytes: Uint8Array = body) {
   await using mesh = await TestMesh.start()
   const client = await mesh.connect({ logger: false })
@@ -51,8 +51,8 @@ const properties: fc.Arbitrary<Properties> = fc.record(
   { requiredKeys: [] },
 )
 
-describe('a message of AMQP', () => {
-  it('reaches clients of AMQP with the same bytes, whatever its properties and its body are', () => {
+describe('a message from AMQP', () => {
+  it('reaches AMQP clients with the same bytes, for any properties and body', () => {
     const isSame = (sent: Properties, bytes: Uint8Array) => {
       const encoded = writeProperties(sent)
       const content = contentOf({
@@ -88,14 +88,14 @@ describe('a message of AMQP', () => {
     })
   })
 
-  it('is bytes for the SDK if it is compressed, or if nobody says what it is', async () => {
+  it('is bytes for the SDK if it is compressed or has no content type', async () => {
     for (const sent of [{}, { contentType: 'application/json', contentEncoding: 'gzip' }]) {
       expect(await received(sent)).toMatchObject({ body: Uint8Array.from(body), headers: {} })
     }
   })
 })
 
-describe('a message of the SDK', () => {
+describe('a message from the SDK', () => {
   it.each<[string, unknown, string | undefined, string]>([
     [
       'an object',
@@ -107,7 +107,7 @@ describe('a message of the SDK', () => {
     ['undefined', undefined, 'application/json', 'null'],
     ['a text', 'żółw', 'text/plain', 'żółw'],
     ['bytes', Buffer.from('raw'), undefined, 'raw'],
-  ])('whose body is %s has bytes and a type for clients of AMQP', (_, sent, contentType, bytes) => {
+  ])('whose body is %s has bytes and a content type for AMQP clients', (_, sent, contentType, bytes) => {
     const got = delivered(encodeMessage(sent, undefined))
     expect({ type: got.contentType, body: got.body.toString() }).toEqual({ type: contentType, body: bytes })
   })
@@ -129,7 +129,7 @@ describe('a message of the SDK', () => {
     })
   })
 
-  it('arrives whatever it is', () => {
+  it('is converted for any contents', () => {
     const anything = fc.anything({
       withBigInt: true,
       withDate: true,
@@ -178,7 +178,7 @@ describe('a dead letter', () => {
   const first = { 'x-first-death-exchange': 'shop', 'x-first-death-queue': 'work', 'x-first-death-reason': 'rejected' }
   const last = { 'x-last-death-exchange': 'shop', 'x-last-death-queue': 'work', 'x-last-death-reason': 'rejected' }
 
-  it('tells how it died, and expires no more', () => {
+  it('has its dead-letter history, and no expiration', () => {
     const sent = writeProperties({ headers: { tenant: 'acme' }, expiration: '60000', messageId: '7' })
     const deaths = [
       death,
@@ -205,7 +205,7 @@ describe('a dead letter', () => {
     ])
   })
 
-  it('goes on counting if a client publishes it again with its headers', () => {
+  it('keeps its counts if a client republishes it with its headers', () => {
     const other = { ...row, queue: 'other' }
     const headers = {
       'x-death': [{ ...row, count: 5, time: new Date(0) }, other],

@@ -1,4 +1,4 @@
-/** Publishes of RabbitMQ's clients: confirms, returns, refusals, and answers without a queue. */
+/** AMQP publishes: confirms, returns, rejections, and direct reply-to. */
 import type { Message } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import { noProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
@@ -6,7 +6,7 @@ import { eventually } from '../../support/eventually.ts'
 import { bodiesOf, codeOf, connect, fill, newName, nextOf, openChannel, openRaw, sdk } from './rabbit.ts'
 
 describe('A confirm', () => {
-  it('comes for each message, behind the return of one that nobody wants', async () => {
+  it('is sent for each message, after the return of an unroutable one', async () => {
     const channel = await openChannel()
     const events: string[] = []
     channel.on('return', ({ fields, content }: Message) => {
@@ -27,7 +27,7 @@ describe('A confirm', () => {
     }
   })
 
-  it('is a refusal if the queue is full and refuses more', async () => {
+  it('is a nack if the queue is full and rejects publishes', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName(), {
       maxLength: 1,
@@ -42,7 +42,7 @@ describe('A confirm', () => {
     expect(await bodiesOf(channel, queue)).toEqual(['a'])
   })
 
-  it('is a refusal if one of several queues is full, and the others have the message', async () => {
+  it('is a nack if one of several queues is full, and the others have the message', async () => {
     const channel = await openChannel()
     const { exchange } = await channel.assertExchange(newName(), 'fanout')
     const full = { maxLength: 0, arguments: { 'x-overflow': 'reject-publish' } }
@@ -64,16 +64,16 @@ describe('A publish', () => {
     ['in the name of another user', 406, publish('', { userId: 'ann' })],
     ['with further keys that are none', 406, publish('', { headers: { CC: 'key' } })],
     ['that wants an answer nobody takes', 406, publish('', { replyTo: 'amq.rabbitmq.reply-to' })],
-  ])('%s is refused with %i', async (_, code, act) => {
+  ])('%s is rejected with %i', async (_, code, act) => {
     expect(await codeOf(act)).toBe(code)
   })
 
-  it('behind a refused one has no effect', async () => {
+  it('after a rejected one has no effect', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName())
     const client = await openRaw()
     const late = { properties: noProperties, body: Buffer.from('late') }
-    // Both arrive before the first one is decided.
+    // Both arrive before the first one has its result.
     client.socket.cork()
     for (const exchange of ['missing', '']) {
       const flags = { mandatory: false, immediate: false }
@@ -84,7 +84,7 @@ describe('A publish', () => {
     expect(await bodiesOf(channel, queue)).toEqual([])
   })
 
-  it('reaches the queues of further keys, of which BCC stay secret', async () => {
+  it('reaches the queues of its CC and BCC keys, without the BCC header', async () => {
     const channel = await openChannel()
     const queues = await Promise.all([1, 2, 3].map(async () => (await channel.assertQueue(newName())).queue))
     const [to, cc, bcc] = queues as [string, string, string]
@@ -97,15 +97,17 @@ describe('A publish', () => {
   })
 })
 
-describe('An answer without a queue', () => {
-  it('comes to the consumer of the one who asked, as long as that is there', async () => {
+describe('A direct reply', () => {
+  it("reaches the requester's consumer while that exists", async () => {
     const connection = await connect()
-    const asker = await connection.createChannel()
+    const requester = await connection.createChannel()
     const answers: string[] = []
-    await asker.consume('amq.rabbitmq.reply-to', (message) => answers.push(String(message?.content)), { noAck: true })
+    await requester.consume('amq.rabbitmq.reply-to', (message) => answers.push(String(message?.content)), {
+      noAck: true,
+    })
     const server = await openChannel()
     const { queue } = await server.assertQueue(newName())
-    asker.sendToQueue(queue, Buffer.from('?'), { replyTo: 'amq.rabbitmq.reply-to' })
+    requester.sendToQueue(queue, Buffer.from('?'), { replyTo: 'amq.rabbitmq.reply-to' })
     const { replyTo } = (await nextOf(server, queue)).properties
     expect(await server.checkQueue(replyTo)).toMatchObject({ consumerCount: 1 })
     expect(await server.assertQueue(replyTo)).toMatchObject({ consumerCount: 1 })
@@ -116,33 +118,33 @@ describe('An answer without a queue', () => {
     expect(await codeOf((channel) => channel.checkQueue(replyTo))).toBe(404)
   })
 
-  it('is stored only if its client reads too slowly, and none is lost or overtaken', async () => {
-    const [asker, server, queue] = [await openRaw(), await openChannel(), newName()]
+  it('is stored only if its client reads too slowly, and none is lost or reordered', async () => {
+    const [requester, server, queue] = [await openRaw(), await openChannel(), newName()]
     await server.assertQueue(queue)
     const consumed = { queue: 'amq.rabbitmq.reply-to', consumerTag: 'c', noLocal: false, noAck: true, exclusive: false }
-    asker.send(1, { name: 'basic.consume', ...consumed, noWait: false, arguments: {} })
-    await asker.next('basic.consume-ok')
+    requester.send(1, { name: 'basic.consume', ...consumed, noWait: false, arguments: {} })
+    await requester.next('basic.consume-ok')
     const request = { properties: writeProperties({ replyTo: 'amq.rabbitmq.reply-to' }), body: Buffer.from('?') }
     const to = { exchange: '', routingKey: queue, mandatory: false, immediate: false }
-    asker.send(1, { name: 'basic.publish', ...to }, request)
+    requester.send(1, { name: 'basic.publish', ...to }, request)
     const { replyTo } = (await nextOf(server, queue)).properties
     const stored = async () => (await (await sdk()).queue(replyTo).stats()).published
 
     const bodies = Array.from({ length: 64 }, (_, i) => String(i).padEnd(256 * 1024))
     await fill(server, replyTo, bodies[0]!)
-    expect(await asker.next('basic.deliver')).toMatchObject({ routingKey: replyTo, deliveryTag: 1 })
+    expect(await requester.next('basic.deliver')).toMatchObject({ routingKey: replyTo, deliveryTag: 1 })
     expect(await stored()).toBe(0)
-    asker.socket.pause()
+    requester.socket.pause()
     await fill(server, replyTo, ...bodies.slice(1))
     expect(await stored()).toBeGreaterThan(0)
-    asker.socket.resume()
+    requester.socket.resume()
     const answers: number[] = []
     server.sendToQueue(replyTo, Buffer.from('64'))
-    while (answers.length < 64) answers.push(Number((await asker.next('basic.deliver')).content!.body.toString()))
+    while (answers.length < 64) answers.push(Number((await requester.next('basic.deliver')).content!.body.toString()))
     expect(answers).toEqual([...bodies.slice(1).map(Number), 64])
   })
 
-  it('needs a consumer that acknowledges nothing, and is alone', async () => {
+  it('needs exactly one reply consumer, in no-ack mode', async () => {
     const consume = (noAck: boolean) => (channel: import('amqplib').Channel) =>
       channel.consume('amq.rabbitmq.reply-to', () => {}, { noAck })
     expect(await codeOf(consume(false))).toBe(406)

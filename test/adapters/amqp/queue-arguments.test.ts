@@ -1,4 +1,4 @@
-/** The arguments of queues in AMQP, as settings of the cluster. */
+/** The conversion of AMQP queue arguments to the cluster's settings. */
 import { describe, expect, it } from 'vitest'
 import type { Table } from '../../../node/adapters/amqp/codec/types.ts'
 import { readDeclaration } from '../../../node/adapters/amqp/mapping/queue-arguments.ts'
@@ -48,7 +48,7 @@ describe('An argument', () => {
     expect(settingsOf({ 'x-message-ttl': 5_000n })).toEqual(settingsOf({ 'x-message-ttl': 5_000 }))
   })
 
-  it('that says nothing sets nothing', () => {
+  it('without an effect sets nothing', () => {
     const names = Object.keys(settingsOf({ 'x-overflow': 'reject-publish', 'x-single-active-consumer': false }))
     expect(names.sort()).toEqual(['amqp', 'deadLetter', 'durable', 'exclusive', 'maxPriority'])
   })
@@ -70,7 +70,7 @@ describe('An argument', () => {
     ['of queue type quorum', { ...quorum, 'x-queue-mode': 'lazy' }],
     ['of queue type classic', { 'x-max-age': '7D' }],
     ['there are no streams here', { 'x-queue-type': 'stream', 'x-max-age': '7D' }],
-  ])('is refused: %s', (text, table) => {
+  ])('is rejected: %s', (text, table) => {
     expect(() => settingsOf(table)).toThrow(
       expect.objectContaining({ code: 406, replyText: expect.stringContaining(text) }),
     )
@@ -91,7 +91,7 @@ describe('A quorum queue', () => {
     ['21 with a dead-letter exchange', { 'x-dead-letter-exchange': '' }, 21],
     ['without end if the client says so', { 'x-dead-letter-exchange': '', 'x-delivery-limit': -1 }, undefined],
     ['without end if its dead letters would be lost', {}, undefined],
-  ])('makes attempts: %s', (_, table, maxAttempts) => {
+  ])('limits attempts: %s', (_, table, maxAttempts) => {
     expect(settingsOf({ ...quorum, ...table }).maxAttempts).toBe(maxAttempts)
   })
 })

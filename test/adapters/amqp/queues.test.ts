@@ -1,11 +1,11 @@
-/** Queues and exchanges, as clients of RabbitMQ make, bind and delete them. */
+/** Declaring, binding and deleting queues and exchanges over AMQP. */
 import type { ConfirmChannel } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import { eventually } from '../../support/eventually.ts'
-import { bodiesOf, codeOf, connect, fill, newName, nextOf, openChannel, refusalOf, sdk } from './rabbit.ts'
+import { bodiesOf, codeOf, connect, fill, newName, nextOf, openChannel, rejectionOf, sdk } from './rabbit.ts'
 
 describe('A declaration', () => {
-  it('tells the messages that wait and the consumers, also of publishes that nobody waited for', async () => {
+  it('returns the counts of ready messages and consumers, including unconfirmed publishes', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName())
     for (let i = 0; i < 3; i++) channel.sendToQueue(queue, Buffer.from('x'))
@@ -15,7 +15,7 @@ describe('A declaration', () => {
     expect(await channel.assertQueue(queue)).toEqual({ queue, messageCount: 1, consumerCount: 1 })
   })
 
-  it('names queues that the client does not name, and methods without a name mean the last one', async () => {
+  it('generates a name if the client gives none, and an empty name then refers to the last queue', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue('', { exclusive: true })
     expect(queue).toMatch(/^amq\.gen-[\w-]{22}$/)
@@ -25,7 +25,7 @@ describe('A declaration', () => {
     expect(await codeOf((other) => other.bindQueue('', 'amq.direct', ''))).toBe(404)
   })
 
-  it('takes names that queues of the SDK cannot have', async () => {
+  it('accepts names that are invalid for SDK queues', async () => {
     const channel = await openChannel()
     for (const name of ['my queue', 'a..b', '#', '*.%20']) {
       expect(await channel.assertQueue(name, { exclusive: true })).toMatchObject({ queue: name })
@@ -43,14 +43,14 @@ describe('A declaration', () => {
     ['the type', { arguments: { 'x-queue-type': 'quorum' } }],
     ['an argument', { maxLength: 11 }],
     ['no argument', { maxLength: undefined }],
-  ])('is refused with 406 if it differs in %s', async (_, difference) => {
+  ])('is rejected with 406 if it differs in %s', async (_, difference) => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName(), { maxLength: 10 })
     expect(await codeOf((other) => other.assertQueue(queue, { maxLength: 10, ...difference }))).toBe(406)
     await channel.assertQueue(queue, { maxLength: 10, arguments: { 'x-queue-type': 'classic', 'x-unknown': 1 } })
   })
 
-  it('fits a queue that the SDK has made, unless an argument says something else', async () => {
+  it('matches a queue that the SDK declared, unless an argument conflicts', async () => {
     const name = newName()
     await (await sdk()).queue(name).declare({ ttlMs: 5_000, maxAttempts: 3 })
     const channel = await openChannel()
@@ -62,7 +62,7 @@ describe('A declaration', () => {
   it.each([
     ['a reserved name', 403, 'amq.mine', {}],
     ['a bad argument', 406, 'bad', { messageTtl: -1 }],
-  ])('with %s is refused with %i', async (_, code, name, options) => {
+  ])('with %s is rejected with %i', async (_, code, name, options) => {
     expect(await codeOf((channel) => channel.assertQueue(name, options))).toBe(code)
     expect(await codeOf((channel) => channel.checkQueue(name))).toBe(404)
   })
@@ -74,7 +74,7 @@ describe('A quorum queue', () => {
     const { queue } = await channel.assertQueue(newName(), { arguments: { 'x-queue-type': 'quorum', ...more } })
     return { channel, queue }
   }
-  /** Gives the message back each time. Returns the number of its deliveries, at most 25. */
+  /** Requeues the message each time. Returns the number of its deliveries, at most 25. */
   const deliveriesOf = async (channel: ConfirmChannel, queue: string) => {
     await fill(channel, queue, 'x')
     let count = 0
@@ -109,7 +109,7 @@ describe('A quorum queue', () => {
 })
 
 describe('An exclusive queue', () => {
-  it('is for one connection, and goes with it', async () => {
+  it('belongs to one connection, and is deleted with it', async () => {
     const connection = await connect()
     const channel = await connection.createChannel()
     const { queue } = await channel.assertQueue(newName(), { exclusive: true })
@@ -118,7 +118,7 @@ describe('An exclusive queue', () => {
       expect(await codeOf((other) => other[act](queue))).toBe(405)
     }
     expect(await codeOf((other) => other.consume(queue, () => {}))).toBe(405)
-    const shared = await refusalOf((other) => other.assertQueue(queue), connection)
+    const shared = await rejectionOf((other) => other.assertQueue(queue), connection)
     expect(shared.code).toBe(405)
     await connection.close()
     expect(await codeOf((other) => other.checkQueue(queue))).toBe(404)
@@ -126,7 +126,7 @@ describe('An exclusive queue', () => {
 })
 
 describe('The length of a queue', () => {
-  it('in bytes counts bodies alone, and the oldest messages go', async () => {
+  it('in bytes counts only bodies, and the oldest messages are dropped', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName(), { arguments: { 'x-max-length-bytes': 10 } })
     const headers = { note: 'much longer than the limit' }
@@ -137,7 +137,7 @@ describe('The length of a queue', () => {
 })
 
 describe('A queue that is purged', () => {
-  it('tells how many messages it had, and keeps those that somebody has', async () => {
+  it('returns its message count, and keeps the messages in flight', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName())
     await fill(channel, queue, 'a', 'b', 'c')
@@ -149,7 +149,7 @@ describe('A queue that is purged', () => {
 })
 
 describe('A queue that is deleted', () => {
-  it('tells how many messages it had, and need not be there', async () => {
+  it('returns its message count, and need not exist', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName())
     await fill(channel, queue, 'a', 'b')
@@ -163,7 +163,7 @@ describe('A queue that is deleted', () => {
     expect(await codeOf((other) => other.purgeQueue(queue))).toBe(404)
   })
 
-  it('goes by itself with its last consumer if it is an auto-delete queue', async () => {
+  it('is deleted with its last consumer if it is an auto-delete queue', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName(), { autoDelete: true })
     const tags = [await channel.consume(queue, () => {}), await channel.consume(queue, () => {})]
@@ -175,7 +175,7 @@ describe('A queue that is deleted', () => {
 })
 
 describe('Exchanges', () => {
-  it('lead to queues and to each other, and go with their last binding if they are auto-delete ones', async () => {
+  it('route to queues and to each other, and auto-delete ones are deleted with their last binding', async () => {
     const channel = await openChannel()
     const [first, second, queue] = [newName(), newName(), newName()]
     await channel.assertExchange(first, 'fanout', { autoDelete: true })
@@ -198,7 +198,7 @@ describe('Exchanges', () => {
     ['a binding to a missing exchange', 404, (channel, queue) => channel.bindQueue(queue, 'missing', 'x')],
     ['a binding of a missing queue', 404, (channel) => channel.bindQueue('missing', 'amq.topic', 'x')],
     ['the deletion of a common exchange', 403, (channel) => channel.deleteExchange('amq.topic')],
-  ])('refuse %s with %i', async (_, code, act) => {
+  ])('reject %s with %i', async (_, code, act) => {
     const { queue } = await (await openChannel()).assertQueue(newName())
     expect(await codeOf((channel) => act(channel, queue))).toBe(code)
   })
@@ -215,7 +215,7 @@ describe('Exchanges', () => {
     expect(await bodiesOf(channel, queue)).toEqual(['0', '3'])
   })
 
-  it('pass on what none of their bindings wants to their alternate exchange', async () => {
+  it('pass unroutable messages to their alternate exchange', async () => {
     const channel = await openChannel()
     const { exchange: other } = await channel.assertExchange(newName(), 'fanout')
     const { exchange } = await channel.assertExchange(newName(), 'direct', { alternateExchange: other })
@@ -228,7 +228,7 @@ describe('Exchanges', () => {
     expect(await codeOf((another) => another.assertExchange(exchange, 'direct'))).toBe(406)
   })
 
-  it('send nothing more to a queue that is unbound, and no binding need be there', async () => {
+  it('stop routing to an unbound queue, and allow unbinding a binding that does not exist', async () => {
     const channel = await openChannel()
     const { queue } = await channel.assertQueue(newName())
     await channel.bindQueue(queue, 'amq.direct', queue)
@@ -256,15 +256,15 @@ describe('Exchanges', () => {
     ],
     ["no exchange 'missing' in vhost '/'", (channel, exchange) => channel.bindExchange(exchange, 'missing', '')],
     ["no exchange 'missing' in vhost '/'", (channel, exchange) => channel.bindExchange('missing', exchange, '')],
-  ])('refuse in the words of RabbitMQ: %s', async (text, act) => {
+  ])("reject with RabbitMQ's texts: %s", async (text, act) => {
     const { exchange } = await (await openChannel()).assertExchange(newName(), 'direct', {
       alternateExchange: 'amq.fanout',
     })
-    const { message } = await refusalOf((channel) => act(channel, exchange))
+    const { message } = await rejectionOf((channel) => act(channel, exchange))
     expect(message).toContain(text.replace('NAME', exchange))
   })
 
-  it('are deleted only if nobody needs them, when the client says so', async () => {
+  it('are deleted with if-unused only if they have no bindings', async () => {
     const channel = await openChannel()
     const { exchange } = await channel.assertExchange(newName(), 'direct')
     const { queue } = await channel.assertQueue(newName())

@@ -1,4 +1,4 @@
-/** A real node and clients of RabbitMQ, for tests of what channels do. */
+/** A real node and AMQP clients, for tests of channel methods. */
 import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type GetMessage } from 'amqplib'
 import { afterAll, beforeAll } from 'vitest'
 import type { Client, ConnectOptions } from '../../../client/index.ts'
@@ -41,14 +41,14 @@ export async function openChannel(): Promise<ConfirmChannel> {
   return channel.on('error', () => {})
 }
 
-/** A client that says whatever the test wants, with channel 1 open. */
+/** Opens a frame-level client, with channel 1 open. */
 export async function openRaw(introduction?: Introduction): Promise<RawClient> {
   const client = closeAfterTest(await RawClient.open(mesh.node('n1').amqpPort!, introduction))
   await client.openChannel(1)
   return client
 }
 
-/** The same cluster, as programs with the SDK see it. */
+/** Connects an SDK client to the same node. */
 export function sdk(options?: Partial<ConnectOptions>): Promise<Client> {
   return mesh.client('n1', options)
 }
@@ -60,11 +60,11 @@ export async function hasSlowClient(): Promise<boolean> {
 
 /** Runs the action on a channel of its own. Returns the code with which the node then closes the channel or the connection. */
 export async function codeOf(act: (channel: Channel) => unknown): Promise<number> {
-  return (await refusalOf(act)).code
+  return (await rejectionOf(act)).code
 }
 
-/** The same with the text behind the code, as clients show it. */
-export async function refusalOf(
+/** Like `codeOf`, but also returns the error text as clients show it. */
+export async function rejectionOf(
   act: (channel: Channel) => unknown,
   given?: ChannelModel,
 ): Promise<{ readonly code: number; readonly message: string }> {

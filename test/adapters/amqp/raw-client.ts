@@ -1,4 +1,4 @@
-/** A client that speaks AMQP frame by frame, so that a test can also say what no library says. */
+/** A frame-level AMQP client, so that tests can send frames that no library sends. */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { CommandReader } from '../../../node/adapters/amqp/codec/command-reader.ts'
@@ -23,7 +23,7 @@ export interface Introduction {
 
 export class RawClient {
   readonly socket: Socket
-  /** What has come and was not taken by `next`. */
+  /** The received methods that `next` has not returned yet. */
   readonly methods: (Method & { readonly channel: number; readonly content?: Content | undefined })[] = []
   heartbeats = 0
   isClosed = false
@@ -105,7 +105,7 @@ export class RawClient {
     await this.closed()
   }
 
-  /** Resolves with the name of the next method, which stays there. Undefined if the connection ends first. */
+  /** Resolves with the name of the next method, without removing it. Undefined if the connection ends first. */
   async #peek(): Promise<MethodName | undefined> {
     await eventually(() => this.methods.length > 0 || this.isClosed)
     return this.methods[0]?.name

@@ -33,7 +33,7 @@ async function transactional(): Promise<RawClient> {
 }
 
 describe('A transaction', () => {
-  it('publishes and acknowledges at its commit, and returns what nobody wants', async () => {
+  it('publishes and acknowledges at its commit, and returns unroutable messages', async () => {
     const watcher = await openChannel()
     const [source, target] = [newName(), newName()]
     for (const queue of [source, target]) await watcher.assertQueue(queue)
@@ -66,7 +66,7 @@ describe('A transaction', () => {
     expect(await bodiesOf(watcher, queue)).toEqual(['a'])
   })
 
-  it('gives the deliveries back to the client at a rollback, and forgets its messages', async () => {
+  it('leaves deliveries unacknowledged at a rollback, and discards its messages', async () => {
     const watcher = await openChannel()
     const { queue } = await watcher.assertQueue(newName())
     await fill(watcher, queue, 'a', 'b')
@@ -83,7 +83,7 @@ describe('A transaction', () => {
     expect(await bodiesOf(watcher, queue)).toEqual(['b'])
   })
 
-  it('ends with the channel as if it had never begun', async () => {
+  it('is rolled back when its channel closes', async () => {
     const watcher = await openChannel()
     const { queue } = await watcher.assertQueue(newName())
     await fill(watcher, queue, 'a')
@@ -182,7 +182,7 @@ describe('A method', () => {
     ['channel.flow that stops deliveries', 540, { name: 'channel.flow', active: false }],
     ['basic.recover to the same consumer', 540, { name: 'basic.recover', requeue: false }],
     ['one that only servers send', 503, { name: 'queue.bind-ok' }],
-  ])('%s is refused with %i', async (_, replyCode, method) => {
+  ])('%s is rejected with %i', async (_, replyCode, method) => {
     const client = await openRaw()
     client.send(1, method)
     const close = replyCode === 406 ? 'channel.close' : 'connection.close'
@@ -200,7 +200,7 @@ describe('A method', () => {
     expect(await other.next('channel.close')).toMatchObject({ replyCode: 406 })
   })
 
-  it('whose client wants no answer gets none', async () => {
+  it('with no-wait gets no reply', async () => {
     const client = await openRaw()
     client.send(1, { name: 'confirm.select', noWait: true })
     client.send(1, { name: 'basic.recover-async', requeue: true })
@@ -210,14 +210,14 @@ describe('A method', () => {
     await client.next('basic.recover-ok')
   })
 
-  it('that publishes to a consumer at once is refused with 540', async () => {
+  it('that publishes with immediate is rejected with 540', async () => {
     const client = await openRaw()
     publish(client, 'x', '', { immediate: true })
     expect(await client.next('connection.close')).toMatchObject({ replyCode: 540 })
   })
 })
 
-it('a client that knows no cancel notices gets none', async () => {
+it('a client without consumer_cancel_notify gets no basic.cancel', async () => {
   const watcher = await openChannel()
   const { queue } = await watcher.assertQueue(newName())
   const client = await openRaw()

@@ -1,4 +1,4 @@
-/** Names of AMQP become names of the cluster, and come back as they were. */
+/** The names of other protocols map to valid names of the cluster, and back. */
 import { expect, test } from 'vitest'
 import { decodeName, encodeName } from '../../../node/adapters/shared/name-escape.ts'
 import { hasHalfCharacter } from '../../../wire/model/name-checks.ts'

@@ -1,9 +1,9 @@
-/** Tests what a door of a node uses of the client, on a cluster in memory. */
+/** Tests the SDK's interface for adapters, on an in-memory cluster. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Client, Message } from '../../../client/index.ts'
 import { accepted, givenBack } from '../../../client/message/settlement.ts'
 import { Direct } from '../../../client/raw/raw-client.ts'
-import type { DirectDelivery } from '../../../client/raw/raw-delivery.ts'
+import type { RawDelivery } from '../../../client/raw/raw-delivery.ts'
 import { TestMesh } from '../../../node/testing/index.ts'
 import type { MeshError } from '../../../wire/errors.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
@@ -17,7 +17,7 @@ let direct: Direct
 
 beforeEach(async () => {
   mesh = await TestMesh.start()
-  client = await mesh.connect({ name: 'door', logger: false })
+  client = await mesh.connect({ name: 'adapter', logger: false })
   direct = Direct.of(client)
   await client.queue('orders').declare()
 })
@@ -25,13 +25,13 @@ beforeEach(async () => {
 afterEach(() => mesh.close())
 
 const orders = queueDestination('orders')
-const bodyOf = ({ message }: DirectDelivery) => decodeBody(decodeMessage(message).body)
+const bodyOf = ({ message }: RawDelivery) => decodeBody(decodeMessage(message).body)
 const send = (...bodies: unknown[]) =>
   Promise.all(bodies.map((body) => direct.send(orders, encodeMessage(body, undefined))))
 
-/** A consumer that keeps what it gets. */
+/** A consumer that collects its deliveries. */
 async function consume(prefetch = 100, queue = 'orders') {
-  const held: DirectDelivery[] = []
+  const held: RawDelivery[] = []
   const errors: MeshError[] = []
   const consumer = await direct.consume(
     queue,
@@ -41,7 +41,7 @@ async function consume(prefetch = 100, queue = 'orders') {
   return { consumer, held, errors, bodies: () => held.map(bodyOf) }
 }
 
-it('sends encoded messages in their order to topics and queues, and refuses what a cluster would', async () => {
+it('sends encoded messages in order to topics and queues, and passes on rejections', async () => {
   await client.queue('orders').bind('orders.created')
   const sent = [direct.send('orders.created', encodeMessage(1, undefined)), ...(await Promise.all([send(2, 3)])).flat()]
   expect(new Set((await Promise.all(sent)).map(({ id }) => id)).size).toBe(3)
@@ -54,7 +54,7 @@ it('sends encoded messages in their order to topics and queues, and refuses what
   await expect(direct.send('a', new Uint8Array(2 ** 25))).rejects.toMatchObject({ code: 'PayloadTooLarge' })
 })
 
-it('sends to exchanges, and tells the exchange and the key of what comes from one', async () => {
+it('sends to exchanges, and deliveries from one have its name and the routing key', async () => {
   await direct.command({ type: 'declareExchange', exchange: 'shop', kind: 'direct' })
   await direct.command({ type: 'bindExchange', exchange: 'shop', queue: 'orders', key: 'new order' })
   const to = (exchange: string, ...keys: string[]) => exchangeDestination({ exchange, keys })
@@ -72,7 +72,7 @@ it('sends to exchanges, and tells the exchange and the key of what comes from on
   }
 })
 
-it('lets a subscription have the messages that an exchange brings to its queue, whatever their keys are', async () => {
+it("delivers the messages that an exchange routes to a subscription's queue, regardless of their keys", async () => {
   const seen: unknown[] = []
   const take = (name: string) => (message: Message) => void seen.push([name, message.body])
   await client.subscribe('mails.*', take('mails'), { queue: 'orders' })
@@ -90,7 +90,7 @@ it('lets a subscription have the messages that an exchange brings to its queue, 
 })
 
 describe('a consumer', () => {
-  it('gets its messages alone, beside other consumers of the same client', async () => {
+  it('gets only its own messages, alongside other consumers of the same client', async () => {
     await client.queue('orders').declare({ singleActive: true })
     const [first, second] = [await consume(), await consume()]
     await send(1, 2, 3)
@@ -98,7 +98,7 @@ describe('a consumer', () => {
     expect([first.bodies(), second.bodies()]).toEqual([[1, 2, 3], []])
   })
 
-  it('gets nothing before its caller knows it', async () => {
+  it('gets no delivery before consume has resolved', async () => {
     await send(1)
     let isKnown = false
     const early: boolean[] = []
@@ -120,10 +120,10 @@ describe('a consumer', () => {
     expect(held.map(({ attempt }) => attempt)).toEqual([1, 1, 2])
   })
 
-  it('lets its door settle each message at once, however many there are', async () => {
+  it('lets its adapter settle each message synchronously, however many there are', async () => {
     await send(...Array.from({ length: 5_000 }, (_, i) => i))
     let count = 0
-    const deliver = (delivery: DirectDelivery) => {
+    const deliver = (delivery: RawDelivery) => {
       count++
       delivery.end(accepted)
     }
@@ -133,7 +133,7 @@ describe('a consumer', () => {
     expect(await client.queue('orders').stats()).toMatchObject({ ready: 0, unsettled: 0 })
   })
 
-  it('gives its messages back in their order when it is closed', async () => {
+  it('requeues its messages in order when it is closed', async () => {
     const { consumer, held } = await consume()
     await send(1, 2, 3)
     await mesh.settled()
@@ -145,7 +145,7 @@ describe('a consumer', () => {
     await expect(held[0]!.settle(accepted)).rejects.toMatchObject({ code: 'Closed' })
   })
 
-  it('keeps no bytes of a message that its door has passed on, and can still settle it', async () => {
+  it('frees the bytes of a message that its adapter has forwarded, and can still settle it', async () => {
     await send(1)
     const { held } = await consume()
     await mesh.settled()
@@ -155,7 +155,7 @@ describe('a consumer', () => {
     expect(await client.queue('orders').stats()).toMatchObject({ ready: 0, unsettled: 0 })
   })
 
-  it('does not give back what its door has settled just before the end', async () => {
+  it('does not requeue messages that its adapter settled just before the close', async () => {
     await send(1, 2)
     const { consumer, held } = await consume()
     await mesh.settled()
@@ -182,7 +182,7 @@ describe('a consumer', () => {
     expect(await client.queue('orders').consumers()).toHaveLength(1)
   })
 
-  it('is told that its queue was deleted, or that its client is closed', async () => {
+  it('is notified when its queue is deleted or its client is closed', async () => {
     await client.queue('mails').declare()
     const [one, other] = [await consume(), await consume(1, 'mails')]
     await client.queue('orders').delete()
@@ -205,7 +205,7 @@ it('receives one message at a time, and keeps it until it is settled', async () 
   expect(bodyOf((await direct.receive('orders'))!)).toBe(1)
 })
 
-it('applies a transaction as a whole, and leaves the deliveries of a refused one open', async () => {
+it('applies a transaction atomically, and leaves the deliveries of a rejected one open', async () => {
   const { held, bodies } = await consume()
   await send(1, 2)
   await mesh.settled()

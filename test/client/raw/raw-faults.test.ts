@@ -1,8 +1,8 @@
-/** Tests consumers of a door while connections and sessions are lost, on a scripted node. */
+/** Tests raw consumers while connections and sessions are lost, on a scripted node. */
 import { expect, it } from 'vitest'
 import { accepted } from '../../../client/message/settlement.ts'
 import { Direct } from '../../../client/raw/raw-client.ts'
-import type { DirectDelivery } from '../../../client/raw/raw-delivery.ts'
+import type { RawDelivery } from '../../../client/raw/raw-delivery.ts'
 import type { MeshError } from '../../../wire/errors.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { settlesOf } from '../support/consuming.ts'
@@ -12,10 +12,10 @@ async function scene() {
   const all = await connected({}, (node) => {
     node.welcomeFields = { machineVersion: 4 }
   })
-  const held: DirectDelivery[] = []
+  const held: RawDelivery[] = []
   const errors: MeshError[] = []
   const user = {
-    deliver: (each: DirectDelivery) => held.push(each),
+    deliver: (each: RawDelivery) => held.push(each),
     cancelled: (error: MeshError) => errors.push(error),
   }
   const consuming = Direct.of(all.client).consume('q', { prefetch: 10 }, user)
@@ -28,7 +28,7 @@ async function scene() {
   return { ...all, held, errors, consumer, minted }
 }
 
-it('A door is told that the session of its consumer was lost, with all deliveries', async () => {
+it("an adapter is notified when its consumer's session is lost, with all deliveries", async () => {
   const all = await scene()
   const { node, clock, held, errors, consumer } = all
   await lose(all)
@@ -43,7 +43,7 @@ it('A door is told that the session of its consumer was lost, with all deliverie
   expect(settlesOf(node)).toEqual([])
 })
 
-it('The deliveries of a door stay with it while its client moves to another node', async () => {
+it('the deliveries of an adapter stay in flight while its client moves to another node', async () => {
   const all = await scene()
   const { node, clock, held, errors, minted } = all
   await lose(all)
@@ -56,7 +56,7 @@ it('The deliveries of a door stay with it while its client moves to another node
   expect(settlesOf(node)).toContainEqual([SettleOutcome.accepted, 1, 1])
 })
 
-it('A message that comes after its consumer was cancelled goes back', async () => {
+it('a message that arrives after its consumer was cancelled is requeued', async () => {
   const { node, clock, held, consumer, minted } = await scene()
   const cancelling = consumer.cancel()
   await clock.settle()

@@ -39,7 +39,7 @@ export class CommandReader {
   }
 
   /** Drops the unfinished message. */
-  forget(): void {
+  reset(): void {
     this.#method = this.#properties = undefined
     this.#body = []
     this.#bodyBytes = 0
@@ -99,7 +99,7 @@ export class CommandReader {
   #finish(body: Uint8Array): void {
     const method = this.#method!
     const properties = this.#properties!
-    this.forget()
+    this.reset()
     this.#onCommand(method, { properties, body })
   }
 }

@@ -64,13 +64,13 @@ export class FieldReader {
     const length = this.octet()
     if (length === 0) return ''
     const first = this.#take(length)
-    const place = ((length << 5) ^ (this.#bytes[first]! << 2) ^ this.#bytes[this.#at - 1]!) & (TEXTS_CACHED - 1)
-    const cached = texts[place]
+    const slot = ((length << 5) ^ (this.#bytes[first]! << 2) ^ this.#bytes[this.#at - 1]!) & (TEXTS_CACHED - 1)
+    const cached = texts[slot]
     if (cached !== undefined && cached.length === length && this.#isAt(cached, first)) return cached
     const text = this.#bytes.toString('utf8', first, this.#at)
     if (text.includes('\ufffd') || hasEscapes(text)) return textOfBytes(this.#bytes.subarray(first, this.#at))
     // Only ASCII strings are cached.
-    if (text.length === length) texts[place] = text
+    if (text.length === length) texts[slot] = text
     return text
   }
 

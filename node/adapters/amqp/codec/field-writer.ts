@@ -5,7 +5,7 @@ import { Decimal, type Table, type Value } from './types.ts'
 
 const BUFFER_BYTES = 64 * 1024
 /** `take` starts a new buffer if fewer bytes than this are free. */
-const FIRST_ROOM_BYTES = 1024
+const FREE_BYTES_MIN = 1024
 const SHORTSTR_BYTES_MAX = 255
 /** From this length on, Node encodes a string faster than a loop does. */
 const LONG_STRING = 32
@@ -27,7 +27,7 @@ export class FieldWriter {
   /** Returns the bytes written since the last call. They are never overwritten. */
   take(): Buffer {
     const taken = this.#bytes.subarray(this.#start, this.#at)
-    if (this.#bytes.length - this.#at < FIRST_ROOM_BYTES || this.#bytes.length > BUFFER_BYTES) {
+    if (this.#bytes.length - this.#at < FREE_BYTES_MIN || this.#bytes.length > BUFFER_BYTES) {
       this.#bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
       this.#at = 0
     }

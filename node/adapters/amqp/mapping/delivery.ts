@@ -1,5 +1,5 @@
 /** Builds a delivery for an AMQP consumer: its content, its delivery count, and its exchange and routing key. */
-import type { DirectDelivery } from '../../../../client/raw/index.ts'
+import type { RawDelivery } from '../../../../client/raw/index.ts'
 import { TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { decodeName } from '../../shared/name-escape.ts'
@@ -8,14 +8,14 @@ import type { Content } from '../codec/types.ts'
 import { contentOf } from './message.ts'
 
 /** Whether redeliveries from the queue carry `x-delivery-count`. Those of RabbitMQ's classic queues do not. */
-export function tellsDeliveries({ amqp, maxAttempts }: QueueSettings): boolean {
+export function hasDeliveryCount({ amqp, maxAttempts }: QueueSettings): boolean {
   return maxAttempts !== undefined || amqp === undefined || amqp['x-queue-type'] === 'quorum'
 }
 
-export function deliveredContent(delivery: DirectDelivery, tellsCount: boolean): Content {
+export function deliveredContent(delivery: RawDelivery, withCount: boolean): Content {
   const { attempt } = delivery
   const content = contentOf(delivery)
-  if (!tellsCount || attempt === 1) return content
+  if (!withCount || attempt === 1) return content
   // Clients expect 64 bits.
   const headers = { 'x-delivery-count': BigInt(attempt - 1) }
   return { ...content, properties: editHeaders(content.properties, headers) }
@@ -23,7 +23,7 @@ export function deliveredContent(delivery: DirectDelivery, tellsCount: boolean):
 
 /** Returns the exchange and routing key of a message that was delivered from `queue`. */
 export function originOf(
-  { row }: DirectDelivery,
+  { row }: RawDelivery,
   queue: string,
 ): { readonly exchange: string; readonly routingKey: string } {
   const { topic } = row

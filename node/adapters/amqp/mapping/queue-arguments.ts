@@ -20,7 +20,7 @@ interface Argument {
   /** The only queue type that accepts the argument. */
   readonly type?: QueueType
   /** The argument is not compared with later declarations. */
-  readonly isFree?: true
+  readonly isUncompared?: true
   /** The value is stored although it is not compared, because consumers need it. */
   readonly isKept?: true
 }
@@ -55,21 +55,21 @@ const knownArguments: Readonly<Record<string, Argument>> = {
     problem: oneOf(['default', 'lazy'], (value) => `"unsupported queue mode '${value}'"`),
     type: 'classic',
   },
-  'x-consumer-timeout': { problem: numberProblem, isFree: true, isKept: true },
-  'x-queue-version': { problem: numberProblem, type: 'classic', isFree: true },
-  'x-queue-master-locator': { problem: textProblem, type: 'classic', isFree: true },
+  'x-consumer-timeout': { problem: numberProblem, isUncompared: true, isKept: true },
+  'x-queue-version': { problem: numberProblem, type: 'classic', isUncompared: true },
+  'x-queue-master-locator': { problem: textProblem, type: 'classic', isUncompared: true },
   'x-queue-leader-locator': {
     problem: oneOf(['client-local', 'balanced', 'random', 'least-leaders'], () => 'invalid_queue_locator_arg'),
-    isFree: true,
+    isUncompared: true,
   },
   'x-dead-letter-strategy': {
     problem: oneOf(['at-most-once', 'at-least-once'], () => 'invalid_dlx_strategy'),
     type: 'quorum',
-    isFree: true,
+    isUncompared: true,
   },
-  'x-quorum-initial-group-size': { problem: numberProblem, type: 'quorum', isFree: true },
-  'x-max-in-memory-length': { problem: numberProblem, type: 'quorum', isFree: true },
-  'x-max-in-memory-bytes': { problem: numberProblem, type: 'quorum', isFree: true },
+  'x-quorum-initial-group-size': { problem: numberProblem, type: 'quorum', isUncompared: true },
+  'x-max-in-memory-length': { problem: numberProblem, type: 'quorum', isUncompared: true },
+  'x-max-in-memory-bytes': { problem: numberProblem, type: 'quorum', isUncompared: true },
   'x-max-age': { problem: textProblem, type: 'stream' },
   'x-stream-max-segment-size-bytes': { problem: numberProblem, type: 'stream' },
   'x-stream-filter-size-bytes': { problem: numberProblem, type: 'stream' },
@@ -82,7 +82,7 @@ const overflows = {
   'reject-publish-dlx': 'reject-dead-letter',
 } as const
 
-const comparedArguments = Object.keys(knownArguments).filter((name) => !knownArguments[name]!.isFree)
+const comparedArguments = Object.keys(knownArguments).filter((name) => !knownArguments[name]!.isUncompared)
 
 /** Returns the names of unsupported arguments. They are ignored, as in RabbitMQ. */
 export function unknownArguments(table: Table): string[] {
@@ -118,7 +118,7 @@ function readArguments(queue: string, table: Table): AmqpDeclaration {
     }
     // `classic` is the default type.
     const isUsual = name === 'x-queue-type' && value === 'classic'
-    const isKept = argument.isKept ?? !argument.isFree
+    const isKept = argument.isKept ?? !argument.isUncompared
     if (isKept && !isUsual) declared[name] = typeof value === 'bigint' ? Number(value) : (value as string)
   }
   if (declared['x-dead-letter-routing-key'] !== undefined && declared['x-dead-letter-exchange'] === undefined) {
@@ -196,12 +196,12 @@ export function checkEquivalence(queue: string, current: AmqpDeclaration, wanted
  * Throws AmqpError 406 if a queue that an SDK client declared conflicts with one of the AMQP client's arguments. Settings
  * without an argument are not compared.
  */
-export function checkFit(queue: string, current: QueueSettings, wanted: QueueSettings): void {
+export function checkCompatible(queue: string, current: QueueSettings, wanted: QueueSettings): void {
   for (const [name, value] of Object.entries(wanted.amqp ?? {})) {
     const setting = knownArguments[name]?.setting
     if (setting === undefined) continue
-    const [is, asked] = [JSON.stringify(current[setting]), JSON.stringify(wanted[setting])]
-    if (is !== asked) throw inequivalent(name, named('queue', queue), shown(value), is ?? 'none')
+    const [is, requested] = [JSON.stringify(current[setting]), JSON.stringify(wanted[setting])]
+    if (is !== requested) throw inequivalent(name, named('queue', queue), shown(value), is ?? 'none')
   }
 }
 

@@ -8,16 +8,16 @@ const NAMES_MAX = 100
 
 export class UnknownArguments {
   readonly #logger: Logger
-  readonly #told = new Set<string>()
+  readonly #logged = new Set<string>()
 
   constructor(logger: Logger) {
     this.#logger = logger
   }
 
-  tell(queue: string, table: Table): void {
+  log(queue: string, table: Table): void {
     for (const argument of unknownArguments(table)) {
-      if (this.#told.has(argument) || this.#told.size >= NAMES_MAX) continue
-      this.#told.add(argument)
+      if (this.#logged.has(argument) || this.#logged.size >= NAMES_MAX) continue
+      this.#logged.add(argument)
       this.#logger.warn('an argument of a queue has no effect', { argument, queue })
     }
   }

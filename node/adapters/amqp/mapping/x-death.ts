@@ -24,7 +24,7 @@ export function withDeaths(properties: Uint8Array, deaths: readonly Death[], top
   const rows = deaths.map((death) => rowOf(death, former, expiration, keys))
   const others = former.filter((row) => !rows.some((each) => isSame(each, row)))
   const oldest = rows[deaths.findIndex(({ isFirst }) => isFirst)] ?? rows.at(-1)!
-  const first = headers['x-first-death-reason'] === undefined ? placeOf('first', oldest) : {}
+  const first = headers['x-first-death-reason'] === undefined ? summaryOf('first', oldest) : {}
   // A dead-letter routing key replaces all of the publisher's keys.
   const died = deaths.find(({ isFirst }) => isFirst)
   const hasNewKey = died !== undefined && (died.topic ?? died.queue) !== topic
@@ -33,7 +33,7 @@ export function withDeaths(properties: Uint8Array, deaths: readonly Death[], top
     ...kept,
     'x-death': [...rows, ...others],
     ...first,
-    ...placeOf('last', rows[0]!),
+    ...summaryOf('last', rows[0]!),
   })
   return expiration === undefined ? edited : editProperties(edited, { expiration: undefined })
 }
@@ -65,7 +65,7 @@ function countOf({ count }: Table): bigint {
 }
 
 /** The `x-first-death-…` or `x-last-death-…` headers. */
-function placeOf(which: 'first' | 'last', { exchange, queue, reason }: Table): Table {
+function summaryOf(which: 'first' | 'last', { exchange, queue, reason }: Table): Table {
   return {
     [`x-${which}-death-exchange`]: exchange!,
     [`x-${which}-death-queue`]: queue!,

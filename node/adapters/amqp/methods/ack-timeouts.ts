@@ -29,22 +29,22 @@ export class AckTimeouts<Delivery extends object> {
   begin(delivery: Delivery, timeoutMs: number): void {
     const atMs = this.#clock.now() + timeoutMs
     this.#deadlines.set(delivery, { atMs, timeoutMs })
-    if (atMs < this.#nextMs) this.#lookAt(atMs)
+    if (atMs < this.#nextMs) this.#scheduleCheck(atMs)
   }
 
   stop(): void {
     this.#cancelTimer()
   }
 
-  #lookAt(atMs: number): void {
+  #scheduleCheck(atMs: number): void {
     this.#cancelTimer()
     this.#nextMs = atMs
-    const restMs = Math.min(atMs - this.#clock.now(), TIMER_MS_MAX)
+    const remainingMs = Math.min(atMs - this.#clock.now(), TIMER_MS_MAX)
     // After a stall of this process, acknowledgements may be waiting in the socket. They are read before the check.
-    this.#cancelTimer = this.#clock.setTimer(restMs, () => this.#clock.defer(() => this.#look()))
+    this.#cancelTimer = this.#clock.setTimer(remainingMs, () => this.#clock.defer(() => this.#check()))
   }
 
-  #look(): void {
+  #check(): void {
     let first: Deadline | undefined
     for (const delivery of this.#open()) {
       const deadline = this.#deadlines.get(delivery)
@@ -52,7 +52,7 @@ export class AckTimeouts<Delivery extends object> {
     }
     this.#nextMs = Number.POSITIVE_INFINITY
     if (first === undefined) return
-    if (first.atMs > this.#clock.now()) this.#lookAt(first.atMs)
+    if (first.atMs > this.#clock.now()) this.#scheduleCheck(first.atMs)
     else this.#exceeded(first.timeoutMs)
   }
 }

@@ -7,7 +7,7 @@ import type { Table } from '../codec/types.ts'
 import { encodeKey } from '../mapping/routing-keys.ts'
 
 /** The source of a binding: its exchange, routing key and arguments. */
-export function endOf(exchange: string, key: string, table: Table): Omit<ExchangeBinding, 'queue' | 'toExchange'> {
+export function sourceOf(exchange: string, key: string, table: Table): Omit<ExchangeBinding, 'queue' | 'toExchange'> {
   const hasArguments = Object.keys(table).length > 0
   return { exchange: encodeName(exchange), key: encodeKey(key), ...(hasArguments && { arguments: headersText(table) }) }
 }

@@ -5,7 +5,7 @@ export class Confirms {
   readonly #send: (method: Method) => void
   #last = 0
   /** The lowest publish number without a result. */
-  #undecided = 1
+  #firstPending = 1
   /** The higher publish numbers that have a result. */
   readonly #ahead = new Set<number>()
   /** Stored publishes that are not confirmed to the client yet. */
@@ -22,28 +22,28 @@ export class Confirms {
 
   store(publish: number): void {
     // All results of one frame arrive synchronously, before this microtask runs.
-    if (this.#stored.length === 0) queueMicrotask(() => this.#tell())
+    if (this.#stored.length === 0) queueMicrotask(() => this.#flush())
     this.#stored.push(publish)
     this.#ahead.add(publish)
   }
 
-  refuse(publish: number): void {
+  reject(publish: number): void {
     this.#ahead.add(publish)
     this.#send({ name: 'basic.nack', deliveryTag: publish, multiple: false, requeue: false })
   }
 
-  #tell(): void {
-    while (this.#ahead.delete(this.#undecided)) this.#undecided++
+  #flush(): void {
+    while (this.#ahead.delete(this.#firstPending)) this.#firstPending++
     const stored = this.#stored
     this.#stored = []
     // Rejected publishes in this range have already had their `basic.nack`.
-    const covered = stored.filter((publish) => publish < this.#undecided)
+    const covered = stored.filter((publish) => publish < this.#firstPending)
     if (covered.length > 0)
       this.#ack(
         covered.reduce((a, b) => Math.max(a, b)),
         covered.length > 1,
       )
-    for (const publish of stored) if (publish > this.#undecided) this.#ack(publish, false)
+    for (const publish of stored) if (publish > this.#firstPending) this.#ack(publish, false)
   }
 
   #ack(deliveryTag: number, multiple: boolean): void {

@@ -3,31 +3,31 @@
 import {
   accepted,
   type Direct,
-  type DirectConsumer,
-  type DirectDelivery,
   type Ending,
   givenBack,
+  type RawConsumer,
+  type RawDelivery,
 } from '../../../../client/raw/index.ts'
 import type { MeshError } from '../../../../wire/errors.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { encodeName } from '../../shared/name-escape.ts'
-import type { ChannelHost } from '../channel-context.ts'
+import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { ofQueue } from '../errors.ts'
 import { ackTimeoutOf, priorityIn } from '../mapping/consumer-arguments.ts'
-import { deliveredContent, originOf, tellsDeliveries } from '../mapping/delivery.ts'
+import { deliveredContent, hasDeliveryCount, originOf } from '../mapping/delivery.ts'
 import { generatedName } from '../mapping/generated-name.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
 import { Unacknowledged } from './unacknowledged.ts'
 
 /** How a client settles a delivery. `requeue` returns the message to its position in the queue. */
-export type Verdict = 'ack' | 'reject' | 'requeue'
+export type AmqpSettlement = 'ack' | 'reject' | 'requeue'
 
-const endings: Readonly<Record<Verdict, Ending>> = {
+const settlements: Readonly<Record<AmqpSettlement, Ending>> = {
   ack: accepted,
   reject: { outcome: SettleOutcome.rejected, ms: 0 },
   // It counts for `x-delivery-limit`, which is `maxAttempts` here.
@@ -35,40 +35,40 @@ const endings: Readonly<Record<Verdict, Ending>> = {
 }
 
 /** The prefetch of a consumer in no-ack mode. */
-const UNCHECKED_PREFETCH = 1_000
+const NO_ACK_PREFETCH = 1_000
 
 /** The settings of one consumer's deliveries. */
-interface Way {
+interface DeliverySettings {
   readonly consumerTag: string
   readonly noAck: boolean
   /** The cluster's name of the queue. */
   readonly queue: string
-  readonly tellsCount: boolean
+  readonly withCount: boolean
   /** The acknowledgement timeout; infinity if there is none. */
   readonly ackTimeoutMs: number
 }
 
 export class Consumers {
-  readonly unacknowledged = new Unacknowledged<DirectDelivery>()
-  readonly #host: ChannelHost
-  readonly #direct: Direct
+  readonly unacknowledged = new Unacknowledged<RawDelivery>()
+  readonly #context: ChannelContext
+  readonly #raw: Direct
   readonly #number: number
   readonly #replies: ReplyAddress
-  readonly #consumers = new Map<string, DirectConsumer>()
-  readonly #ackTimeouts: AckTimeouts<DirectDelivery>
+  readonly #consumers = new Map<string, RawConsumer>()
+  readonly #ackTimeouts: AckTimeouts<RawDelivery>
   /** The prefetch for new consumers; 0: no limit. */
   #prefetch = 0
   #lastTag = 0
   /** All consumers of the channel share a limit. */
   #isLimited = false
 
-  constructor(host: ChannelHost, direct: Direct, number: number, replies: ReplyAddress) {
+  constructor(context: ChannelContext, raw: Direct, number: number, replies: ReplyAddress) {
     this.#number = number
-    this.#host = host
-    this.#direct = direct
+    this.#context = context
+    this.#raw = raw
     this.#replies = replies
     this.#ackTimeouts = new AckTimeouts(
-      host.clock,
+      context.clock,
       () => this.unacknowledged.deliveries(),
       (timeoutMs) => this.#ackTimedOut(timeoutMs),
     )
@@ -88,32 +88,32 @@ export class Consumers {
     const { noAck, arguments: table } = method
     const priority = priorityIn(table)
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
-    const prefetch = noAck ? UNCHECKED_PREFETCH : Math.min(this.#prefetch || limits.prefetchMax, limits.prefetchMax)
+    const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || limits.prefetchMax, limits.prefetchMax)
     const name = encodeName(source)
     // The query is consistent, because the queue may have just been declared through another node.
-    const querying = this.#direct.query('queue', { name, consistent: true }).catch((error: unknown) => {
+    const querying = this.#raw.query('queue', { name, consistent: true }).catch((error: unknown) => {
       throw ofQueue(error, source)
     })
     const settings = (await querying) as QueueSettings
     const ackTimeoutMs = ackTimeoutOf(settings, table)
-    const way = { consumerTag, noAck, queue: name, tellsCount: tellsDeliveries(settings), ackTimeoutMs }
-    const user = {
-      isClosing: () => this.#host.isClosing,
-      deliver: (delivery: DirectDelivery) => this.#deliver(way, delivery),
+    const deliverySettings = { consumerTag, noAck, queue: name, withCount: hasDeliveryCount(settings), ackTimeoutMs }
+    const callbacks = {
+      isClosing: () => this.#context.isClosing,
+      deliver: (delivery: RawDelivery) => this.#deliver(deliverySettings, delivery),
       cancelled: (error: MeshError) => this.#cancelled(consumerTag, error),
     }
     // Deliveries in no-ack mode do not count toward the channel's prefetch.
-    const claim = {
+    const options = {
       exclusive: method.exclusive,
       priority,
       ...(!noAck && { channel: this.#number }),
     }
-    const consuming = this.#direct.consume(name, { prefetch, ...claim }, user)
+    const consuming = this.#raw.consume(name, { prefetch, ...options }, callbacks)
     const consumer = await consuming.catch((error: unknown) => {
       throw ofQueue(error, source)
     })
     this.#consumers.set(consumerTag, consumer)
-    if (queue === REPLY_TO) this.#awaitAnswers(consumerTag, source)
+    if (queue === REPLY_TO) this.#receiveLocalReplies(consumerTag, source)
     return { name: 'basic.consume-ok', consumerTag }
   }
 
@@ -128,20 +128,20 @@ export class Consumers {
 
   async get(queue: string, { noAck }: Methods['basic.get']): Promise<Method | undefined> {
     const name = encodeName(queue)
-    const delivery = await this.#direct.receive(name).catch((error: unknown) => {
+    const delivery = await this.#raw.receive(name).catch((error: unknown) => {
       throw ofQueue(error, queue)
     })
     if (delivery === undefined) return { name: 'basic.get-empty' }
-    const found = (await this.#direct.query('queue', { name })) as QueueSettings & { readonly ready: number }
-    if (!this.#host.isConnected) return void delivery.end(givenBack)
+    const found = (await this.#raw.query('queue', { name })) as QueueSettings & { readonly ready: number }
+    if (!this.#context.isConnected) return void delivery.end(givenBack)
     const taken = this.#take(delivery, noAck, ackTimeoutOf(found))
     const fields = { ...taken, ...originOf(delivery, name), messageCount: found.ready }
-    this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, tellsDeliveries(found))
+    this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, hasDeliveryCount(found))
     return undefined
   }
 
-  settle(delivery: DirectDelivery, verdict: Verdict): void {
-    delivery.end(endings[verdict])
+  settle(delivery: RawDelivery, settlement: AmqpSettlement): void {
+    delivery.end(settlements[settlement])
   }
 
   /** Ends all consumers. Unacknowledged messages return to their positions in their queues. */
@@ -153,29 +153,29 @@ export class Consumers {
     await Promise.all(consumers.map((consumer) => consumer.close()))
     // The deliveries that are still open came from `basic.get`, or from consumers that the client had cancelled.
     for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
-    await this.#direct.settled()
+    await this.#raw.settled()
     // The next channel may get the same number.
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
   }
 
   async #limitChannel(prefetch: number): Promise<void> {
     this.#isLimited = prefetch > 0
-    await this.#direct.command({ type: 'limitChannel', channel: this.#number, prefetch })
+    await this.#raw.command({ type: 'limitChannel', channel: this.#number, prefetch })
   }
 
-  #deliver({ consumerTag, noAck, queue, tellsCount, ackTimeoutMs }: Way, delivery: DirectDelivery): void {
+  #deliver({ consumerTag, noAck, queue, withCount, ackTimeoutMs }: DeliverySettings, delivery: RawDelivery): void {
     const fields = { consumerTag, ...this.#take(delivery, noAck, ackTimeoutMs), ...originOf(delivery, queue) }
-    this.#passOn({ name: 'basic.deliver', ...fields }, delivery, tellsCount)
+    this.#passOn({ name: 'basic.deliver', ...fields }, delivery, withCount)
   }
 
-  #passOn(method: Method, delivery: DirectDelivery, tellsCount: boolean): void {
-    this.#host.send(method, deliveredContent(delivery, tellsCount))
+  #passOn(method: Method, delivery: RawDelivery, withCount: boolean): void {
+    this.#context.send(method, deliveredContent(delivery, withCount))
     delivery.passedOn()
   }
 
   /** Assigns the delivery tag, and tracks or acknowledges the delivery. */
   #take(
-    delivery: DirectDelivery,
+    delivery: RawDelivery,
     noAck: boolean,
     ackTimeoutMs: number,
   ): { readonly deliveryTag: number; readonly redelivered: boolean } {
@@ -183,30 +183,30 @@ export class Consumers {
     if (!noAck) {
       this.unacknowledged.add(deliveryTag, delivery)
       if (ackTimeoutMs !== Number.POSITIVE_INFINITY) this.#ackTimeouts.begin(delivery, ackTimeoutMs)
-    } else if (!this.#host.isCongested) delivery.end(accepted)
+    } else if (!this.#context.isCongested) delivery.end(accepted)
     // The delayed acknowledgement keeps the prefetch full until the client has caught up.
-    else this.#host.onDrain(() => delivery.end(accepted))
+    else this.#context.onDrain(() => delivery.end(accepted))
     return { deliveryTag, redelivered: delivery.attempt > 1 }
   }
 
   /** Closes the channel, which requeues its messages. */
   #ackTimedOut(timeoutMs: number): void {
     const what = `delivery acknowledgement on channel ${this.#number} timed out`
-    this.#host.fail(new AmqpError(406, `${what}. Timeout value used: ${timeoutMs} ms (x-consumer-timeout)`))
+    this.#context.fail(new AmqpError(406, `${what}. Timeout value used: ${timeoutMs} ms (x-consumer-timeout)`))
   }
 
   /** The queue was deleted, or the session was lost. A lost session also closes the connection. */
   #cancelled(consumerTag: string, { code }: MeshError): void {
     if (this.#consumers.get(consumerTag)?.queue === this.#replies.address) this.#replies.close()
-    if (!this.#consumers.delete(consumerTag) || code !== 'Cancelled' || !this.#host.hearsOfCancels) return
-    this.#host.send({ name: 'basic.cancel', consumerTag, noWait: true })
+    if (!this.#consumers.delete(consumerTag) || code !== 'Cancelled' || !this.#context.supportsCancelNotify) return
+    this.#context.send({ name: 'basic.cancel', consumerTag, noWait: true })
   }
 
-  #awaitAnswers(consumerTag: string, address: string): void {
+  #receiveLocalReplies(consumerTag: string, address: string): void {
     let isSlow = false
-    this.#replies.begin((answer) => {
+    this.#replies.begin((reply) => {
       // Once a client is slow, all further replies go through its queue, so that they stay in order.
-      isSlow ||= this.#host.isCongested
+      isSlow ||= this.#context.isCongested
       if (isSlow) return false
       const fields = {
         consumerTag,
@@ -215,7 +215,7 @@ export class Consumers {
         exchange: '',
         routingKey: address,
       }
-      this.#host.send({ name: 'basic.deliver', ...fields }, answer)
+      this.#context.send({ name: 'basic.deliver', ...fields }, reply)
       return true
     })
   }

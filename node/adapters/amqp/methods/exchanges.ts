@@ -4,16 +4,16 @@ import { type ExchangeKind, type ExchangeSettings, exchangeKinds } from '../../.
 import { decodeName, encodeName } from '../../shared/name-escape.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods, Table } from '../codec/types.ts'
-import { inequivalent, isRefusal, named, notFound, reserved } from '../errors.ts'
-import { checkNotDefault, endOf } from './bindings.ts'
+import { hasCode, inequivalent, named, notFound, reserved } from '../errors.ts'
+import { checkNotDefault, sourceOf } from './bindings.ts'
 
 const comparedFlags = { durable: 'durable', autoDelete: 'auto_delete', internal: 'internal' } as const
 
 export class Exchanges {
-  readonly #direct: Direct
+  readonly #raw: Direct
 
-  constructor(direct: Direct) {
-    this.#direct = direct
+  constructor(raw: Direct) {
+    this.#raw = raw
   }
 
   async declare(method: Methods['exchange.declare']): Promise<Method> {
@@ -29,18 +29,18 @@ export class Exchanges {
     if (exchange.startsWith('amq.')) {
       throw new AmqpError(403, `deletion of system ${named('exchange', exchange)} not allowed`)
     }
-    const deleting = this.#direct.command({ type: 'deleteExchange', exchange: encodeName(exchange), ifUnused })
+    const deleting = this.#raw.command({ type: 'deleteExchange', exchange: encodeName(exchange), ifUnused })
     await deleting.catch((error: unknown) => {
-      if (isRefusal(error, 'Precondition')) throw new AmqpError(406, `${named('exchange', exchange)} in use`)
-      if (!isRefusal(error, 'NotFound')) throw error
+      if (hasCode(error, 'Precondition')) throw new AmqpError(406, `${named('exchange', exchange)} in use`)
+      if (!hasCode(error, 'NotFound')) throw error
     })
     return { name: 'exchange.delete-ok' }
   }
 
   async bind(method: Methods['exchange.bind']): Promise<Method> {
     const { source, destination } = method
-    await this.#direct.command({ type: 'bindExchange', ...bindingOf(method) }).catch(async (error: unknown) => {
-      if (!isRefusal(error, 'NotFound')) throw error
+    await this.#raw.command({ type: 'bindExchange', ...bindingOf(method) }).catch(async (error: unknown) => {
+      if (!hasCode(error, 'NotFound')) throw error
       await this.#find(source)
       throw notFound('exchange', destination)
     })
@@ -48,9 +48,9 @@ export class Exchanges {
   }
 
   async unbind(method: Methods['exchange.unbind']): Promise<Method> {
-    await this.#direct.command({ type: 'unbindExchange', ...bindingOf(method) }).catch((error: unknown) => {
+    await this.#raw.command({ type: 'unbindExchange', ...bindingOf(method) }).catch((error: unknown) => {
       // Removing a binding that does not exist is not an error.
-      if (!isRefusal(error, 'NotFound')) throw error
+      if (!hasCode(error, 'NotFound')) throw error
     })
     return { name: 'exchange.unbind-ok' }
   }
@@ -58,19 +58,19 @@ export class Exchanges {
   async #make(exchange: string, method: Methods['exchange.declare']): Promise<void> {
     const settings = settingsOf(exchange, method)
     const command = { type: 'declareExchange', exchange: encodeName(exchange), ...settings } as const
-    await this.#direct.command(command).catch(async (error: unknown) => {
-      if (isRefusal(error, 'Forbidden') && exchange.startsWith('amq.')) throw reserved('exchange', exchange)
-      if (!isRefusal(error, 'Precondition')) throw error
+    await this.#raw.command(command).catch(async (error: unknown) => {
+      if (hasCode(error, 'Forbidden') && exchange.startsWith('amq.')) throw reserved('exchange', exchange)
+      if (!hasCode(error, 'Precondition')) throw error
       throw differenceOf(exchange, await this.#find(exchange), settings) ?? error
     })
   }
 
   /** Throws AmqpError 404 if there is no such exchange. */
   async #find(exchange: string): Promise<ExchangeSettings> {
-    return (await this.#direct
+    return (await this.#raw
       .query('exchange', { name: encodeName(exchange), consistent: true })
       .catch((error: unknown) => {
-        throw isRefusal(error, 'NotFound') ? notFound('exchange', exchange) : error
+        throw hasCode(error, 'NotFound') ? notFound('exchange', exchange) : error
       })) as ExchangeSettings
   }
 }
@@ -106,5 +106,5 @@ function differenceOf(exchange: string, current: ExchangeSettings, wanted: Excha
 function bindingOf({ source, destination, routingKey, arguments: table }: Methods['exchange.bind']) {
   checkNotDefault(source)
   checkNotDefault(destination)
-  return { toExchange: encodeName(destination), ...endOf(source, routingKey, table) }
+  return { toExchange: encodeName(destination), ...sourceOf(source, routingKey, table) }
 }

@@ -5,26 +5,26 @@
 import type { Content } from '../codec/types.ts'
 
 /** Returns whether the requester has accepted the reply. */
-type Take = (answer: Content) => boolean
+type Take = (reply: Content) => boolean
 
-export class Answers {
-  readonly #mayAnswer: (user: string, address: string) => boolean
+export class LocalReplies {
+  readonly #mayReply: (user: string, address: string) => boolean
   readonly #requesters = new Map<string, Take>()
 
   /** `mayReply` says whether the user has permission to send to this address. */
-  constructor(mayAnswer: (user: string, address: string) => boolean) {
-    this.#mayAnswer = mayAnswer
+  constructor(mayReply: (user: string, address: string) => boolean) {
+    this.#mayReply = mayReply
   }
 
   /** Registers a requester's address. Returns the function that unregisters it. */
-  await(address: string, take: Take): () => void {
+  register(address: string, take: Take): () => void {
     this.#requesters.set(address, take)
     return () => void this.#requesters.delete(address)
   }
 
   /** Returns false if the reply must go through the requester's queue. */
-  pass(user: string, address: string, answer: Content): boolean {
+  pass(user: string, address: string, reply: Content): boolean {
     const take = this.#requesters.get(address)
-    return take !== undefined && this.#mayAnswer(user, address) && take(answer)
+    return take !== undefined && this.#mayReply(user, address) && take(reply)
   }
 }

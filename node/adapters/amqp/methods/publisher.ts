@@ -3,21 +3,21 @@
  * mode, a message is confirmed when a majority has stored it.
  */
 
-import type { Direct, DirectDelivery, Packed } from '../../../../client/raw/index.ts'
+import type { Direct, Packed, RawDelivery } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
 import { encodeName } from '../../shared/name-escape.ts'
-import type { ChannelHost } from '../channel-context.ts'
+import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { editHeaders, editProperties, readProperties, withPortableLongs } from '../codec/properties.ts'
 import type { Content, Methods, Properties, Table } from '../codec/types.ts'
-import { isRefusal, notFound } from '../errors.ts'
+import { hasCode, notFound } from '../errors.ts'
 import { messageOf } from '../mapping/message.ts'
 import { encodeKey, keysOfList } from '../mapping/routing-keys.ts'
 import { Confirms } from './confirms.ts'
-import type { Answers } from './local-replies.ts'
+import type { LocalReplies } from './local-replies.ts'
 import { isReplyAddress, REPLY_TO, type ReplyAddress } from './reply-address.ts'
 
 export interface Publication {
@@ -37,22 +37,22 @@ const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 
 /** The limit of known exchanges for each channel. */
 const KNOWN_MAX = 1_000
 
-export class Publications {
-  readonly #host: ChannelHost
-  readonly #direct: Direct
+export class Publisher {
+  readonly #context: ChannelContext
+  readonly #raw: Direct
   readonly #replies: ReplyAddress
-  readonly #answers: Answers
+  readonly #localReplies: LocalReplies
   #confirms: Confirms | undefined
   /** Exchanges that have accepted a message from this channel. True: routing needs the message's headers. */
   readonly #known = new Map<string, boolean>([['', false]])
   /** The first failure of a publish outside confirm mode, which the client has not been notified of. */
   #loss: MeshError | undefined
 
-  constructor(host: ChannelHost, direct: Direct, replies: ReplyAddress, answers: Answers) {
-    this.#host = host
-    this.#direct = direct
+  constructor(context: ChannelContext, raw: Direct, replies: ReplyAddress, localReplies: LocalReplies) {
+    this.#context = context
+    this.#raw = raw
     this.#replies = replies
-    this.#answers = answers
+    this.#localReplies = localReplies
   }
 
   get isConfirming(): boolean {
@@ -60,7 +60,7 @@ export class Publications {
   }
 
   confirm(): void {
-    this.#confirms ??= new Confirms((method) => this.#host.send(method))
+    this.#confirms ??= new Confirms((method) => this.#context.send(method))
   }
 
   isKnown(exchange: string): boolean {
@@ -73,15 +73,15 @@ export class Publications {
     const longs: number[] = []
     const properties = readProperties(content.properties, (position) => longs.push(position))
     const { userId, headers = {} } = properties
-    if (userId !== undefined && userId !== this.#host.user) {
-      throw new AmqpError(406, `user_id property set to '${userId}' but authenticated user was '${this.#host.user}'`)
+    if (userId !== undefined && userId !== this.#context.user) {
+      throw new AmqpError(406, `user_id property set to '${userId}' but authenticated user was '${this.#context.user}'`)
     }
     const keys = [method.routingKey, ...keysIn(headers, 'CC'), ...keysIn(headers, 'BCC')]
     const forwarded = {
       ...content,
       properties: this.#forwarded(withPortableLongs(content.properties, longs), properties),
     }
-    const attributes = attributesOf(method, properties, this.#direct)
+    const attributes = attributesOf(method, properties, this.#raw)
     return { method, content, forwarded, keys, headers, bytes: messageOf(forwarded), attributes }
   }
 
@@ -89,13 +89,13 @@ export class Publications {
   async send(publication: Publication): Promise<void> {
     const number = this.#confirms?.next()
     try {
-      if (!this.#answer(publication)) {
-        await this.#put(publication, this.needsHeaders(publication.method.exchange))
+      if (!this.#replyLocally(publication)) {
+        await this.#store(publication, this.needsHeaders(publication.method.exchange))
       }
       if (number !== undefined) this.#confirms!.store(number)
     } catch (error) {
-      if (!isTemporary(error)) throw publishRefusal(error, publication.method.exchange)
-      if (number !== undefined) this.#confirms!.refuse(number)
+      if (!isTemporary(error)) throw publishError(error, publication.method.exchange)
+      if (number !== undefined) this.#confirms!.reject(number)
       // A queue that rejects messages at its limit does what it was declared to do.
       else if (error.code !== 'QueueFull') this.#loss ??= error
     }
@@ -105,15 +105,15 @@ export class Publications {
    * Stores the messages and acknowledges the deliveries atomically. Then returns the unroutable mandatory messages to the
    * client.
    */
-  async sendAll(publications: readonly Publication[], acknowledged: readonly DirectDelivery[]): Promise<void> {
+  async sendAll(publications: readonly Publication[], acknowledged: readonly RawDelivery[]): Promise<void> {
     const mandatory = publications.filter(({ method }) => method.mandatory)
     const unroutable = await this.#unroutable(mandatory)
-    const commit = (tellsHeaders: (exchange: string) => boolean) => {
-      const messages = publications.map((each) => packed(each, tellsHeaders(each.method.exchange)))
-      return this.#direct.transaction(acknowledged, messages)
+    const commit = (withHeaders: (exchange: string) => boolean) => {
+      const messages = publications.map((each) => packed(each, withHeaders(each.method.exchange)))
+      return this.#raw.transaction(acknowledged, messages)
     }
     await commit((exchange) => this.needsHeaders(exchange)).catch(async (error: unknown) => {
-      if (!isRefusal(error, 'HeadersNeeded')) throw error
+      if (!hasCode(error, 'HeadersNeeded')) throw error
       await commit(() => true)
     })
     for (const publication of unroutable) this.return(publication)
@@ -121,9 +121,9 @@ export class Publications {
 
   async #unroutable(publications: readonly Publication[]): Promise<Publication[]> {
     const isRouted = (each: Publication) =>
-      this.#direct.query('isRouted', { name: destinationOf(each, true), consistent: true })
-    const answers = await Promise.all(publications.map(isRouted))
-    return publications.filter((_, i) => answers[i] !== true)
+      this.#raw.query('isRouted', { name: destinationOf(each, true), consistent: true })
+    const localReplies = await Promise.all(publications.map(isRouted))
+    return publications.filter((_, i) => localReplies[i] !== true)
   }
 
   /** Throws AmqpError if a publish without a confirm has failed, since `close-ok` would say that it has taken effect. */
@@ -136,7 +136,7 @@ export class Publications {
   /** Returns an unroutable message to its publisher. */
   return({ method: { exchange, routingKey }, content }: Publication): void {
     const fields = { replyCode: 312, replyText: 'NO_ROUTE', exchange, routingKey }
-    this.#host.send({ name: 'basic.return', ...fields }, content)
+    this.#context.send({ name: 'basic.return', ...fields }, content)
   }
 
   /** Whether the destination of a message to this exchange must include its headers. */
@@ -145,25 +145,25 @@ export class Publications {
   }
 
   /** Passes a direct reply to a requester on this node. Returns false if the message must go through the log. */
-  #answer({ method: { exchange, routingKey }, keys, forwarded }: Publication): boolean {
+  #replyLocally({ method: { exchange, routingKey }, keys, forwarded }: Publication): boolean {
     if (exchange !== '' || keys.length > 1 || !isReplyAddress(routingKey)) return false
-    return this.#answers.pass(this.#host.user, routingKey, forwarded)
+    return this.#localReplies.pass(this.#context.user, routingKey, forwarded)
   }
 
   /** Resolves when the message is stored, or is known to be unroutable. */
-  async #put(publication: Publication, tellsHeaders: boolean): Promise<void> {
+  async #store(publication: Publication, withHeaders: boolean): Promise<void> {
     const { method, bytes, attributes } = publication
     const { exchange } = method
     try {
-      await this.#direct.send(destinationOf(publication, tellsHeaders), bytes, attributes)
+      await this.#raw.send(destinationOf(publication, withHeaders), bytes, attributes)
     } catch (error) {
-      if (isRefusal(error, 'HeadersNeeded') && !tellsHeaders) {
+      if (hasCode(error, 'HeadersNeeded') && !withHeaders) {
         this.#learn(exchange, true)
-        return await this.#put(publication, true)
+        return await this.#store(publication, true)
       }
       // On the default exchange, the key names no queue or is not a valid queue name, such as the empty key.
-      const isNoQueue = exchange === '' && (isRefusal(error, 'NotFound') || isRefusal(error, 'Validation'))
-      const isUnroutable = isNoQueue || isRefusal(error, 'Unroutable')
+      const isNoQueue = exchange === '' && (hasCode(error, 'NotFound') || hasCode(error, 'Validation'))
+      const isUnroutable = isNoQueue || hasCode(error, 'Unroutable')
       if (!isUnroutable) throw error
       if (method.mandatory) this.return(publication)
     }
@@ -184,24 +184,24 @@ export class Publications {
   }
 }
 
-function destinationOf({ method, keys, headers }: Publication, tellsHeaders: boolean): string {
+function destinationOf({ method, keys, headers }: Publication, withHeaders: boolean): string {
   const { exchange } = method
   if (exchange === '' && keys.length === 1) return queueDestination(encodeName(keys[0]!))
   if (exchange === '') return exchangeDestination({ exchange, keys: keys.map(encodeName) })
-  const told = tellsHeaders ? headersText(headers) : undefined
-  return exchangeDestination({ exchange: encodeName(exchange), keys: keys.map(encodeKey), headers: told })
+  const encodedHeaders = withHeaders ? headersText(headers) : undefined
+  return exchangeDestination({ exchange: encodeName(exchange), keys: keys.map(encodeKey), headers: encodedHeaders })
 }
 
 /**
  * Returns the message for a transaction. An unroutable message must not fail the whole transaction, so this drops
  * `requireQueue`, and addresses a queue through the default exchange instead of by name.
  */
-function packed(publication: Publication, tellsHeaders: boolean): Packed {
+function packed(publication: Publication, withHeaders: boolean): Packed {
   const { attributes, bytes, keys, method } = publication
   const destination =
     method.exchange === ''
       ? exchangeDestination({ exchange: '', keys: keys.map(encodeName) })
-      : destinationOf(publication, tellsHeaders)
+      : destinationOf(publication, withHeaders)
   return { destination, bytes, attributes: attributes && { ...attributes, requireQueue: undefined } }
 }
 
@@ -211,8 +211,8 @@ function isTemporary(error: unknown): error is MeshError {
 }
 
 /** Maps the rejection of a publish to RabbitMQ's error. */
-function publishRefusal(error: unknown, exchange: string): unknown {
-  if (isRefusal(error, 'NotFound')) return notFound('exchange', exchange)
+function publishError(error: unknown, exchange: string): unknown {
+  if (hasCode(error, 'NotFound')) return notFound('exchange', exchange)
   return error
 }
 
@@ -226,12 +226,12 @@ function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
 function attributesOf(
   { mandatory }: Methods['basic.publish'],
   properties: Properties,
-  direct: Direct,
+  raw: Direct,
 ): MessageAttributes | undefined {
   const { expiration, priority } = properties
   if (expiration === undefined && priority === undefined && !mandatory) return undefined
   return {
-    ttlMs: expiration === undefined ? undefined : ttlOf(expiration, direct.ttlMsMax),
+    ttlMs: expiration === undefined ? undefined : ttlOf(expiration, raw.ttlMsMax),
     priority,
     requireQueue: mandatory ? 1 : undefined,
   }

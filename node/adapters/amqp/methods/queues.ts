@@ -5,11 +5,11 @@ import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { encodeName } from '../../shared/name-escape.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
-import { isRefusal, locked, named, notFound, ofQueue, reserved } from '../errors.ts'
+import { hasCode, locked, named, notFound, ofQueue, reserved } from '../errors.ts'
 import { generatedName } from '../mapping/generated-name.ts'
-import { checkEquivalence, checkFit, readDeclaration } from '../mapping/queue-arguments.ts'
+import { checkCompatible, checkEquivalence, readDeclaration } from '../mapping/queue-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
-import { checkNotDefault, endOf } from './bindings.ts'
+import { checkNotDefault, sourceOf } from './bindings.ts'
 import { isReplyAddress } from './reply-address.ts'
 
 /** The ready messages and the consumers of a queue. */
@@ -21,13 +21,13 @@ interface Counts {
 const none: Counts = { ready: 0, consumers: 0 }
 
 export class Queues {
-  readonly #direct: Direct
+  readonly #raw: Direct
   readonly #unknown: UnknownArguments
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
-  constructor(direct: Direct, unknown: UnknownArguments) {
-    this.#direct = direct
+  constructor(raw: Direct, unknown: UnknownArguments) {
+    this.#raw = raw
     this.#unknown = unknown
   }
 
@@ -53,9 +53,9 @@ export class Queues {
     checkNotDefault(exchange)
     const to = this.resolve(queue)
     const key = this.#keyOf(queue, routingKey)
-    const binding = { queue: encodeName(to), ...endOf(exchange, key, table) }
-    await this.#direct.command({ type: 'bindExchange', ...binding }).catch(async (error: unknown) => {
-      if (isRefusal(error, 'NotFound') && (await this.#exists(to))) throw notFound('exchange', exchange)
+    const binding = { queue: encodeName(to), ...sourceOf(exchange, key, table) }
+    await this.#raw.command({ type: 'bindExchange', ...binding }).catch(async (error: unknown) => {
+      if (hasCode(error, 'NotFound') && (await this.#exists(to))) throw notFound('exchange', exchange)
       throw ofQueue(error, to)
     })
     return { name: 'queue.bind-ok' }
@@ -64,10 +64,10 @@ export class Queues {
   async unbind({ queue, exchange, routingKey, arguments: table }: Methods['queue.unbind']): Promise<Method> {
     checkNotDefault(exchange)
     const from = this.resolve(queue)
-    const binding = { queue: encodeName(from), ...endOf(exchange, this.#keyOf(queue, routingKey), table) }
-    await this.#direct.command({ type: 'unbindExchange', ...binding }).catch((error: unknown) => {
+    const binding = { queue: encodeName(from), ...sourceOf(exchange, this.#keyOf(queue, routingKey), table) }
+    await this.#raw.command({ type: 'unbindExchange', ...binding }).catch((error: unknown) => {
       // Removing a binding that does not exist is not an error.
-      if (!isRefusal(error, 'NotFound')) throw ofQueue(error, from)
+      if (!hasCode(error, 'NotFound')) throw ofQueue(error, from)
     })
     return { name: 'queue.unbind-ok' }
   }
@@ -85,12 +85,12 @@ export class Queues {
       if (error instanceof AmqpError && error.code === 404) return undefined
       throw error
     })
-    const deleting = this.#direct.command({ type: 'deleteQueue', queue: encodeName(queue), ifUnused, ifEmpty })
+    const deleting = this.#raw.command({ type: 'deleteQueue', queue: encodeName(queue), ifUnused, ifEmpty })
     const [counted, deleted] = await Promise.allSettled([counting, deleting])
     if (counted.status === 'rejected') throw counted.reason
     const { ready, consumers } = counted.value ?? none
-    if (deleted.status === 'rejected' && !isRefusal(deleted.reason, 'NotFound')) {
-      if (!isRefusal(deleted.reason, 'Precondition')) throw deleted.reason
+    if (deleted.status === 'rejected' && !hasCode(deleted.reason, 'NotFound')) {
+      if (!hasCode(deleted.reason, 'Precondition')) throw deleted.reason
       if (ifUnused && consumers > 0) throw new AmqpError(406, `${named('queue', queue)} in use`)
       if (ifEmpty && ready > 0) throw new AmqpError(406, `${named('queue', queue)} not empty`)
       throw deleted.reason
@@ -102,10 +102,10 @@ export class Queues {
   async #make(queue: string, given: string, method: Methods['queue.declare']): Promise<void> {
     if (given.startsWith('amq.')) throw reserved('queue', given)
     const settings = readDeclaration(queue, method)
-    this.#unknown.tell(queue, method.arguments)
+    this.#unknown.log(queue, method.arguments)
     const command = { type: 'configureQueue', queue: encodeName(queue), settings, mustMatch: true } as const
-    await this.#direct.command(command).catch(async (error: unknown) => {
-      if (!isRefusal(error, 'Precondition')) throw error
+    await this.#raw.command(command).catch(async (error: unknown) => {
+      if (!hasCode(error, 'Precondition')) throw error
       await this.#compare(queue, settings)
     })
   }
@@ -114,9 +114,9 @@ export class Queues {
   async #compare(queue: string, wanted: QueueSettings): Promise<void> {
     // Rejects if the queue belongs to another connection.
     await this.#counts(queue)
-    const current = (await this.#direct.query('queue', { name: encodeName(queue) })) as QueueSettings
+    const current = (await this.#raw.query('queue', { name: encodeName(queue) })) as QueueSettings
     if (current.exclusive !== wanted.exclusive) throw locked(queue)
-    if (current.amqp === undefined) checkFit(queue, current, wanted)
+    if (current.amqp === undefined) checkCompatible(queue, current, wanted)
     else checkEquivalence(queue, current.amqp, wanted.amqp!)
   }
 
@@ -131,10 +131,10 @@ export class Queues {
   async #counts(queue: string): Promise<Counts> {
     const counted = await this.#count(queue)
     // The command counts before messages are dispatched to consumers, so a query counts again.
-    const query = this.#direct.query('queue', { name: encodeName(queue) }) as Promise<Counts>
+    const query = this.#raw.query('queue', { name: encodeName(queue) }) as Promise<Counts>
     return await query.catch((error: unknown) => {
       // The queue was deleted between the two counts.
-      if (isRefusal(error, 'NotFound')) return counted
+      if (hasCode(error, 'NotFound')) return counted
       throw error
     })
   }
@@ -145,7 +145,7 @@ export class Queues {
 
   /** Sends a command on a queue that must exist. */
   async #on(queue: string, command: ControlCommand): Promise<unknown> {
-    return await this.#direct.command(command).catch((error: unknown) => {
+    return await this.#raw.command(command).catch((error: unknown) => {
       throw ofQueue(error, queue)
     })
   }

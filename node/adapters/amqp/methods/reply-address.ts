@@ -6,7 +6,7 @@
 import type { Direct } from '../../../../client/raw/index.ts'
 import type { Content } from '../codec/types.ts'
 import { generatedName } from '../mapping/generated-name.ts'
-import type { Answers } from './local-replies.ts'
+import type { LocalReplies } from './local-replies.ts'
 
 export const REPLY_TO = 'amq.rabbitmq.reply-to'
 
@@ -19,14 +19,14 @@ export function isReplyAddress(queue: string): boolean {
 }
 
 export class ReplyAddress {
-  readonly #direct: Direct
-  readonly #answers: Answers
+  readonly #raw: Direct
+  readonly #localReplies: LocalReplies
   #address: string | undefined
   #stop = () => {}
 
-  constructor(direct: Direct, answers: Answers) {
-    this.#direct = direct
-    this.#answers = answers
+  constructor(raw: Direct, localReplies: LocalReplies) {
+    this.#raw = raw
+    this.#localReplies = localReplies
   }
 
   /** The name of the reply queue. Undefined while the channel has no reply consumer. */
@@ -37,14 +37,14 @@ export class ReplyAddress {
   async open(): Promise<string> {
     const address = generatedName(`${REPLY_TO}.g`)
     const settings = { durable: false, expiresMs: UNUSED_MS, deadLetter: { drop: true }, maxPriority: 0 } as const
-    await this.#direct.command({ type: 'configureQueue', queue: address, settings })
+    await this.#raw.command({ type: 'configureQueue', queue: address, settings })
     this.#address = address
     return address
   }
 
   /** Passes replies from this node to `take`. If it returns false, the reply goes through the queue. */
-  begin(take: (answer: Content) => boolean): void {
-    this.#stop = this.#answers.await(this.#address!, take)
+  begin(take: (reply: Content) => boolean): void {
+    this.#stop = this.#localReplies.register(this.#address!, take)
   }
 
   /** The consumer has ended, which deletes the queue. */

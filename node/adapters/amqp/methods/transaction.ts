@@ -2,30 +2,30 @@
  * A channel in transaction mode. Its publishes and acknowledgements are buffered until the commit, and then applied
  * atomically as one transaction of the cluster.
  */
-import type { DirectDelivery } from '../../../../client/raw/index.ts'
+import type { RawDelivery } from '../../../../client/raw/index.ts'
 import { acksSize } from '../../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { MemoryBudget } from '../../shared/memory-budget.ts'
 import { AmqpError } from '../codec/errors.ts'
-import type { Consumers, Verdict } from './consumers.ts'
-import type { Publication, Publications } from './publisher.ts'
+import type { AmqpSettlement, Consumers } from './consumers.ts'
+import type { Publication, Publisher } from './publisher.ts'
 import type { Tagged } from './unacknowledged.ts'
 
 /** The estimated memory of a buffered publish in addition to its message, bytes. */
 const PUBLISH_OVERHEAD_BYTES = 512
 
 export class Transaction {
-  readonly #publications: Publications
+  readonly #publisher: Publisher
   readonly #consumers: Consumers
   readonly #budget: MemoryBudget
   #published: Publication[] = []
-  #settled: { readonly taken: Tagged<DirectDelivery>; readonly verdict: Verdict }[] = []
+  #settled: { readonly taken: Tagged<RawDelivery>; readonly settlement: AmqpSettlement }[] = []
   #messageBytes = 0
   #acks = 0
 
   /** `budget` is shared by the transactions of all channels of the connection. */
-  constructor(publications: Publications, consumers: Consumers, budget: MemoryBudget) {
-    this.#publications = publications
+  constructor(publisher: Publisher, consumers: Consumers, budget: MemoryBudget) {
+    this.#publisher = publisher
     this.#consumers = consumers
     this.#budget = budget
   }
@@ -47,9 +47,9 @@ export class Transaction {
   }
 
   /** Throws AmqpError 406 if the acknowledgements exceed the size limit. `rollBack` then returns the deliveries. */
-  settle(deliveries: readonly Tagged<DirectDelivery>[], verdict: Verdict): void {
-    for (const taken of deliveries) this.#settled.push({ taken, verdict })
-    if (verdict === 'ack') this.#acks += deliveries.length
+  settle(deliveries: readonly Tagged<RawDelivery>[], settlement: AmqpSettlement): void {
+    for (const taken of deliveries) this.#settled.push({ taken, settlement })
+    if (settlement === 'ack') this.#acks += deliveries.length
     this.#checkSize(0)
   }
 
@@ -57,10 +57,12 @@ export class Transaction {
     const published = this.#published
     const settled = this.#settled
     const charged = this.#reset()
-    const acknowledged = settled.filter(({ verdict }) => verdict === 'ack').map(({ taken: [, delivery] }) => delivery)
+    const acknowledged = settled
+      .filter(({ settlement }) => settlement === 'ack')
+      .map(({ taken: [, delivery] }) => delivery)
     const open = acknowledged.filter(({ isOpen }) => isOpen)
-    await this.#publications.sendAll(published, open).finally(() => this.#budget.add(-charged))
-    for (const { taken, verdict } of settled) if (verdict !== 'ack') this.#consumers.settle(taken[1], verdict)
+    await this.#publisher.sendAll(published, open).finally(() => this.#budget.add(-charged))
+    for (const { taken, settlement } of settled) if (settlement !== 'ack') this.#consumers.settle(taken[1], settlement)
   }
 
   /** Discards the messages. The deliveries are unacknowledged again, and the client may settle them anew. */
