@@ -43,9 +43,14 @@ export interface MeshNode {
    * has all permissions.
    */
   connect(options?: Omit<ConnectOptions, 'servers'>): Promise<Client>
-  /** Returns the node's status, as `/status` does. `stateHash` adds the hash, which reads the whole replicated state. */
+  /**
+   * Returns the node's status, as `/status` does. `stateHash` adds the hash, which reads the whole replicated state.
+   */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
-  /** Stops the node gracefully: moves its clients to other nodes, disconnects its peers and closes its files. Idempotent. */
+  /**
+   * Stops the node gracefully: moves its clients to other nodes, disconnects its peers and closes its files.
+   * Idempotent.
+   */
   stop(): Promise<void>
   /**
    * Rejects when the node has stopped itself after a disk failure, corruption or a violated invariant. An unhandled

@@ -1,4 +1,6 @@
-/** The SDK's interface for protocol adapters, which pass encoded messages. Adapters import only this file of the folder. */
+/**
+ * The SDK's interface for protocol adapters, which pass encoded messages. Adapters import only this file of the folder.
+ */
 export { accepted, type Ending, givenBack } from '../message/settlement.ts'
 export type { Packed } from '../publish/pending-items.ts'
 export { Direct } from './raw-client.ts'

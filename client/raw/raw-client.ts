@@ -1,6 +1,6 @@
 /**
- * The SDK client as a protocol adapter uses it. The adapter's clients encode their own messages and settle them at their
- * own pace, so this class does not encode bodies, retry deliveries or dispatch by pattern.
+ * The SDK client as a protocol adapter uses it. The adapter's clients encode their own messages and settle them at
+ * their own pace, so this class does not encode bodies, retry deliveries or dispatch by pattern.
  */
 
 import { MeshError } from '../../wire/errors.ts'

@@ -1,6 +1,6 @@
 /**
- * A consumer for an adapter. Messages are passed to the adapter as they arrive, and stay in flight until it settles them.
- * A message is released only when the session, the queue or the consumer ends.
+ * A consumer for an adapter. Messages are passed to the adapter as they arrive, and stay in flight until it settles
+ * them. A message is released only when the session, the queue or the consumer ends.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
@@ -28,7 +28,9 @@ export interface RawConsumeOptions {
 
 /** The adapter's callbacks for one consumer. */
 export interface RawConsumerCallbacks {
-  /** True from the time that the adapter takes no more messages. They stay buffered, so they count as never delivered. */
+  /**
+   * True from the time that the adapter takes no more messages. They stay buffered, so they count as never delivered.
+   */
   isClosing?(): boolean
   /** Delivers a message. Not called before the promise of `consume` has resolved. */
   deliver(delivery: RawDelivery): void

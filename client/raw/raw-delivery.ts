@@ -55,7 +55,9 @@ export class RawDelivery {
     return this.#delivery.isOpen
   }
 
-  /** Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued. */
+  /**
+   * Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued.
+   */
   settle(settlement: Ending): Promise<void> {
     return this.#delivery.end(settlement)
   }

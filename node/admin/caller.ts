@@ -20,7 +20,9 @@ export function rejectionFor(error: unknown, { ok, reason }: ProbeResult): unkno
   return new MeshError('NoQuorum', message, { outcome: 'not-applied' })
 }
 
-/** Sets the authentication challenge. `Basic` makes browsers prompt for a password, so it is offered only with users. */
+/**
+ * Sets the authentication challenge. `Basic` makes browsers prompt for a password, so it is offered only with users.
+ */
 export function setChallenge(response: ServerResponse, access: Access): void {
   response.setHeader(
     'WWW-Authenticate',

@@ -7,8 +7,9 @@
  *     POST /cluster/upgrade   {}               activates the newest machine version that all members support
  *     POST /cluster/transfer  { "to": "n2" }   transfers leadership; by default to the most up-to-date member
  *
- * The response is sent when the change is committed. A follower responds with 307 and the leader's address. The `outcome`
- * of an error says whether the change was applied: after `not-applied` the request may be retried on another node.
+ * The response is sent when the change is committed. A follower responds with 307 and the leader's address. The
+ * `outcome` of an error says whether the change was applied: after `not-applied` the request may be retried on another
+ * node.
  *
  * Any web page can send requests to loopback, so a request with an `Origin` header is rejected. The body must be
  * declared as JSON, because browsers send cross-origin JSON only after a successful preflight request.

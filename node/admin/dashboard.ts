@@ -1,6 +1,6 @@
 /**
- * Serves the dashboard, which scripts/build.js bundles into a few files. Their names include a content hash, so browsers
- * cache them indefinitely and revalidate only the page itself.
+ * Serves the dashboard, which scripts/build.js bundles into a few files. Their names include a content hash, so
+ * browsers cache them indefinitely and revalidate only the page itself.
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'

@@ -1,5 +1,6 @@
 /**
- * The HTTP API of a node: health, readiness, status, metrics, publishing (publish.ts) and cluster operations (cluster.ts).
+ * The HTTP API of a node: health, readiness, status, metrics, publishing (publish.ts) and cluster operations
+ * (cluster.ts).
  *
  *     GET /         the dashboard (dashboard.ts) for browsers; a plain-text description for other clients
  *     GET /livez    200 while the event loop runs

@@ -3,7 +3,8 @@
  * election timeout causes an election (trap 46). Each node has its own monitor, because two nodes in one process may be
  * scraped at different times.
  *
- * The monitor wakes the process every RESOLUTION_MS, so it starts at the first scrape. An unmonitored node pays nothing.
+ * The monitor wakes the process every RESOLUTION_MS, so it starts at the first scrape. An unmonitored node pays
+ * nothing.
  *
  * Each call of `take` starts a new measurement window, whose first RESOLUTION_MS are not covered.
  */

@@ -2,8 +2,8 @@
  * The node's metrics in Prometheus' text format. Each scrape reads the node's counts into a new registry, so a deleted
  * queue leaves no series behind. Only the histograms and the event-loop monitor persist between scrapes.
  *
- * There is no process-wide state, since two nodes may share a process. A scrape runs in time slices, so that a node with
- * very many queues keeps serving clients meanwhile.
+ * There is no process-wide state, since two nodes may share a process. A scrape runs in time slices, so that a node
+ * with very many queues keeps serving clients meanwhile.
  */
 import { Histogram, Registry } from 'prom-client'
 import { deathReasons } from '../../wire/frames/deliver.ts'

@@ -3,8 +3,8 @@
  *
  *     curl --json '{ "order": 1 }' http://127.0.0.1:7101/publish/orders.created
  *
- * The response is sent once a majority has the message on disk: 200 with its `id`. The `outcome` of an error says whether
- * the message may have been stored.
+ * The response is sent once a majority has the message on disk: 200 with its `id`. The `outcome` of an error says
+ * whether the message may have been stored.
  *
  * | Content-Type | Body of the message |
  * |---|---|

@@ -1,6 +1,6 @@
 /**
- * The queue metrics. The queues with the most messages have their own series. The others are summed in one series, since
- * each series costs memory on the node and in Prometheus.
+ * The queue metrics. The queues with the most messages have their own series. The others are summed in one series,
+ * since each series costs memory on the node and in Prometheus.
  */
 import type { Registry } from 'prom-client'
 import { systemClock } from '../base/clock.ts'
@@ -29,8 +29,8 @@ const gaugesOf = {
 } as const
 
 /**
- * Counters have no series for the other queues. That sum would decrease when a queue gets its own series, and Prometheus
- * would treat the decrease as a counter reset.
+ * Counters have no series for the other queues. That sum would decrease when a queue gets its own series, and
+ * Prometheus would treat the decrease as a counter reset.
  */
 const countersOf = {
   messages_published: ['published', 'Messages enqueued'],

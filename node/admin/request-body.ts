@@ -3,8 +3,8 @@ import type { IncomingMessage } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 
 /**
- * Rejects with MeshError PayloadTooLarge as soon as the body is known to be too large, and with Connection if the client
- * disconnects. In the first case the connection stays open, so that the client gets the response.
+ * Rejects with MeshError PayloadTooLarge as soon as the body is known to be too large, and with Connection if the
+ * client disconnects. In the first case the connection stays open, so that the client gets the response.
  */
 export async function readBody(request: IncomingMessage, bytesMax: number): Promise<Buffer> {
   const tooLarge = () => new MeshError('PayloadTooLarge', `the body is larger than ${bytesMax} bytes`)

@@ -228,7 +228,9 @@ export interface StorageMetrics {
 
 /** Statistics of the replicated state. */
 export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
-  /** Every queue, in any order. Iteration is interleaved with other work, so a queue's statistics may change meanwhile. */
+  /**
+   * Every queue, in any order. Iteration is interleaved with other work, so a queue's statistics may change meanwhile.
+   */
   readonly queues: Iterable<Queue>
   /** Returns the age of each queue's oldest message, milliseconds; undefined if unknown. */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>

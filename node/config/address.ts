@@ -34,7 +34,9 @@ export function hostOf(url: string): string {
   return new URL(url).hostname.replace(/^\[|\]$/g, '')
 }
 
-/** Returns the URL with this scheme. The port becomes explicit, because the two schemes have different default ports. */
+/**
+ * Returns the URL with this scheme. The port becomes explicit, because the two schemes have different default ports.
+ */
 export function withScheme(scheme: 'ws' | 'wss', url: string): string {
   const { hostname, port, protocol } = new URL(url)
   if (protocol === `${scheme}:`) return url
@@ -59,6 +61,7 @@ export function isOrigin(text: string): boolean {
   if (text === 'null') return true
   if (!URL.canParse(text)) return false
   const { href, origin } = new URL(text)
-  // For a custom scheme (an extension, an app's web view), URL gives no origin, but a browser sends the scheme and host.
+  // For a custom scheme (an extension, an app's web view), URL gives no origin, but a browser sends the scheme and
+  // host.
   return origin === 'null' ? /^[^:/]+:\/\/[^/?#@]*$/.test(text) && [text, `${text}/`].includes(href) : origin === text
 }

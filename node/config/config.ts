@@ -53,15 +53,20 @@ export interface BaseNodeOptions {
   readonly id: string
   /** `host:port` to listen on for clients, peers and HTTP. Port 0 selects a free port. Flag: `--listen`. */
   readonly listen: string
-  /** The directory for this node's log and checkpoints, not shared with other nodes. Created if missing. Flag: `--data`. */
+  /**
+   * The directory for this node's log and checkpoints, not shared with other nodes. Created if missing. Flag: `--data`.
+   */
   readonly dataDir: string
-  /** Each member's id and the URL at which its peers reach it (`ws://host:port`), this node included. Flag: `--cluster`. */
+  /**
+   * Each member's id and the URL at which its peers reach it (`ws://host:port`), this node included. Flag: `--cluster`.
+   */
   readonly cluster: Readonly<Record<string, string>>
   /** Peers and clients with another cluster name are rejected. Flag: `--cluster-name`. Default: `meshmq`. */
   readonly clusterName?: string
   /**
    * The shared secret with which members authenticate each other. Required beyond loopback, unless members present
-   * certificates (`tls.ca`). Flags: `--secret`, `--secret-file`. Default: none; members then use a publicly known value.
+   * certificates (`tls.ca`). Flags: `--secret`, `--secret-file`. Default: none; members then use a publicly known
+   * value.
    */
   readonly secret?: string
   /**
@@ -76,13 +81,13 @@ export interface BaseNodeOptions {
    */
   readonly origins?: readonly string[]
   /**
-   * Enables TLS for clients, peers, HTTP and adapters. Members are then dialed with TLS, even if `cluster` says `ws://`.
-   * Flags: `--tls-cert`, `--tls-key`, `--tls-ca`, `--tls-plain`. Default: no TLS.
+   * Enables TLS for clients, peers, HTTP and adapters. Members are then dialed with TLS, even if `cluster` says
+   * `ws://`. Flags: `--tls-cert`, `--tls-key`, `--tls-ca`, `--tls-plain`. Default: no TLS.
    */
   readonly tls?: TlsOptions
   /**
-   * A logger object, the lowest level to log as JSON on standard output, or `false` for no logging. Flag: `--log-level`.
-   * Default: `warn`, and `info` for `meshmq start`.
+   * A logger object, the lowest level to log as JSON on standard output, or `false` for no logging. Flag:
+   * `--log-level`. Default: `warn`, and `info` for `meshmq start`.
    */
   readonly logger?: Logger | LogLevel | false
 
@@ -101,8 +106,8 @@ export interface BaseNodeOptions {
   readonly tickMs?: number
   /**
    * How long a node may be unreachable before its sessions are detached and their in-flight messages go to other
-   * consumers. If the node's address refuses connections, the sessions of its adapters and embedded clients are detached
-   * at once. Default: 10,000.
+   * consumers. If the node's address refuses connections, the sessions of its adapters and embedded clients are
+   * detached at once. Default: 10,000.
    */
   readonly nodeGraceMs?: number
   /** How long the cluster keeps the session of a disconnected client. Default: 60,000. */
@@ -116,7 +121,10 @@ export interface BaseNodeOptions {
    * closed. Default: 5,000.
    */
   readonly clientHeartbeatMs?: number
-  /** How long a stopping node waits for its clients to move to other nodes before it closes their sockets. Default: 5,000. */
+  /**
+   * How long a stopping node waits for its clients to move to other nodes before it closes their sockets. Default:
+   * 5,000.
+   */
   readonly drainMs?: number
   /**
    * How long a node without a leader keeps its clients. It then closes their sockets, so that they try other nodes.
@@ -128,7 +136,9 @@ export interface BaseNodeOptions {
   readonly handshakeTimeoutMs?: number
   /** The maximum number of concurrent client connections. Default: 10,000. */
   readonly connectionsMax?: number
-  /** The limit of unsent bytes for one client. Above it, the client gets no messages until it reads. Default: 16 MiB. */
+  /**
+   * The limit of unsent bytes for one client. Above it, the client gets no messages until it reads. Default: 16 MiB.
+   */
   readonly clientBufferBytesMax?: number
   /**
    * The limit of bytes from clients that the cluster has not confirmed yet. Above it, the node stops reading from
@@ -159,13 +169,13 @@ export interface BaseNodeOptions {
    */
   readonly segmentBytes?: number
   /**
-   * How many queues get their own metric series. The queues with the most messages are chosen, and the others are summed.
-   * Default: 1,000.
+   * How many queues get their own metric series. The queues with the most messages are chosen, and the others are
+   * summed. Default: 1,000.
    */
   readonly queueSeriesMax?: number
   /**
-   * The highest state machine version that this node accepts. A lower value holds back the upgrade of the whole cluster,
-   * which keeps a rollback to the previous release possible. Default: the highest version of this release.
+   * The highest state machine version that this node accepts. A lower value holds back the upgrade of the whole
+   * cluster, which keeps a rollback to the previous release possible. Default: the highest version of this release.
    */
   readonly machineVersionMax?: number
   /**

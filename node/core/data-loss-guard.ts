@@ -1,10 +1,10 @@
 /**
- * Handles the case that this node may have lost data that it had acknowledged. The node durably marks itself as in doubt
- * before it sends anything again. It clears the mark when the cluster has verified that nothing depends on the lost data
- * (raft/roles/doubt.ts).
+ * Handles the case that this node may have lost data that it had acknowledged. The node durably marks itself as in
+ * doubt before it sends anything again. It clears the mark when the cluster has verified that nothing depends on the
+ * lost data (raft/roles/doubt.ts).
  *
- * This file detects a stale copy of a data directory by its boot ids: a peer's log records a start of this node that the
- * directory has no record of. That check works with any peer. The check of acknowledged entries needs a leader that
+ * This file detects a stale copy of a data directory by its boot ids: a peer's log records a start of this node that
+ * the directory has no record of. That check works with any peer. The check of acknowledged entries needs a leader that
  * still tracks them (raft/roles/follower.ts).
  */
 import type { RaftDriver } from '../../raft/index.ts'

@@ -40,7 +40,9 @@ export class Readiness implements GroupObserver {
     }
   }
 
-  /** The node is about to stop, and accepts no more clients. Pending and later calls of `ready` reject with `reason`. */
+  /**
+   * The node is about to stop, and accepts no more clients. Pending and later calls of `ready` reject with `reason`.
+   */
   close(reason: Error): void {
     this.#stopReason ??= reason
   }
@@ -77,7 +79,8 @@ export class Readiness implements GroupObserver {
     if (this.#stopReason === undefined) {
       return clock.setTimer(config.leaderlessCloseMs, () => gateway.shut('NoQuorum', 'this node has no leader'))
     }
-    // A stopping node without a leader, as when the whole cluster stops, cannot move its clients, so its drain ends early.
+    // A stopping node without a leader, as when the whole cluster stops, cannot move its clients, so its drain ends
+    // early.
     return clock.setTimer(2 * config.electionTimeoutMs, () => gateway.endDrain())
   }
 

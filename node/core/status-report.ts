@@ -1,4 +1,6 @@
-/** The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading. */
+/**
+ * The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading.
+ */
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
 import type {
   AdapterStatus,
@@ -98,8 +100,8 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   /**
-   * Problems that do not affect readiness. Sending clients away would not help: other nodes would have the same problem,
-   * or no node would be left.
+   * Problems that do not affect readiness. Sending clients away would not help: other nodes would have the same
+   * problem, or no node would be left.
    */
   #warnings(): string[] {
     const { checkpointing, group, space } = this.#options

@@ -1,6 +1,6 @@
 /**
- * Publishes the messages that arrive over HTTP (admin/publish.ts). It uses an in-process SDK client, so they take the same
- * path as all other messages. The client is created for the first message.
+ * Publishes the messages that arrive over HTTP (admin/publish.ts). It uses an in-process SDK client, so they take the
+ * same path as all other messages. The client is created for the first message.
  */
 import type { Client, PublishOptions } from '../../client/index.ts'
 

@@ -1,8 +1,8 @@
 /**
- * Serves requests with an unsupported `Upgrade` header: `h2c`, which Java's HttpClient and `curl --http2` send with their
- * first request, or a WebSocket on a path without one. A server may ignore the header and respond in HTTP/1.1 (RFC 9110
- * §7.8), but Node detaches the socket from its HTTP server for any upgrade request. So the request is pushed back into
- * the socket without the header, and the server parses it again, with its body and all later requests.
+ * Serves requests with an unsupported `Upgrade` header: `h2c`, which Java's HttpClient and `curl --http2` send with
+ * their first request, or a WebSocket on a path without one. A server may ignore the header and respond in HTTP/1.1
+ * (RFC 9110 §7.8), but Node detaches the socket from its HTTP server for any upgrade request. So the request is pushed
+ * back into the socket without the header, and the server parses it again, with its body and all later requests.
  */
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'

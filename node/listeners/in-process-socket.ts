@@ -1,7 +1,7 @@
 /**
- * An in-process frame socket, which embedded clients and adapters use instead of TCP. Frames are delivered in order, in a
- * later event-loop turn, so that neither side runs inside the other's call. Frames are not copied, so the sender must not
- * modify them afterwards.
+ * An in-process frame socket, which embedded clients and adapters use instead of TCP. Frames are delivered in order, in
+ * a later event-loop turn, so that neither side runs inside the other's call. Frames are not copied, so the sender must
+ * not modify them afterwards.
  */
 import type { OpenSocket } from '../../client/connection/socket.ts'
 import { type Clock, isInvariantError } from '../../raft/index.ts'

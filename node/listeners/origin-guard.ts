@@ -2,8 +2,8 @@
  * Decides which web pages may use the node. Any web page can reach a server on loopback, so a page must be served from
  * loopback or from this node, or its origin must be listed.
  *
- * A matching `Host` header does not prove that this node served the page, because an attacker's domain may resolve to the
- * node's address (DNS rebinding). So the host must be an IP address, or the node's name in the `cluster` option.
+ * A matching `Host` header does not prove that this node served the page, because an attacker's domain may resolve to
+ * the node's address (DNS rebinding). So the host must be an IP address, or the node's name in the `cluster` option.
  */
 import { isIP } from 'node:net'
 import { isLoopbackHost } from '../config/address.ts'

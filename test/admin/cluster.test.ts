@@ -155,7 +155,7 @@ describe('membership changes over HTTP', () => {
       'POST /cluster/remove HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: 100\r\n\r\n{'
     await new Promise<void>((sent) => socket.write(head, () => sent()))
     await eventually(
-      async () => (await new Promise<number>((told) => servers[0]!.getConnections((_, n) => told(n)))) === 1,
+      async () => (await new Promise<number>((resolve) => servers[0]!.getConnections((_, n) => resolve(n)))) === 1,
     )
     socket.destroy()
     expect((await post('/cluster/remove', { id: 'n3' })).status).toBe(200)

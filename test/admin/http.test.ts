@@ -162,12 +162,12 @@ async function serve(source: AdminSource, options?: AdminOptions) {
   const { port } = server.address() as AddressInfo
   const ask = (path: string, init: { method?: string; headers?: Record<string, string> } = {}) =>
     new Promise<{ status: number; headers: NodeJS.Dict<string | string[]>; body: string }>((resolve, reject) => {
-      const asked = request({ host: '127.0.0.1', port, path, agent: false, ...init }, async (response) => {
+      const outgoing = request({ host: '127.0.0.1', port, path, agent: false, ...init }, async (response) => {
         const chunks: Buffer[] = []
         for await (const chunk of response) chunks.push(chunk)
         resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks).toString() })
       })
-      asked.on('error', reject).end()
+      outgoing.on('error', reject).end()
     })
   return ask
 }

@@ -253,7 +253,9 @@ function checkMissing(sources: Sources): string[] {
   return problems
 }
 
-/** Finds import cycles, also of types, since a cycle of types is one design in two files. Each cycle is reported once. */
+/**
+ * Finds import cycles, also of types, since a cycle of types is one design in two files. Each cycle is reported once.
+ */
 export function checkCycles(sources: Sources): string[] {
   const problems: string[] = []
   const done = new Set<string>()

@@ -1,7 +1,7 @@
 /**
- * The frame level of one channel: assembles its frames, handles `channel.open` and `channel.close`, and passes all other
- * methods to channel.ts. However a channel closes, its earlier methods take effect before the client gets `channel.close`
- * or `channel.close-ok`.
+ * The frame level of one channel: assembles its frames, handles `channel.open` and `channel.close`, and passes all
+ * other methods to channel.ts. However a channel closes, its earlier methods take effect before the client gets
+ * `channel.close` or `channel.close-ok`.
  */
 import type { Client } from '../../../client/index.ts'
 import type { Clock } from '../shared/adapter.ts'

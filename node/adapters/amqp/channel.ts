@@ -1,7 +1,7 @@
 /**
- * Executes the methods of one AMQP channel, in the order of their arrival. A synchronous method completes before the next
- * method starts. Publishes and acknowledgements are pipelined: the cluster applies them in order, and before any command
- * that is sent later.
+ * Executes the methods of one AMQP channel, in the order of their arrival. A synchronous method completes before the
+ * next method starts. Publishes and acknowledgements are pipelined: the cluster applies them in order, and before any
+ * command that is sent later.
  */
 
 import { Direct } from '../../../client/raw/index.ts'
@@ -116,7 +116,8 @@ export class Channel implements ReceivingChannel {
     const sent = this.#publisher.send(publication).catch((error: unknown) => {
       throw this.#failed(error)
     })
-    // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no effect.
+    // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no
+    // effect.
     return this.#publisher.isKnown(method.exchange) ? sent : this.#synchronously(sent)
   }
 

@@ -1,8 +1,9 @@
 /**
  * One AMQP connection: its negotiation, its channels, and its close. channel.ts implements the methods of a channel.
  *
- * Backpressure bounds the memory of each client. While the client does not read, its channels deliver nothing. While too
- * many of its bytes await a result from the cluster, or the cluster's disks are full, the node stops reading from it.
+ * Backpressure bounds the memory of each client. While the client does not read, its channels deliver nothing. While
+ * too many of its bytes await a result from the cluster, or the cluster's disks are full, the node stops reading from
+ * it.
  */
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
@@ -198,8 +199,8 @@ export class AmqpConnection {
 
   /** Leaves the message's body in the socket until other large messages free the memory budget. */
   #awaitBudget(): false {
-    this.#options.largeBodies.onFreed(() => this.#stream.resume('room'))
-    this.#stream.pause('room')
+    this.#options.largeBodies.onFreed(() => this.#stream.resume('budget'))
+    this.#stream.pause('budget')
     return false
   }
 

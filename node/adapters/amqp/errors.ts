@@ -1,4 +1,7 @@
-/** Maps the cluster's errors to RabbitMQ's codes and texts. Applications compare the codes, and users search for the texts. */
+/**
+ * Maps the cluster's errors to RabbitMQ's codes and texts. Applications compare the codes, and users search for the
+ * texts.
+ */
 import { MeshError } from '../../../wire/errors.ts'
 import { AmqpError, type ReplyCode } from './codec/errors.ts'
 
@@ -59,8 +62,8 @@ export function hasCode(error: unknown, code: MeshError['code']): error is MeshE
 }
 
 /**
- * Maps the rejection of a command on this queue to RabbitMQ's error. For most commands, `Precondition` can only mean that
- * the queue is exclusive to another connection.
+ * Maps the rejection of a command on this queue to RabbitMQ's error. For most commands, `Precondition` can only mean
+ * that the queue is exclusive to another connection.
  */
 export function ofQueue(error: unknown, queue: string): unknown {
   if (queue === '' || hasCode(error, 'NotFound')) return notFound('queue', queue)

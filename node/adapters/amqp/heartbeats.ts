@@ -43,7 +43,8 @@ export class Heartbeats {
     if (this.#callbacks.isPaused) return this.recordInput()
     this.#idleChecks++
     if (!this.#isTimedOut) return
-    // After a stall of this process, the client's input may be waiting in the socket. It is read before the timeout fires.
+    // After a stall of this process, the client's input may be waiting in the socket. It is read before the timeout
+    // fires.
     this.#clock.defer(() => {
       if (this.#isTimedOut) this.#callbacks.timedOut()
     })

@@ -7,8 +7,8 @@ const HEADER = Buffer.from('AMQP\x00\x00\x09\x01')
 const FORMER_HEADER = Buffer.from('AMQP\x01\x01\x00\x09')
 
 /**
- * Calls `accept` if the client's header is that of AMQP 0-9-1, and `refuse` otherwise. As the specification requires, the
- * reply to a wrong header is the supported one.
+ * Calls `accept` if the client's header is that of AMQP 0-9-1, and `refuse` otherwise. As the specification requires,
+ * the reply to a wrong header is the supported one.
  */
 export function awaitHeader(
   socket: Socket,

@@ -14,9 +14,9 @@ const capabilities: Table = {
 }
 
 /**
- * Clients choose their behaviour by `product` and `version`. Celery raises the prefetch of its whole channel for each task
- * with a countdown only if it sees RabbitMQ from 3.3 on, and since kombu 5.7 only below 4.0. With any other server a worker
- * stalls behind such tasks.
+ * Clients choose their behaviour by `product` and `version`. Celery raises the prefetch of its whole channel for each
+ * task with a countdown only if it sees RabbitMQ from 3.3 on, and since kombu 5.7 only below 4.0. With any other server
+ * a worker stalls behind such tasks.
  */
 const compatibleWith: Table = { product: 'RabbitMQ', version: '3.13.0' }
 

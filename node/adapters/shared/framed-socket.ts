@@ -179,7 +179,9 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     }
   }
 
-  /** Input is still read, because closing a socket with unread bytes resets it, and the client loses the last output. */
+  /**
+   * Input is still read, because closing a socket with unread bytes resets it, and the client loses the last output.
+   */
   #discardInput(): void {
     this.#isDiscarding = true
     this.#socket.resume()

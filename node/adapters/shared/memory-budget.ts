@@ -1,4 +1,6 @@
-/** A limit on bytes that many connections share. A connection that would exceed it stops reading until bytes are freed. */
+/**
+ * A limit on bytes that many connections share. A connection that would exceed it stops reading until bytes are freed.
+ */
 import { nextTick } from '../../base/clock.ts'
 
 export class MemoryBudget {

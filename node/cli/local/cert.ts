@@ -1,6 +1,6 @@
 /**
- * `meshmq cert`: writes node certificates, and the CA that signs them, to one folder. The CA is created once and reused,
- * so certificates can be renewed and added.
+ * `meshmq cert`: writes node certificates, and the CA that signs them, to one folder. The CA is created once and
+ * reused, so certificates can be renewed and added.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'

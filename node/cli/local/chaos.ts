@@ -1,6 +1,6 @@
 /**
- * `meshmq chaos`: runs local clusters under fault injection. jepsen-lite parses all options. It is imported on demand, so
- * that no other command loads it.
+ * `meshmq chaos`: runs local clusters under fault injection. jepsen-lite parses all options. It is imported on demand,
+ * so that no other command loads it.
  */
 import process from 'node:process'
 import type { Command } from 'commander'

@@ -1,6 +1,6 @@
 /**
- * `meshmq repair`: reports the damage in the data directory of a stopped node. With `--accept-loss` it discards the data
- * that cannot be restored.
+ * `meshmq repair`: reports the damage in the data directory of a stopped node. With `--accept-loss` it discards the
+ * data that cannot be restored.
  */
 import type { Command } from 'commander'
 import { printJson, printLine } from '../io/output.ts'

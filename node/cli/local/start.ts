@@ -87,7 +87,9 @@ function logStop(logger: Logger, why: string): void {
   logger.info('the node was asked to stop, and stops gracefully', { by: why })
 }
 
-/** Resolves when the parent process has exited. A node that `meshmq dev` started must not outlive it, even after a kill. */
+/**
+ * Resolves when the parent process has exited. A node that `meshmq dev` started must not outlive it, even after a kill.
+ */
 function parentGone(): Promise<string> {
   return new Promise((resolve) => {
     if (process.connected) process.once('disconnect', () => resolve('the end of its parent process'))

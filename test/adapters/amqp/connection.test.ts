@@ -1,4 +1,7 @@
-/** AMQP connections on real sockets, with the SDK client of a real node behind them, and channels that the test controls. */
+/**
+ * AMQP connections on real sockets, with the SDK client of a real node behind them, and channels that the test
+ * controls.
+ */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { ChannelContext, ReceivingChannel } from '../../../node/adapters/amqp/channel-context.ts'

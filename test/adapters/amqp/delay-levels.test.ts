@@ -1,4 +1,7 @@
-/** The chain of delay queues that Celery and NServiceBus declare: one for each bit of a delay, the longest for four years. */
+/**
+ * The chain of delay queues that Celery and NServiceBus declare: one for each bit of a delay, the longest for four
+ * years.
+ */
 import { expect, it } from 'vitest'
 import { newName, nextOf, openChannel, rejectionOf } from './rabbit.ts'
 

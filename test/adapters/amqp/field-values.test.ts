@@ -1,4 +1,6 @@
-/** Values that only some clients write: bytes in place of text, large and negative numbers, and headers above a frame. */
+/**
+ * Values that only some clients write: bytes in place of text, large and negative numbers, and headers above a frame.
+ */
 
 import { describe, expect, it } from 'vitest'
 import { bytesOfText, textOfBytes } from '../../../node/adapters/amqp/codec/byte-text.ts'

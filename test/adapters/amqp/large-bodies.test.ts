@@ -25,9 +25,9 @@ it('a large body waits while other connections use the budget, and continues whe
   one.addPending(16 * MIB)
   one.ended(1)
   expect(begins(other, 16 * MIB)).toBe(false)
-  const room = new Promise<void>((resolve) => all.onFreed(resolve))
+  const freed = new Promise<void>((resolve) => all.onFreed(resolve))
   one.addPending(-16 * MIB)
-  await room
+  await freed
   expect(begins(other, 16 * MIB)).toBe(true)
   other.close()
   expect(all.fits(100 * MIB)).toBe(true)

@@ -58,7 +58,10 @@ export async function hasSlowClient(): Promise<boolean> {
   return (await metricOf(mesh.url('n1'), 'meshmq_client_connections{state="slow"}')) === 1
 }
 
-/** Runs the action on a channel of its own. Returns the code with which the node then closes the channel or the connection. */
+/**
+ * Runs the action on a channel of its own. Returns the code with which the node then closes the channel or the
+ * connection.
+ */
 export async function codeOf(act: (channel: Channel) => unknown): Promise<number> {
   return (await rejectionOf(act)).code
 }

@@ -66,7 +66,8 @@ it('sends to exchanges, and deliveries from one have its name and the routing ke
   await client.queue('orders').consume((message) => void messages.push(message))
   await mesh.settled()
   expect([held.length, messages.length]).toEqual([1, 1])
-  for (const told of [held[0], messages[0]]) expect(told).toMatchObject({ exchange: 'shop', topic: 'new order' })
+  for (const delivery of [held[0], messages[0]])
+    expect(delivery).toMatchObject({ exchange: 'shop', topic: 'new order' })
   for (const bad of [to('a b', ''), to('shop', 'k'.repeat(256)), to('shop', '\ud800')]) {
     await expect(direct.send(bad, new Uint8Array(1))).rejects.toMatchObject({ code: 'Validation' })
   }

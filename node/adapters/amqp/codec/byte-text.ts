@@ -1,6 +1,6 @@
 /**
- * AMQP short strings, such as routing keys, may hold any bytes, while the cluster has only Unicode strings. Each byte that
- * is not part of a UTF-8 character becomes the private-use character U+10FF00 plus the byte. These 256 characters
+ * AMQP short strings, such as routing keys, may hold any bytes, while the cluster has only Unicode strings. Each byte
+ * that is not part of a UTF-8 character becomes the private-use character U+10FF00 plus the byte. These 256 characters
  * themselves are escaped byte by byte, so the mapping is reversible.
  */
 import { isUtf8 } from 'node:buffer'

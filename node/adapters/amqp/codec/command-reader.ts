@@ -1,6 +1,6 @@
 /**
- * Assembles the frames of one channel into commands: a method and, for some methods, a message in one header frame and any
- * number of body frames.
+ * Assembles the frames of one channel into commands: a method and, for some methods, a message in one header frame and
+ * any number of body frames.
  */
 import { AmqpError } from './errors.ts'
 import { FieldReader } from './field-reader.ts'

@@ -7,8 +7,8 @@ const TEXT_BYTES_MAX = 255
 export type ReplyCode = keyof typeof replyCodes
 
 /**
- * Thrown by a channel, or by the codec for malformed bytes. A soft error closes the channel, and a hard error closes the
- * connection.
+ * Thrown by a channel, or by the codec for malformed bytes. A soft error closes the channel, and a hard error closes
+ * the connection.
  */
 export class AmqpError extends Error {
   override readonly name = 'AmqpError'

@@ -11,7 +11,9 @@ const TEXTS_CACHED = 1024
 /** The latest time that a Date can hold, milliseconds. */
 const DATE_MAX = 8.64e15
 
-/** A cache of recent short strings, indexed by a hash of some of their bytes. Most methods repeat exchanges and keys. */
+/**
+ * A cache of recent short strings, indexed by a hash of some of their bytes. Most methods repeat exchanges and keys.
+ */
 const texts: (string | undefined)[] = new Array(TEXTS_CACHED).fill(undefined)
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -100,7 +102,10 @@ export class FieldReader {
     this.#leave(end)
   }
 
-  /** The types are those of RabbitMQ's errata to AMQP 0-9-1. RabbitMQ also reads the specification's `L`, but not its `U`. */
+  /**
+   * The types are those of RabbitMQ's errata to AMQP 0-9-1. RabbitMQ also reads the specification's `L`, but not its
+   * `U`.
+   */
   #value(depth: number): Value {
     const type = String.fromCharCode(this.octet())
     switch (type) {

@@ -1,11 +1,14 @@
 /**
- * The properties of a message must fit into one frame (AMQP 0-9-1, 4.2.3), and a consumer may have smaller frames than the
- * publisher. Such a consumer gets the message without its largest headers, and two added headers list the omitted ones.
- * The stored message is unchanged.
+ * The properties of a message must fit into one frame (AMQP 0-9-1, 4.2.3), and a consumer may have smaller frames than
+ * the publisher. Such a consumer gets the message without its largest headers, and two added headers list the omitted
+ * ones. The stored message is unchanged.
  */
 import { editHeaders, headerSizes } from './properties.ts'
 
-/** The size limit for the list of omitted names. With the list and all other properties, a message fits the smallest frame. */
+/**
+ * The size limit for the list of omitted names. With the list and all other properties, a message fits the smallest
+ * frame.
+ */
 const NAMES_BYTES_MAX = 900
 /** The type and the length of a name in the list. */
 const NAME_OVERHEAD_BYTES = 5

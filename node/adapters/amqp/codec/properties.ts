@@ -60,8 +60,8 @@ export function writeProperties(properties: Properties): Uint8Array {
 }
 
 /**
- * Returns the properties with `changes` applied. An undefined value removes a property. The bytes of all other properties
- * are preserved.
+ * Returns the properties with `changes` applied. An undefined value removes a property. The bytes of all other
+ * properties are preserved.
  */
 export function editProperties(bytes: Uint8Array, changes: Properties): Uint8Array {
   return edit(bytes, (name) => {

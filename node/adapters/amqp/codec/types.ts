@@ -19,8 +19,8 @@ export class Decimal {
 }
 
 /**
- * A value in a table. Encoding preserves the value but not always the sender's type: an integer gets 32 bits if it fits,
- * and a bigint always gets 64 bits, which a Java client reads as `Long`.
+ * A value in a table. Encoding preserves the value but not always the sender's type: an integer gets 32 bits if it
+ * fits, and a bigint always gets 64 bits, which a Java client reads as `Long`.
  */
 export type Value = boolean | number | bigint | string | Uint8Array | Date | Decimal | null | readonly Value[] | Table
 

@@ -1,7 +1,7 @@
 /**
  * Converts messages between AMQP and the cluster. A message from an AMQP client keeps its encoded properties, and AMQP
- * consumers get exactly those bytes. SDK consumers get its headers and body as values. AMQP consumers get a message from
- * the SDK as JSON, text or bytes.
+ * consumers get exactly those bytes. SDK consumers get its headers and body as values. AMQP consumers get a message
+ * from the SDK as JSON, text or bytes.
  */
 
 import type { IncomingDelivery } from '../../../../wire/frames/deliver.ts'

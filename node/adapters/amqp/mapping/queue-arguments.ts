@@ -158,8 +158,8 @@ function settingsOf(declared: AmqpDeclaration): QueueSettings {
 }
 
 /**
- * A negative limit means none. A queue without a dead-letter exchange gets no default limit, because that would silently
- * drop messages, as it does in RabbitMQ.
+ * A negative limit means none. A queue without a dead-letter exchange gets no default limit, because that would
+ * silently drop messages, as it does in RabbitMQ.
  */
 function maxAttemptsOf(declared: AmqpDeclaration): number | undefined {
   const isLimited = isQuorum(declared) && declared['x-dead-letter-exchange'] !== undefined
@@ -193,8 +193,8 @@ export function checkEquivalence(queue: string, current: AmqpDeclaration, wanted
 }
 
 /**
- * Throws AmqpError 406 if a queue that an SDK client declared conflicts with one of the AMQP client's arguments. Settings
- * without an argument are not compared.
+ * Throws AmqpError 406 if a queue that an SDK client declared conflicts with one of the AMQP client's arguments.
+ * Settings without an argument are not compared.
  */
 export function checkCompatible(queue: string, current: QueueSettings, wanted: QueueSettings): void {
   for (const [name, value] of Object.entries(wanted.amqp ?? {})) {

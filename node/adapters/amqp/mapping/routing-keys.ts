@@ -1,10 +1,14 @@
-/** Converts routing keys between AMQP and the cluster. UTF-8 is unchanged; other bytes are escaped (codec/byte-text.ts). */
+/**
+ * Converts routing keys between AMQP and the cluster. UTF-8 is unchanged; other bytes are escaped (codec/byte-text.ts).
+ */
 import { limits } from '../../../../wire/limits.ts'
 import { bytesOfText, escapeByte, hasEscapes, textOfBytes } from '../codec/byte-text.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Value } from '../codec/types.ts'
 
-/** Returns the cluster's form of a key, which must not contain NUL. Throws AmqpError 406 if escapes make it too long. */
+/**
+ * Returns the cluster's form of a key, which must not contain NUL. Throws AmqpError 406 if escapes make it too long.
+ */
 export function encodeKey(key: string): string {
   const encoded = key.includes('\0') ? key.replaceAll('\0', escapeByte(0)) : key
   if (!hasEscapes(encoded) || Buffer.byteLength(encoded) <= limits.nameBytesMax) return encoded
@@ -21,7 +25,9 @@ export function keysOfList(values: readonly Value[]): string[] {
   })
 }
 
-/** A key in a table is decoded as bytes if it is not UTF-8. Returns it as an escaped string, and other values unchanged. */
+/**
+ * A key in a table is decoded as bytes if it is not UTF-8. Returns it as an escaped string, and other values unchanged.
+ */
 export function keyOfValue(value: Value): Value {
   // One byte above the limit is enough for the later length check to fail.
   return value instanceof Uint8Array ? textOfBytes(value.subarray(0, limits.nameBytesMax + 1)) : value

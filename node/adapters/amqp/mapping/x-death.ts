@@ -13,8 +13,8 @@ const reasons: Readonly<Record<DeathReason, string>> = {
 }
 
 /**
- * Adds the dead-letter records (at least one, newest first) to the properties. Removes `expiration`, so that the message
- * does not expire again if it is republished. `topic` is the current routing key.
+ * Adds the dead-letter records (at least one, newest first) to the properties. Removes `expiration`, so that the
+ * message does not expire again if it is republished. `topic` is the current routing key.
  */
 export function withDeaths(properties: Uint8Array, deaths: readonly Death[], topic: string): Uint8Array {
   const { expiration, headers = {} } = readProperties(properties)

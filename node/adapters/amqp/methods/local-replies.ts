@@ -1,6 +1,6 @@
 /**
- * Passes direct replies to requesters on this node without going through the log. They need no durability: RabbitMQ does
- * not store them either, and a requester that loses its connection must repeat its request.
+ * Passes direct replies to requesters on this node without going through the log. They need no durability: RabbitMQ
+ * does not store them either, and a requester that loses its connection must repeat its request.
  */
 import type { Content } from '../codec/types.ts'
 

@@ -102,8 +102,8 @@ export class Publisher {
   }
 
   /**
-   * Stores the messages and acknowledges the deliveries atomically. Then returns the unroutable mandatory messages to the
-   * client.
+   * Stores the messages and acknowledges the deliveries atomically. Then returns the unroutable mandatory messages to
+   * the client.
    */
   async sendAll(publications: readonly Publication[], acknowledged: readonly RawDelivery[]): Promise<void> {
     const mandatory = publications.filter(({ method }) => method.mandatory)
@@ -126,7 +126,9 @@ export class Publisher {
     return publications.filter((_, i) => localReplies[i] !== true)
   }
 
-  /** Throws AmqpError if a publish without a confirm has failed, since `close-ok` would say that it has taken effect. */
+  /**
+   * Throws AmqpError if a publish without a confirm has failed, since `close-ok` would say that it has taken effect.
+   */
   checkNoneLost(): void {
     if (this.#loss === undefined) return
     const text = `messages that were published without confirms may be lost: ${this.#loss.message}`

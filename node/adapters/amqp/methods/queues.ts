@@ -98,7 +98,9 @@ export class Queues {
     return { name: 'queue.delete-ok', messageCount: ready }
   }
 
-  /** Creates the queue, or checks that the existing one matches. `given` is the client's name for it, possibly empty. */
+  /**
+   * Creates the queue, or checks that the existing one matches. `given` is the client's name for it, possibly empty.
+   */
   async #make(queue: string, given: string, method: Methods['queue.declare']): Promise<void> {
     if (given.startsWith('amq.')) throw reserved('queue', given)
     const settings = readDeclaration(queue, method)

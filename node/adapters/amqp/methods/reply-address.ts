@@ -1,7 +1,7 @@
 /**
- * Direct reply-to: a client that consumes from the pseudo-queue `amq.rabbitmq.reply-to` gets its replies without declaring
- * a queue. A real queue backs it here, deleted with its consumer, so replies arrive whichever nodes the two clients are
- * connected to. Replies on the same node bypass the queue (local-replies.ts).
+ * Direct reply-to: a client that consumes from the pseudo-queue `amq.rabbitmq.reply-to` gets its replies without
+ * declaring a queue. A real queue backs it here, deleted with its consumer, so replies arrive whichever nodes the two
+ * clients are connected to. Replies on the same node bypass the queue (local-replies.ts).
  */
 import type { Direct } from '../../../../client/raw/index.ts'
 import type { Content } from '../codec/types.ts'

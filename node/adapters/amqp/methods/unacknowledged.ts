@@ -18,8 +18,8 @@ export class Unacknowledged<Delivery> {
   }
 
   /**
-   * Removes the delivery with this tag, with `multiple` also all before it, or all if the tag is 0. Throws AmqpError 406 if
-   * there is no such delivery.
+   * Removes the delivery with this tag, with `multiple` also all before it, or all if the tag is 0. Throws AmqpError
+   * 406 if there is no such delivery.
    */
   take(tag: number, multiple: boolean): Tagged<Delivery>[] {
     if (tag === 0 && multiple) return this.takeAll()
