@@ -47,7 +47,7 @@ export async function readContents(stream: BackupStream, group: number): Promise
     if (type === RecordType.chunk && isKnown) readOrRefuse(name, () => reader.push(body))
     if (type === RecordType.entry) entries.add(decodeEntryBody(body).index)
   }
-  if (described === undefined) throw new BackupFileError(name, 'the file is damaged: it does not say what it is')
+  if (described === undefined) throw new BackupFileError(name, 'the file is damaged: its metadata record is missing')
   if (!isKnown) return { ...described, hash, state: undefined }
   const machine = new Machine(group)
   readOrRefuse(name, () => machine.restore(reader.finish()))

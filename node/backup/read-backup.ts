@@ -38,7 +38,7 @@ export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator
   const bytes = new ByteReader(parts)
   try {
     const format = readHead(await bytes.take(HEAD_BYTES))
-    if (format === undefined) throw new BackupFileError(name, 'this is no backup of meshmq')
+    if (format === undefined) throw new BackupFileError(name, 'this is not a meshmq backup')
     if (format !== BACKUP_FORMAT) {
       const what = `the backup has format ${format}, and this program knows format ${BACKUP_FORMAT}: install the release that made it`
       throw new BackupFileError(name, what, 'UnknownFormat')
@@ -47,13 +47,13 @@ export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator
       const start = bytes.position
       const head = await bytes.take(RECORD_HEAD_BYTES)
       if (head.length < RECORD_HEAD_BYTES) {
-        throw new BackupFileError(name, `the file is cut: it ends at byte ${bytes.position}`)
+        throw new BackupFileError(name, `the file is truncated: it ends at byte ${bytes.position}`)
       }
       const length = head.readUInt32LE(4)
       const body = length > BODY_BYTES_MAX ? undefined : await bytes.take(length)
       if (body?.length !== length || !isIntact(number, head, body)) {
-        const what = body !== undefined && body.length < length ? 'cut or damaged' : 'damaged'
-        throw new BackupFileError(name, `the file is ${what}: record ${number}, at byte ${start}, is not whole`)
+        const what = body !== undefined && body.length < length ? 'truncated or damaged' : 'damaged'
+        throw new BackupFileError(name, `the file is ${what}: record ${number}, at byte ${start}, is invalid`)
       }
       const type = head.readUInt32LE(8) as RecordType
       if (type === RecordType.end) break

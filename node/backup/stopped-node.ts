@@ -79,7 +79,7 @@ async function replay(options: StoppedNodeOptions): Promise<{ machine: Machine; 
     }
   }
   if (membership === undefined) {
-    const why = "the node has never joined a cluster, or has lost its data ('meshmq repair' tells)"
+    const why = "the node has never joined a cluster, or has lost its data (see 'meshmq repair')"
     throw new MeshError('Precondition', `${dataDir} has nothing to back up: ${why}`)
   }
   return { machine, mark: { index, term, membership } }

@@ -137,12 +137,12 @@ export class Installer {
       const { mark, from } = offer
       const { signal } = controller
       if (signal.aborted) return
-      logger.info('an install begins', { from: from.id, index: mark.index })
+      logger.info('installing a checkpoint from the leader', { from: from.id, index: mark.index })
       const writer = checkpoints.begin(mark, 'installed')
       const staged = await this.#fetch(install, writer)
       if (staged === undefined) {
         await writer.abandon()
-        logger.info('an install was given up', { from: from.id, index: mark.index })
+        logger.info('checkpoint install aborted', { from: from.id, index: mark.index })
         return
       }
       // Waits until the log has persisted this node's current term: the mark must not be durable before the term in
@@ -153,7 +153,7 @@ export class Installer {
       // If the log has caught up by itself at the last moment, it is kept, and the checkpoint serves the next start.
       if (!this.#options.driver.installed(mark, () => staged.restore(mark))) return
       this.#installed++
-      logger.info('an install is done', { from: from.id, index: mark.index, references: staged.references.size })
+      logger.info('checkpoint installed', { from: from.id, index: mark.index, references: staged.references.size })
       checkpointer.installed()
     } finally {
       // Pending queries would otherwise be retried forever, perhaps to a leader that is gone.

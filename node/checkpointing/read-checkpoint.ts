@@ -17,7 +17,7 @@ export async function readCheckpoint(
   const reader = new CheckpointReader()
   for (let n = 0; n < chunks; n++) {
     const chunk = await checkpoints.readChunk(mark.index, n)
-    invariant(chunk !== undefined, 'nobody replaces a checkpoint while a node starts')
+    invariant(chunk !== undefined, 'no checkpoint is replaced while a node starts')
     reader.push(chunk)
   }
   return { mark, restored: reader.finish() }

@@ -124,7 +124,7 @@ export class DiskSpace {
     this.#isFull = isFull
     if (isFull) logger.error('the disk is nearly full: publishes are refused', { freeBytes, reserveBytes })
     else {
-      logger.warn('the disk has room again: publishes are taken', { freeBytes, reserveBytes })
+      logger.warn('the disk has free space again: accepting publishes', { freeBytes, reserveBytes })
       onFreed()
     }
   }

@@ -53,10 +53,10 @@ export class WriteWatch {
     const write = pending()
     this.#polls = write !== undefined && write === this.#seen ? this.#polls + 1 : 0
     this.#seen = write
-    if (wasStalled && !this.isStill) logger.warn('the log is written again')
+    if (wasStalled && !this.isStill) logger.warn('log writes have resumed')
     if (!wasStalled && this.isStill) {
-      const causes = 'the disk stands still, or other work takes all threads of this process (UV_THREADPOOL_SIZE)'
-      logger.error(`a write of the log does not come back: ${causes}`, { seconds: (POLLS_MAX * POLL_MS) / 1_000 })
+      const causes = 'the disk hangs, or other work occupies all threads of this process (UV_THREADPOOL_SIZE)'
+      logger.error(`a log write is stalled: ${causes}`, { seconds: (POLLS_MAX * POLL_MS) / 1_000 })
     }
     if (this.isStill && this.#polls % POLLS_MAX === 0) onStill()
   }

@@ -149,7 +149,7 @@ export class DeliveryPump {
     } else if (isTooLarge) {
       // Such a frame would close the client's connection on every attempt. So the delivery is skipped, and the message
       // is redelivered to another consumer or dead-lettered when its visibility timeout expires.
-      logger.warn('a client of an older release does not take a large message', { consumer: effect.consumer })
+      logger.warn('a client of an older release cannot receive a large message', { consumer: effect.consumer })
       row++
     } else if (isCut) {
       // As in `#await`: the delivery was settled or expired long ago.

@@ -37,7 +37,7 @@ export function readHello(frame: Uint8Array): UncheckedHello {
     if (typeof fields.version !== 'number') throw new MeshError('Protocol', 'hello has no version')
     throw new MeshError(
       'UnsupportedVersion',
-      `the client speaks protocol version ${fields.version}, this node version ${PROTOCOL_VERSION}`,
+      `the client uses protocol version ${fields.version}, this node version ${PROTOCOL_VERSION}`,
     )
   }
   const textOf = (field: keyof Credentials) => (typeof fields[field] === 'string' ? fields[field] : undefined)

@@ -341,7 +341,7 @@ export class Group implements StateMachine {
 
   #logFailures(queue: string, failures: number): void {
     this.#options.config.logger.warn(
-      `messages in the queue '${queue}' have failed ${failures} times, and come again without end; set maxAttempts of the queue to make dead letters of them`,
+      `messages in the queue '${queue}' have failed ${failures} times, and are redelivered without limit; set maxAttempts of the queue to dead-letter them`,
     )
   }
 
@@ -406,7 +406,7 @@ export class Group implements StateMachine {
     const { config, identity } = this.#options
     if (identity.founded) return
     const what = isFounder
-      ? 'founded a new cluster, which is empty'
+      ? 'bootstrapped a new, empty cluster'
       : 'joined a cluster with an empty data directory, and gets its data from the other members'
     // Several nodes on one host are a trial setup, which needs no warning.
     const level = config.loopbackOnly && voters.length > 1 ? 'info' : 'warn'

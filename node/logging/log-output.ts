@@ -62,7 +62,7 @@ export class LogOutput {
     const bytes = Buffer.from(line)
     if (this.#lost > 0) this.#lost += 1
     else if (this.#bufferedBytes > 0 && this.#bufferedBytes + bytes.length > BUFFER_BYTES_MAX)
-      this.#lose(1, 'nobody read them')
+      this.#lose(1, 'the reader was blocked')
     else {
       this.#buffer({ bytes, lines: 1 })
       this.flush()
@@ -134,7 +134,7 @@ let shared: LogOutput | undefined
 /** Standard output. All nodes of the process share it, so that their lines do not mix. */
 export function standardOutput(): LogOutput {
   shared ??= openOutput(1, (why) => {
-    const text = `meshmq: standard output takes no log lines (${why}): the node goes on without them\n`
+    const text = `meshmq: cannot write log lines to standard output (${why}): dropping them\n`
     openOutput(2).write(text, () => '')
   })
   return shared

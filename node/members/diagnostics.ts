@@ -54,11 +54,14 @@ export class ClusterWatch {
     const own = Object.keys(cluster).sort()
     const theirs = [...request.bootstrap].sort()
     if (this.#isFounded || own.join() === theirs.join()) return
-    logger.warn('a member was started with another list of members: no cluster is founded until the lists are equal', {
-      peer: request.from,
-      itsList: theirs.join(' '),
-      listHere: own.join(' '),
-    })
+    logger.warn(
+      'a member was started with another list of members: the cluster cannot bootstrap until the lists are equal',
+      {
+        peer: request.from,
+        itsList: theirs.join(' '),
+        listHere: own.join(' '),
+      },
+    )
   }
 
   get #isFounded(): boolean {
@@ -78,7 +81,7 @@ export class ClusterWatch {
     const haveData = Object.keys(config.cluster).filter((id) => directoriesOf(id).some(({ clusterId }) => clusterId))
     if (!this.#isFounded && haveData.length > 0) {
       return config.logger.warn(
-        'this node has an empty data directory, and waits for a leader to take it in. If half of the voters or more have lost ' +
+        'this node has an empty data directory, and waits for a leader to add it. If half of the voters or more have lost ' +
           'their data, no leader can be elected: see the log of a node that has data',
         { haveData: haveData.join(' ') },
       )

@@ -107,7 +107,7 @@ export class MachineUpgrade implements VersionRegister {
     this.#readySinceMs ??= clock.now()
     if (clock.now() - this.#readySinceMs < raiseAfterMs) return
     const done = driver.changeMembership({ type: 'raise', machineVersion: target })
-    if (typeof done !== 'string') logger.info('the cluster goes over to newer rules', { machineVersion: target })
+    if (typeof done !== 'string') logger.info('upgrading the machine version', { machineVersion: target })
   }
 
   #waitsFor(): string[] {
@@ -117,7 +117,7 @@ export class MachineUpgrade implements VersionRegister {
       const theirs = this.#allowedBy(id)
       if (theirs === undefined) reasons.push(`${id} cannot be reached`)
       else if (theirs < known)
-        reasons.push(`${id} follows rules up to version ${theirs} only: its release is older, or held back`)
+        reasons.push(`${id} supports machine versions only up to ${theirs}: its release is older, or held back`)
     }
     return reasons
   }

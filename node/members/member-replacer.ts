@@ -114,7 +114,7 @@ export class MembershipKeeper implements MemberRegister {
     // The notice may come from a former leader, whose membership is older than this node's.
     if (index < applied.membershipIndex) return
     const what = `this data directory was replaced: node '${own}' is the directory ${by} now`
-    onFatal(new MeshError('Precondition', `${what}; remove or empty this one to have it taken in anew`))
+    onFatal(new MeshError('Precondition', `${what}; remove or empty this one to rejoin the cluster`))
   }
 
   #poll(): void {
@@ -127,8 +127,8 @@ export class MembershipKeeper implements MemberRegister {
     const change = this.#addition(listed) ?? this.#replacement(membership.voters, membership.learners)
     if (change === undefined) return
     const done = driver.changeMembership(change)
-    if (typeof done === 'string') logger.debug('a change of members has to wait', { change: change.type, why: done })
-    else logger.info('a member comes back with another directory', { change: change.type, index: done.index })
+    if (typeof done === 'string') logger.debug('membership change postponed', { change: change.type, why: done })
+    else logger.info('replacing a member that has a new data directory', { change: change.type, index: done.index })
   }
 
   /** Adds a learner for a member that is connected with a fresh directory, which is not listed. */
@@ -196,7 +196,7 @@ export class MembershipKeeper implements MemberRegister {
     if (this.#loggedBoots.get(node) !== bootId) {
       this.#loggedBoots.set(node, bootId)
       const fields = { peer: node, incarnation, place, replacedBy: successor.incarnation }
-      logger.warn('a directory that was replaced comes back, and is turned away', fields)
+      logger.warn('rejected a member whose data directory was replaced', fields)
     }
     return { index, by: successor.incarnation }
   }

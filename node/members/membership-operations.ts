@@ -149,7 +149,7 @@ export class MembershipOperations {
   }
 
   #waited(rejection: ChangeRefusal, id: string): string {
-    if (rejection === 'changePending') return 'another change of members is still under way'
+    if (rejection === 'changePending') return 'another membership change is in progress'
     const peer = this.#options.driver.status().peers.find((each) => each.id === id && each.role === 'learner')
     return `'${id}' has not caught up with the log yet: it lacks ${peer?.lagEntries ?? 'all'} entries`
   }
@@ -163,7 +163,7 @@ export class MembershipOperations {
       if (this.#options.clock.now() >= deadlineMs) {
         throw new MeshError(
           'NoQuorum',
-          'no majority has confirmed the change yet, but it may still happen: look at the status',
+          'no majority has confirmed the change yet, but it may still happen: check the status',
         )
       }
       await this.#pause()
@@ -229,12 +229,12 @@ function rejection(why: ChangeRefusal, change: MembershipChange['type'], id: str
     case 'alreadyMember':
       return new MeshError('Precondition', `'${id}' is a ${change === 'promote' ? 'voter' : 'member'} already`)
     case 'lastVoter':
-      return new MeshError('Precondition', `'${id}' is the only voter: nobody would be left to decide`)
+      return new MeshError('Precondition', `'${id}' is the only voter: the cluster needs at least one`)
     case 'notNewer':
-      return new MeshError('Precondition', 'the cluster follows these rules, or newer ones, already')
+      return new MeshError('Precondition', 'the cluster already uses this machine version or a newer one')
     case 'quorumAtRisk':
       return new MeshError('Precondition', `without '${id}' too few voters would be up to date to commit anything`)
     default:
-      return new MeshError('NoQuorum', 'this node does not lead any more', notApplied)
+      return new MeshError('NoQuorum', 'this node is no longer the leader', notApplied)
   }
 }

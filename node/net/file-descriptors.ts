@@ -94,7 +94,7 @@ export class Descriptors {
     this.#options = options
     const { clock, limit, logger, sockets } = options
     this.#logFull = atMostEvery(clock, LOG_INTERVAL_MS, () =>
-      logger.warn('clients are sent elsewhere: the limit of open files is near', { limit, sockets: sockets() }),
+      logger.warn('rejecting new clients: close to the limit of open files', { limit, sockets: sockets() }),
     )
     this.#reserve = Math.min(RESERVE, Math.floor((options.limit ?? Number.POSITIVE_INFINITY) * RESERVE_SHARE))
   }

@@ -96,9 +96,9 @@ export function readEnvelopes(message: Uint8Array, visit: (envelope: Envelope) =
   let at = 1
   while (at < length) {
     const start = at + ENVELOPE_HEADER_BYTES
-    if (start > length) throw new RangeError('a parcel cut short')
+    if (start > length) throw new RangeError('truncated envelope')
     const end = start + readWord(message, at + 8)
-    if (end > length) throw new RangeError('a parcel cut short')
+    if (end > length) throw new RangeError('truncated envelope')
     visit({
       kind: message[at]!,
       flags: message[at + 1]!,

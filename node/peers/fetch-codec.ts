@@ -66,7 +66,7 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
       return { id: count(id), query: { what, indexes } }
     }
     default:
-      throw new RangeError('a question of an unknown kind')
+      throw new RangeError('unknown kind of fetch query')
   }
 }
 
@@ -94,9 +94,9 @@ function withHeader(header: readonly unknown[], bodies: readonly Uint8Array[]): 
 
 /** The bytes of the result are views of the payload. Throws RangeError or a MessagePack error. */
 export function decodeFetchResponse(payload: Uint8Array): FetchResponse {
-  if (payload.length < 4) throw new RangeError('an answer cut short')
+  if (payload.length < 4) throw new RangeError('truncated fetch answer')
   const end = 4 + viewOf(payload).getUint32(0, true)
-  if (end > payload.length) throw new RangeError('an answer cut short')
+  if (end > payload.length) throw new RangeError('truncated fetch answer')
   const [id, what, ...rest] = list(decode(payload.subarray(4, end)))
   const bytes = payload.subarray(end)
   switch (what) {

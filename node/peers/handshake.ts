@@ -103,7 +103,7 @@ export class Acceptance {
     const received = fields(answer)
     const who = nameOf(received.node)
     if (received.version !== PEER_VERSION) {
-      throw new Error(`${who} speaks peer version ${String(received.version)}, and not ${PEER_VERSION}`)
+      throw new Error(`${who} uses peer version ${String(received.version)}, and not ${PEER_VERSION}`)
     }
     if (received.cluster !== cluster) {
       throw new Error(`${who} belongs to cluster '${String(received.cluster)}', and '${self.node}' to '${cluster}'`)
@@ -237,7 +237,7 @@ function identity(received: Record<string, unknown>): PeerIdentity {
     (clusterId !== null && typeof clusterId !== 'string') ||
     typeof joined !== 'boolean'
   ) {
-    throw new Error('peer does not say who it is')
+    throw new Error('peer sent no valid identity')
   }
   return {
     node,

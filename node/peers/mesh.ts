@@ -309,7 +309,7 @@ export class Mesh implements Transport {
         if (direction === 'dialed') peer.dialer.redial()
       } else if (isAlive && this.#links(peer.id).includes(existing)) {
         const { incarnation, place = 'another place' } = existing.peer
-        this.#refuse(peer, link, direction, `'${peer.id}' runs already: directory ${incarnation}, ${place}`)
+        this.#refuse(peer, link, direction, `'${peer.id}' is already running: directory ${incarnation}, ${place}`)
       } else {
         this.#displace(peer, existing, link)
         this.#onLink(link, direction)

@@ -219,14 +219,14 @@ function readInstallRequest(payload: Uint8Array, addressing: LinkEnds): InstallR
 function readEntries(payload: Uint8Array, view: DataView, prevIndex: number): Entry[] {
   const count = view.getUint32(32, true)
   const dataAt = APPEND_HEADER_BYTES + ENTRY_HEADER_BYTES * count
-  if (dataAt > payload.length) throw new RangeError('an append request cut short')
+  if (dataAt > payload.length) throw new RangeError('truncated append request')
   const bodies = copyIfSmall(payload.subarray(dataAt))
   const entries: Entry[] = []
   let data = 0
   for (let i = 0, at = APPEND_HEADER_BYTES; i < count; i++, at += ENTRY_HEADER_BYTES) {
     const end = data + view.getUint32(at + 9, true)
     const type = view.getUint8(at + 8)
-    if (end > bodies.length || !isEntryType(type)) throw new RangeError('an append request cut short')
+    if (end > bodies.length || !isEntryType(type)) throw new RangeError('truncated append request')
     const term = integer(view.getFloat64(at, true))
     entries.push({ index: prevIndex + 1 + i, term, type, data: bodies.subarray(data, end) })
     data = end

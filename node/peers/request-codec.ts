@@ -156,7 +156,7 @@ export function decodeNotes(payload: Uint8Array): PeerNote[] {
     const [type] = row
     if (type === 'parting' || type === 'partingSeen') {
       const [, stage] = row
-      if (stage !== 1 && stage !== 2) throw new RangeError('a parting has two stages')
+      if (stage !== 1 && stage !== 2) throw new RangeError('unknown stage of a shutdown handover')
       return { type, stage }
     }
     if (type === 'disk') return { type, isFull: row[1] === true }
@@ -189,6 +189,6 @@ function count(value: unknown): number {
 }
 
 function text(value: unknown): string {
-  if (typeof value !== 'string') throw new RangeError('not a text')
+  if (typeof value !== 'string') throw new RangeError('not a string')
   return value
 }

@@ -19,8 +19,8 @@ export class DamagedLogError extends Error {
 
   constructor(file: string, offset: number, what: string) {
     super(
-      `${file}, offset ${offset}: ${what}. Synced data of this node is damaged, so the node must not go on. ` +
-        `Keep the directory as it is and check the disk: removing files from it would lose data that other nodes count on. ` +
+      `${file}, offset ${offset}: ${what}. Synced data of this node is damaged, so the node must not continue. ` +
+        `Keep the directory as it is and check the disk: removing files from it would lose data that other nodes depend on. ` +
         `Run 'meshmq repair' to see what can be done.`,
     )
     this.file = file

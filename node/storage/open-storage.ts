@@ -127,7 +127,7 @@ async function openOrQuarantine(options: StorageOptions): Promise<NodeStorage> {
   } catch (error) {
     if (!isStoreDamaged(error) || (alone && acceptLoss !== true)) throw error
     const lost = await quarantine(files, dataDir, wallNow(), ['store'])
-    return openParts(options, `the store was damaged: it is set aside in ${lost}`)
+    return openParts(options, `the store was damaged: it was moved to ${lost}`)
   }
 }
 

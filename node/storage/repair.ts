@@ -59,22 +59,22 @@ interface Diagnosis {
 
 const meanings = {
   store:
-    'Accepting sets the store aside; where there are other voters, a start does so too. The next start takes the identity from the log, ' +
-    'and the node is in doubt until the other voters have vouched for it; checkpoints come from the leader. If the node is the only ' +
-    'voter, all that was in its checkpoint alone is lost for good. If nothing is left, the whole directory is set aside and the node ' +
+    'Accepting moves the store to a lost-* folder; where there are other voters, a start does so too. The next start takes the identity from the log, ' +
+    'and the node is in doubt until the other voters have verified its log; checkpoints come from the leader. If the node is the only ' +
+    'voter, all that was in its checkpoint alone is lost for good. If nothing is left, the whole directory is quarantined and the node ' +
     'starts empty.',
   checkpoint:
     'The node cannot start with this checkpoint. If a later release wrote it, start that release. Otherwise keep a copy of the ' +
     'directory and report the defect: other nodes may have the same checkpoint, so do not accept this on more than one of them.',
   owner:
-    'Accepting sets the whole directory aside. The node then starts as a new member without data, and the others give it theirs.',
+    'Accepting moves all data to a lost-* folder. The node then starts as a new member without data, and the others give it theirs.',
   soleVoter:
-    'The node is the only voter of its cluster, so nobody else holds the damaged data. Accepting goes on without that data: messages ' +
+    'The node is the only voter of its cluster, so no other node holds the damaged data. Accepting continues without that data: messages ' +
     'whose bodies are damaged are lost for good. Above the checkpoint the log is cut before the damage, so all that was acknowledged ' +
-    'after that place is lost too. If nothing is left, the whole directory is set aside and the node starts empty.',
+    'after that place is lost too. If nothing is left, the whole directory is quarantined and the node starts empty.',
   voter:
     'The other voters hold the data. Start the node: it is in doubt until the cluster has made sure that nothing depends on what it ' +
-    'may have forgotten. Accept only if a voter is gone for good and the cluster cannot go on without this node: it then counts at ' +
+    'may have forgotten. Accept only if a voter is gone for good and the cluster cannot continue without this node: it then counts at ' +
     'once, and all that only this node and the lost ones had acknowledged is lost for good.',
 }
 
@@ -123,7 +123,7 @@ async function inspect(options: RepairOptions, store: Store): Promise<Diagnosis>
   const nodeId = stored === 'damaged' ? logIdentity?.nodeId : (stored ?? logIdentity)?.nodeId
   if (nodeId === undefined) {
     if (stored === undefined && !logExists) return { nodeId, findings: [] }
-    const findings = ['nothing says any more which node the directory belongs to']
+    const findings = ['cannot determine which node the directory belongs to']
     return { nodeId, findings, meaning: meanings.owner, accept: () => quarantineParts(options, ['store', 'wal']) }
   }
   const readIdentity = async () => logIdentity
@@ -164,7 +164,7 @@ async function assess(options: RepairOptions, store: Store, identity: Identity):
 
 /** Every identity that is found here has an incarnation; without one the directory is not examined any further. */
 function mintIncarnation(): never {
-  throw new InvariantError('a repair mints no incarnation')
+  throw new InvariantError('a repair generates no incarnation')
 }
 
 interface LogFindings {
@@ -189,7 +189,7 @@ async function inspectLog(
   try {
     const wal = await openLog(options, store, identity, checkpoints, async (found) => {
       report = found
-      throw new Error('only looked at')
+      throw new Error('inspection only')
     })
     const recovered = wal.group(options.group).recovered()
     await wal.close()

@@ -96,7 +96,7 @@ export class Certificates {
     for (const { what, date } of expiries) {
       const days = Math.floor((date.getTime() - this.#options.wallNow()) / DAY_MS)
       if (days >= WARN_DAYS) continue
-      const when = days < 0 ? 'has ended' : `ends in ${days} days`
+      const when = days < 0 ? 'has expired' : `expires in ${days} days`
       warnings.push(`${what} ${when} (${date.toISOString().slice(0, 10)}): renew it`)
     }
     if (clientProblem !== undefined) warnings.push(`the certificate in ${this.#files.cert} ${clientProblem}`)

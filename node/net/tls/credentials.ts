@@ -60,7 +60,7 @@ export function checkCredentials(files: TlsConfig, { cert, key, ca }: Credential
   const path = pathOf(leaf, cas, chain.slice(1))
   const anchors = path.filter((each) => cas.includes(each))
   if (ca !== undefined && anchors.length === 0) {
-    throw new MeshError('Validation', `tls.ca: no authority in ${files.ca} has signed the certificate in ${files.cert}`)
+    throw new MeshError('Validation', `tls.ca: no CA in ${files.ca} has signed the certificate in ${files.cert}`)
   }
   const ofCa = (file: string) => (each: X509Certificate) => ({
     what: `the CA certificate '${subjectOf(each)}' in ${file}`,

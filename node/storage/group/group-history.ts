@@ -233,10 +233,10 @@ export class GroupHistory {
     let chain = this.#chainWith(index - 1, previousTerm)
     if (chain !== undefined) this.#meet(chain, index - 1)
     else if (this.#hole === undefined && this.#reachesBackTo(index - 1))
-      return `entry ${index} does not meet the entry before it in ${this.#name}`
+      return `entry ${index} does not follow the entry before it in ${this.#name}`
     else chain = this.#beginChain(index - 1, previousTerm)
     if (term < chain.terms.lastTerm)
-      return `entry ${index} has term ${term} behind ${chain.terms.lastTerm} in ${this.#name}`
+      return `entry ${index} has term ${term} after ${chain.terms.lastTerm} in ${this.#name}`
     if (body === undefined) {
       // The entry existed, but its body is damaged, so the log cannot continue through it.
       this.#chains.push(newChain(index, term))

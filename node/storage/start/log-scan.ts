@@ -212,7 +212,7 @@ export class LogScan {
     // Without these headers the segment's original length is unknown.
     if (header === undefined && !this.#headers.has(sequence + 1)) this.#hole('damaged')
     if (header !== undefined && bytes.length < header.segmentBytes) {
-      this.#damage(sequence, bytes.length, `the segment has lost its end: it had ${header.segmentBytes} bytes`)
+      this.#damage(sequence, bytes.length, `the segment is truncated: it had ${header.segmentBytes} bytes`)
     }
   }
 

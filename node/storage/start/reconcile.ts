@@ -27,7 +27,7 @@ export function findMisfit(
   const { index, term } = checkpoint?.mark ?? { index: 0, term: 0 }
   const base = { index, term }
   if (log.firstIndex > index + 1) {
-    const lead = index === 0 ? 'there is no whole checkpoint' : `the newest whole checkpoint is at ${index}`
+    const lead = index === 0 ? 'there is no intact checkpoint' : `the newest intact checkpoint is at ${index}`
     return { base, forgets: true, what: `the log begins at ${log.firstIndex}, but ${lead}` }
   }
   if (checkpoint === undefined) return undefined

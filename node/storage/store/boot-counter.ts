@@ -69,6 +69,6 @@ async function guarded<T>(dataDir: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
   } catch (cause) {
-    throw new StorageFailedError(`the number of the last start in ${dataDir} cannot be read or written`, { cause })
+    throw new StorageFailedError(`the boot id in ${dataDir} cannot be read or written`, { cause })
   }
 }

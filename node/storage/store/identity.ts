@@ -197,6 +197,6 @@ async function findRecord(options: IdentityOptions): Promise<{ record: IdentityR
   if (origin === 'damaged') {
     throw new IdentityError('IdentityDamaged', `the identity of the data directory cannot be read; ${advice}`)
   }
-  const what = 'there is a log, but nothing says whose it is: the store is gone, and no segment has a whole header'
+  const what = 'there is a log, but its node is unknown: the store is gone, and no segment has an intact header'
   throw new IdentityError('IdentityMissing', `${what}; ${advice}`)
 }
