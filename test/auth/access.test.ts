@@ -104,7 +104,7 @@ describe('a user', () => {
     { token: 'wrong' },
     { token: '' },
     {},
-  ])('does not get in with %j', async (credentials) => {
+  ])('is rejected with %j', async (credentials) => {
     const users = new Users()
     await users.set('ann', {}, 'secret', 'token')
     await users.set('without-password', {}, undefined, '')
@@ -113,7 +113,7 @@ describe('a user', () => {
     expect(access.failedLogins).toBe(1)
   })
 
-  it('may do what the rights say at the moment', async () => {
+  it('is authorized by the current rights', async () => {
     const users = new Users()
     await users.set('ann', { publish: ['orders.#'] }, undefined, 'token-1', 'token-2')
     const access = new Access([], { users: () => users })

@@ -5,7 +5,7 @@ import { ManualClock } from '../client/support/manual-clock.ts'
 const wrong = () => Promise.resolve(false)
 const right = () => Promise.resolve(true)
 
-/** Milliseconds until the attempt was judged. */
+/** Milliseconds until the attempt was checked. */
 async function delayOf(clock: ManualClock, attempt: Promise<boolean>): Promise<number> {
   const startMs = clock.now()
   let isOver = false
@@ -17,7 +17,7 @@ async function delayOf(clock: ManualClock, attempt: Promise<boolean>): Promise<n
   return clock.now() - startMs
 }
 
-it('After a few failures, the same user waits from the same address, two seconds at most, and nobody else does', async () => {
+it('After a few failures, only the same user from the same address gets a backoff, of two seconds at most', async () => {
   const clock = new ManualClock()
   const logins = new LoginThrottle(clock)
   const delays: number[] = []
@@ -29,7 +29,7 @@ it('After a few failures, the same user waits from the same address, two seconds
   expect(await delayOf(clock, logins.attempt('ann', '10.0.0.1', right))).toBe(0)
 })
 
-it('One password is checked at a time, and addresses take turns', async () => {
+it('One password is checked at a time, and addresses are served round robin', async () => {
   const clock = new ManualClock()
   const logins = new LoginThrottle(clock)
   const order: string[] = []
@@ -47,7 +47,7 @@ it('One password is checked at a time, and addresses take turns', async () => {
   expect(order).toHaveLength(11)
 })
 
-it('A flood of attempts is refused for the moment', async () => {
+it('A flood of attempts is rejected temporarily', async () => {
   const logins = new LoginThrottle(new ManualClock())
   const attempts = await Promise.allSettled(Array.from({ length: 6 }, () => logins.attempt('ann', 'a', right)))
   expect(attempts.filter(({ status }) => status === 'rejected')).toHaveLength(2)
@@ -68,14 +68,14 @@ it('Attempts with the same password share one check, and count as one guess', as
   expect(await delayOf(clock, logins.attempt('ann', 'a', right, 'right'))).toBe(0)
 })
 
-it('A guesser does not learn from a refusal which password waits', async () => {
+it('A rejection does not reveal which password is queued', async () => {
   const logins = new LoginThrottle(new ManualClock())
   const passwords = ['right', 'a', 'b', 'c', 'd', 'right']
   const attempts = await Promise.allSettled(passwords.map((each) => logins.attempt('ann', 'a', wrong, each)))
   expect(attempts.map(({ status }) => status).slice(3)).toEqual(['fulfilled', 'rejected', 'rejected'])
 })
 
-it('200 users of one address all get their turn, and a flood of names is refused', async () => {
+it('200 users of one address are all checked, and a flood of names is refused', async () => {
   const logins = new LoginThrottle(new ManualClock())
   const attempts = Array.from({ length: 300 }, (_, i) => logins.attempt(`user-${i}`, 'a', right, 'password'))
   const states = (await Promise.allSettled(attempts)).map(({ status }) => status)

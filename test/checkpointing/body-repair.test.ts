@@ -20,7 +20,7 @@ describe('the repair of bodies', () => {
 
   it('fetches each missing body from a peer that has it, and calls back everything that waits for it', async () => {
     others[0]!.entries.log.set(5, entryAt(5))
-    others[1]!.entries.kept.set(9, entryAt(9))
+    others[1]!.entries.retained.set(9, entryAt(9))
     const called: number[] = []
     repair.want(5, () => called.push(5))
     repair.want(9, () => called.push(9))
@@ -28,8 +28,8 @@ describe('the repair of bodies', () => {
     expect(repair.missing).toBe(2)
     await clock.advance(500)
     expect(called.sort()).toEqual([5, 9, 9])
-    expect(own.entries.kept.get(5)).toEqual(entryAt(5))
-    expect(own.entries.kept.get(9)).toEqual(entryAt(9))
+    expect(own.entries.retained.get(5)).toEqual(entryAt(5))
+    expect(own.entries.retained.get(9)).toEqual(entryAt(9))
     expect(repair).toMatchObject({ missing: 0, repaired: 2, missingLong: 0 })
   })
 
@@ -46,7 +46,7 @@ describe('the repair of bodies', () => {
     expect(repair).toMatchObject({ missing: 1, missingLong: 0 })
     for (let second = 0; second < 30; second++) await clock.advance(1_000)
     expect(repair.missingLong).toBe(1)
-    // The pauses grow from a second to many.
+    // The backoff grows from a second to many.
     expect(wire.requests.length).toBeLessThan(40)
     others[1]!.entries.log.set(5, entryAt(5))
     repair.peerUp()
@@ -54,7 +54,7 @@ describe('the repair of bodies', () => {
     expect(repair).toMatchObject({ missing: 0, missingLong: 0, repaired: 1 })
   })
 
-  it('asks another peer if one does not answer', async () => {
+  it('queries another peer if one does not answer', async () => {
     wire.cut.add('n2')
     others[1]!.entries.log.set(5, entryAt(5))
     repair.want(5)

@@ -132,7 +132,7 @@ describe('a checkpointer', () => {
     expect(world.checkpoints.current?.mark.index).toBe(40)
   })
 
-  it('does as many short steps in one turn as fit into a slice of time', async () => {
+  it('does as many short steps in one event-loop turn as fit into a time slice', async () => {
     world.steps = 40
     world.stepMs = SLICE_MS / 4
     world.chunks = []
@@ -203,7 +203,7 @@ describe('a checkpointer', () => {
     expect(world.checkpoints.current?.mark.index).toBe(30)
   })
 
-  it('makes a last checkpoint for a stop in good order, unless that would take long', async () => {
+  it('makes a last checkpoint for a graceful stop, unless that would take long', async () => {
     world.apply(3)
     await world.checkpointer.finish()
     expect(world.checkpoints.current?.mark.index).toBe(3)
@@ -238,7 +238,7 @@ describe('a checkpointer', () => {
     expect(world.clock.timers).toBe(0)
   })
 
-  it('takes turns with the other nodes under traffic, also after a quiet time', async () => {
+  it('is staggered against the other nodes under traffic, also after a quiet time', async () => {
     const ids = ['n1', 'n2', 'n3']
     const worlds = ids.map((id) => new World({ checkpointBytes: 1_200, firstShare: firstShareOf(id, ids) }))
     for (const { checkpointer } of worlds) checkpointer.start()
@@ -262,10 +262,11 @@ describe('a checkpointer', () => {
     expect(await run(16)).toEqual(['40 52', '44', '48'])
   })
 
-  it.each(['a crash', 'an install'])('does not fall on the turn of another node after %s', async (event) => {
+  it.each(['a crash', 'an install'])('does not coincide with another node after %s', async (event) => {
     const ids = ['n1', 'n2', 'n3']
     for (const id of ids) {
-      // Both events put a node at an index at which some node has made a checkpoint. The turns are ten entries apart.
+      // Both events put a node at an index at which some node has made a checkpoint. The nodes' checkpoints are ten
+      // entries apart.
       const node = new World({ checkpointBytes: 3_000, firstShare: firstShareOf(id, ids) })
       if (event === 'an install') {
         node.apply(30)
@@ -318,7 +319,7 @@ describe('a checkpointer', () => {
     expect(first.plans).toEqual([])
   })
 
-  it('tells a running compaction that a newer checkpoint waits for its end', async () => {
+  it('notifies a running compaction that a newer checkpoint waits for its end', async () => {
     const plans: CompactionPlan[] = []
     const ends: (() => void)[] = []
     const compact = (plan: CompactionPlan) => {
@@ -404,7 +405,7 @@ describe('a checkpointer', () => {
     expect(world.checkpoints.current?.mark.index).toBe(11)
   })
 
-  it('replaces a useless checkpoint even if nothing was applied since, but only once', async () => {
+  it('replaces a damaged checkpoint even if nothing was applied since, but only once', async () => {
     world.apply(10)
     await rest()
     const useless = world.checkpoints.current
@@ -418,7 +419,7 @@ describe('a checkpointer', () => {
     expect(world.made).toBe(2)
   })
 
-  it('replaces a useless checkpoint after an install that was in its way and failed', async () => {
+  it('replaces a damaged checkpoint after an install that blocked it and failed', async () => {
     world.apply(10)
     await rest()
     const resume = await world.checkpointer.suspend()
@@ -440,7 +441,7 @@ describe('a checkpointer', () => {
   })
 })
 
-describe('the log behind a checkpoint', () => {
+describe('the log below a checkpoint', () => {
   const firstIndexOf = async (prepare: (world: World) => void, trailingLogBytesMax: number) => {
     const world = new World({ trailingLogBytesMax, checkpointBytes: 10_000 })
     prepare(world)
@@ -474,7 +475,7 @@ describe('the log behind a checkpoint', () => {
     large(world)
     await rest()
     expect(world.plans[2]!.firstIndex).toBeGreaterThanOrEqual(480 - 128 + 1)
-    // A follower that gets an install has no claim on the log either.
+    // No log is kept for a follower that gets an install either.
     world.peers = [{ matchIndex: 500, mode: 'install' }]
     large(world)
     await rest()
@@ -492,7 +493,7 @@ describe('the log behind a checkpoint', () => {
     expect(world.plans.map(({ firstIndex }) => firstIndex)).toEqual([51])
   })
 
-  it('is not kept for a silent follower while the disk is nearly full', async () => {
+  it('is not kept for an unresponsive follower while the disk is nearly full', async () => {
     const world = new World({ trailingLogBytesMax: 1e9, checkpointBytes: 10_000 })
     world.peers = [
       { matchIndex: 10, mode: 'probe' },
@@ -509,7 +510,7 @@ describe('the log behind a checkpoint', () => {
     expect(world.journal.slice(-2)).toEqual(['compact 95', 'wal 96'])
     // No files are kept for reuse either.
     expect(world.plans.map(({ isLowOnSpace }) => isLowOnSpace)).toEqual([false, true])
-    // When there is room again, the log is kept as before.
+    // When there is free space again, the log is kept as before.
     await world.clock.advance(60_000)
     world.apply(100)
     await rest()

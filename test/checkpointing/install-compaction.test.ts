@@ -1,6 +1,6 @@
 /**
- * Installs between two real logs that are compacted at the same time. The bodies that one node gives and the other
- * takes must not be removed.
+ * Installs between two real logs that are compacted at the same time. The bodies that one node sends and the other
+ * receives must not be removed.
  */
 import { beforeEach, describe, expect, test } from 'vitest'
 import { BodyFetcher } from '../../node/checkpointing/body-fetcher.ts'
@@ -99,16 +99,16 @@ class Node {
 
 let world: World
 let clock: Clock
-let giver: Node
-let taker: Node
+let sender: Node
+let receiver: Node
 let source: InstallSource
 let installer: Installer
 let fatal: unknown[]
-/** Lets the giver answer further questions for entries. */
-let goOn: () => void
+/** Lets the sender answer further queries for entries. */
+let resumeAnswers: () => void
 let asked: FetchQuery[]
 
-/** The giver's checkpoint refers to entries 1 to 40. The taker has none of them. */
+/** The sender's checkpoint refers to entries 1 to 40. The receiver has none of them. */
 beforeEach(async () => {
   world = new World(2)
   const { scheduler } = world
@@ -116,14 +116,14 @@ beforeEach(async () => {
   fatal = []
   asked = []
   const basics = { clock, logger: silent, onFatal: (error: unknown) => void fatal.push(error) }
-  giver = await Node.open(world, 'giver')
-  taker = await Node.open(world, 'taker')
-  await world.settle(giver.append(1, 100))
-  await giver.checkpoint(90, range(1, 40))
-  await world.settle(giver.wal.compact({ group, firstIndex: 91, live: giver.references }))
+  sender = await Node.open(world, 'sender')
+  receiver = await Node.open(world, 'receiver')
+  await world.settle(sender.append(1, 100))
+  await sender.checkpoint(90, range(1, 40))
+  await world.settle(sender.wal.compact({ group, firstIndex: 91, live: sender.references }))
   const held: (() => void)[] = []
   let isHolding = true
-  goOn = () => {
+  resumeAnswers = () => {
     isHolding = false
     for (const ask of held.splice(0)) ask()
   }
@@ -132,8 +132,8 @@ beforeEach(async () => {
     random: () => 0.5,
     send: (_, request) => {
       asked.push(request.query)
-      const ask = () => source.onRequest('taker', request)
-      // The first ten bodies come at once, the others after `goOn`.
+      const ask = () => source.onRequest('receiver', request)
+      // The first ten bodies come at once, the others after `resumeAnswers`.
       if (isHolding && request.query.what === 'entries' && asked.length > 2) held.push(ask)
       else scheduler.after(1, ask)
       return true
@@ -141,35 +141,35 @@ beforeEach(async () => {
   })
   source = new InstallSource({
     ...basics,
-    checkpoints: giver.checkpoints,
-    entries: giver.log,
-    references: () => giver.references,
+    checkpoints: sender.checkpoints,
+    entries: sender.log,
+    references: () => sender.references,
     appliedIndex: () => 100,
     send: (_, response) => {
       const { answer } = response
       const isCut = isHolding && answer.what === 'entries'
       const given = isCut ? { ...answer, dealt: 10, entries: answer.entries.slice(0, 10) } : answer
-      scheduler.after(1, () => client.onResponse('giver', { ...response, answer: given }))
+      scheduler.after(1, () => client.onResponse('sender', { ...response, answer: given }))
     },
     onDamaged: (error) => void fatal.push(error),
   })
   installer = new Installer({
     ...basics,
     client,
-    bodies: new BodyFetcher({ client, retain: (entries) => taker.log.retain(entries) }),
-    checkpoints: taker.checkpoints,
-    entries: taker.log,
+    bodies: new BodyFetcher({ client, retain: (entries) => receiver.log.retain(entries) }),
+    checkpoints: receiver.checkpoints,
+    entries: receiver.log,
     checkpointer: {
       suspend: async () => () => {},
       adopt: (references) => {
-        taker.references = new Set(references)
+        receiver.references = new Set(references)
       },
       installed: () => {},
     },
     driver: {
       status: () => ({ commitIndex: 0 }),
       installed: ({ index, term }, restore) => {
-        taker.log.reset({ index, term }).catch((error: unknown) => fatal.push(error))
+        receiver.log.reset({ index, term }).catch((error: unknown) => fatal.push(error))
         restore()
         return true
       },
@@ -183,13 +183,13 @@ beforeEach(async () => {
         finish: () => ({ references, restore: () => {} }),
       }
     },
-    peers: () => ['giver'],
+    peers: () => ['sender'],
   })
 })
 
-/** Begins an install, which goes on as far as the test allows. */
+/** Begins an install, which continues as far as the test allows. */
 async function begin(): Promise<void> {
-  installer.offer({ from: { id: 'giver', incarnation: 'i' }, term: 1, mark: markAt(90) })
+  installer.offer({ from: { id: 'sender', incarnation: 'i' }, term: 1, mark: markAt(90) })
   // Waits until the first query is sent.
   await new Promise((resolve) => process.nextTick(resolve))
   await world.pass(50)
@@ -199,62 +199,62 @@ async function isDone(): Promise<void> {
   for (let tries = 0; installer.inProgress !== undefined && tries < 100; tries++) await world.pass(100)
   expect(fatal).toEqual([])
   expect(installer.installed).toBe(1)
-  expect(await taker.log.missing(range(1, 40), 0)).toEqual([])
+  expect(await receiver.log.missing(range(1, 40), 0)).toEqual([])
 }
 
-describe('a giver whose newer checkpoints do not need the bodies that a peer is fetching', () => {
-  test('keeps these bodies as long as the peer asks, and for a while after that', async () => {
+describe('a sender whose newer checkpoints do not need the bodies that a peer is fetching', () => {
+  test('keeps these bodies as long as the peer sends queries, and for a while after that', async () => {
     await begin()
     expect(installer.staged?.size).toBe(40)
     for (const index of [95, 98, 99]) {
-      await giver.checkpoint(index, [])
+      await sender.checkpoint(index, [])
       const firstIndex = Math.min(index + 1, source.logFloor() ?? Number.POSITIVE_INFINITY)
       expect(firstIndex).toBe(91)
       await world.settle(
-        giver.wal.compact({ group, firstIndex, live: giver.references, pinned: () => source.pinned() }),
+        sender.wal.compact({ group, firstIndex, live: sender.references, pinned: () => source.pinned() }),
       )
     }
-    goOn()
+    resumeAnswers()
     await isDone()
     expect(asked.filter(({ what }) => what === 'chunk')).toHaveLength(1)
-    expect((await world.settle(giver.log.read(91, 1e6))).map(({ index }) => index)).toEqual(range(91, 100))
+    expect((await world.settle(sender.log.read(91, 1e6))).map(({ index }) => index)).toEqual(range(91, 100))
     await world.pass(2 * PIN_MS)
     expect([source.pinned(), source.logFloor()]).toEqual([[], undefined])
-    await world.settle(giver.wal.compact({ group, firstIndex: 100, live: new Set(), pinned: () => source.pinned() }))
-    expect(await giver.log.missing([1, 40])).toEqual([1, 40])
+    await world.settle(sender.wal.compact({ group, firstIndex: 100, live: new Set(), pinned: () => source.pinned() }))
+    expect(await sender.log.missing([1, 40])).toEqual([1, 40])
   })
 })
 
-describe('a taker whose own log is compacted', () => {
+describe('a receiver whose own log is compacted', () => {
   const pinned = () => (installer.staged === undefined ? [] : [installer.staged])
 
   /**
    * Keeps 30 more entries. A compaction never touches the newest segments, so the fetched bodies must be in older ones.
    */
-  const fill = (from: number) => world.settle(taker.log.retain(range(from, from + 29).map(entry)))
+  const fill = (from: number) => world.settle(receiver.log.retain(range(from, from + 29).map(entry)))
 
-  beforeEach(() => world.settle(taker.log.reset({ index: 80, term: 1 })))
+  beforeEach(() => world.settle(receiver.log.reset({ index: 80, term: 1 })))
 
-  const taken = async () => 40 - (await taker.log.missing(range(1, 40), 0)).length
+  const taken = async () => 40 - (await receiver.log.missing(range(1, 40), 0)).length
 
   test('keeps the bodies that it has fetched, even if its current checkpoint does not refer to them', async () => {
     await begin()
     await fill(1_001)
     expect(await taken()).toBe(10)
-    await world.settle(taker.wal.compact({ group, firstIndex: 81, live: new Set(), pinned }))
+    await world.settle(receiver.wal.compact({ group, firstIndex: 81, live: new Set(), pinned }))
     expect(await taken()).toBe(10)
-    goOn()
+    resumeAnswers()
     await isDone()
   })
 
   test('keeps them even if the compaction was planned before the install began', async () => {
     let open = () => {}
-    taker.gate = new Promise((resolve) => {
+    receiver.gate = new Promise((resolve) => {
       open = resolve
     })
-    await world.settle(taker.log.retain(range(41, 70).map(entry)))
-    const first = taker.wal.compact({ group, firstIndex: 81, live: new Set(), pinned })
-    const second = taker.wal.compact({ group, firstIndex: 81, live: new Set(), pinned })
+    await world.settle(receiver.log.retain(range(41, 70).map(entry)))
+    const first = receiver.wal.compact({ group, firstIndex: 81, live: new Set(), pinned })
+    const second = receiver.wal.compact({ group, firstIndex: 81, live: new Set(), pinned })
     await world.pass(50)
     await begin()
     await fill(1_001)
@@ -264,7 +264,7 @@ describe('a taker whose own log is compacted', () => {
     expect(removed).toBeGreaterThan(1)
     await world.settle(second)
     expect(await taken()).toBe(10)
-    goOn()
+    resumeAnswers()
     await isDone()
   })
 })

@@ -78,7 +78,7 @@ export class MemoryCheckpoints implements CheckpointStore {
   /** Called before a commit takes effect. */
   onCommit = (_mark: SnapshotMark) => {}
   /** Number of the chunk whose bytes are damaged. */
-  rotten: number | undefined
+  corrupt: number | undefined
   readonly #journal: string[]
 
   constructor(journal: string[] = []) {
@@ -105,7 +105,7 @@ export class MemoryCheckpoints implements CheckpointStore {
   }
 
   async readChunk(mark: number, n: number): Promise<Uint8Array | undefined> {
-    if (n === this.rotten) throw new DamagedCheckpointError('rotten')
+    if (n === this.corrupt) throw new DamagedCheckpointError('corrupt')
     return this.held.get(mark)?.[n]
   }
 
@@ -123,7 +123,7 @@ export class MemoryCheckpoints implements CheckpointStore {
 }
 
 export class MemoryEntries implements EntryStore {
-  readonly kept = new Map<number, Entry>()
+  readonly retained = new Map<number, Entry>()
   /** Entries of the log. Those above the committed index may be replaced later. */
   readonly log = new Map<number, Entry>()
   readonly #journal: string[]
@@ -133,7 +133,7 @@ export class MemoryEntries implements EntryStore {
   }
 
   async readHeld(from: number, bytesMax: number): Promise<Entry[]> {
-    const all = [...this.log.values(), ...this.kept.values()].filter(({ index }) => index >= from)
+    const all = [...this.log.values(), ...this.retained.values()].filter(({ index }) => index >= from)
     const read: Entry[] = []
     let bytes = 0
     for (const entry of all.sort((a, b) => a.index - b.index)) {
@@ -148,17 +148,17 @@ export class MemoryEntries implements EntryStore {
   settled = 0
 
   async missing(references: Iterable<number>, committed = this.settled): Promise<number[]> {
-    return [...references].filter((index) => !this.kept.has(index) && !(index <= committed && this.log.has(index)))
+    return [...references].filter((index) => !this.retained.has(index) && !(index <= committed && this.log.has(index)))
   }
 
   async retain(entries: readonly Entry[]): Promise<void> {
     await diskTurns(5)
-    for (const entry of entries) this.kept.set(entry.index, { ...entry, data: Uint8Array.from(entry.data) })
+    for (const entry of entries) this.retained.set(entry.index, { ...entry, data: Uint8Array.from(entry.data) })
     this.#journal.push(entries.length === 0 ? 'sync' : `keep ${entries.map(({ index }) => index).join(' ')}`)
   }
 }
 
-/** Carries questions and answers as bytes, one turn later. Nodes in `cut` neither send nor receive anything. */
+/** Carries queries and answers as bytes, one turn later. Nodes in `cut` neither send nor receive anything. */
 export class Wire {
   readonly peers = new Map<string, { onRequest: (from: string, r: FetchRequest) => void; client: FetchClient }>()
   readonly cut = new Set<string>()
@@ -181,7 +181,7 @@ export class Wire {
   }
 }
 
-/** A node that can only fetch and give checkpoints and bodies. */
+/** A node that can only fetch and serve checkpoints and bodies. */
 export class Peer {
   readonly journal: string[] = []
   readonly checkpoints = new MemoryCheckpoints(this.journal)

@@ -10,7 +10,7 @@ type Base = Parameters<LogStorage['reset']>[0]
 export interface LogStorageHarness {
   /** Opens the log of one group, whose checkpoint is given. The second call finds what the first log stored. */
   open(checkpoint?: Base): Promise<LogStorage>
-  /** Closes the log as an orderly stop does. */
+  /** Closes the log as a graceful stop does. */
   close(): Promise<void>
   /** Removes everything. */
   dispose(): Promise<void>
@@ -124,7 +124,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       expect(plain(await readAll(1))).toEqual(plain(entries(1, 1, 2)))
     })
 
-    test('cuts entries whose own append is still under way', async () => {
+    test('truncates entries whose own append is still in progress', async () => {
       const first = log.append({ entries: entries(1, 4, 1) })
       const second = log.append({ entries: entries(2, 3, 2) })
       const third = log.append({ entries: entries(3, 5, 3) })
@@ -138,9 +138,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
 
     test('overlapping appends take effect and resolve in the order of their calls', async () => {
       const order: number[] = []
-      const appends = Array.from({ length: 50 }, (_, i) =>
-        log.append({ entries: i % 7 === 0 ? [] : [] }).then(() => order.push(i)),
-      )
+      const appends = Array.from({ length: 50 }, (_, i) => log.append({ entries: [] }).then(() => order.push(i)))
       const withEntries = entries(1, 50, 1).map((each, i) =>
         log.append({ entries: [each] }).then(() => order.push(50 + i)),
       )
@@ -178,7 +176,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       expect((await log.read(4, 0)).map(({ index }) => index)).toEqual([4])
     })
 
-    test('a read is not changed by a cut that follows it', async () => {
+    test('a read is not changed by a truncation that follows it', async () => {
       await log.append({ entries: entries(1, 3, 1) })
       const read = log.read(1, 1_000)
       await log.append({ entries: entries(2, 2, 2) })
@@ -191,7 +189,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       expect(reads.map((found) => plain(found))).toEqual(entries(1, 40, 1).map((each) => plain([each])))
     })
 
-    test('reports the memberships in the log, without those that were cut (trap 18)', async () => {
+    test('reports the memberships in the log, without those that were truncated (trap 18)', async () => {
       const membership = (index: number, term: number, text: string): Entry => ({
         ...entry(index, term, text),
         type: EntryType.membership,
@@ -204,7 +202,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       )
     })
 
-    test('a gap or a falling term is a broken invariant', async () => {
+    test('a gap or a decreasing term is a broken invariant', async () => {
       await log.append({ hardState: { term: 2, vote: '', commit: 0 }, entries: entries(1, 2, 2) })
       expect(() => log.append({ entries: entries(4, 4, 2) })).toThrow('without a gap')
       expect(() => log.append({ entries: [entry(3, 2), entry(3, 2)] })).toThrow('only the first entry')
@@ -238,7 +236,7 @@ export function logStorageConformance(name: string, makeHarness: () => Promise<L
       expect(plain(await log.read(41, 1_000))).toEqual(plain(entries(41, 43, 3)))
     })
 
-    test('a reset takes effect in the order of the calls, between appends under way', async () => {
+    test('a reset takes effect in the order of the calls, between appends in progress', async () => {
       const order: string[] = []
       const note = (what: string) => () => void order.push(what)
       const calls = [

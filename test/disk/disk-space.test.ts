@@ -2,16 +2,16 @@ import { expect, it } from 'vitest'
 import { DiskSpace } from '../../node/disk/disk-space.ts'
 import { HandClock, rest, silent } from '../checkpointing/support.ts'
 
-it('a disk counts as full below the reserve, and as having room again only some way above it', async () => {
+it('a disk counts as full below the reserve, and as free again only with a margin above it', async () => {
   const clock = new HandClock()
   let free = 2_000
-  const told: string[] = []
-  let fullLooks = 0
-  let roomLooks = 0
+  const logged: string[] = []
+  let fullPolls = 0
+  let freedCalls = 0
   const logger = {
     ...silent,
-    warn: (what: string) => void told.push(what),
-    error: (what: string) => void told.push(what),
+    warn: (what: string) => void logged.push(what),
+    error: (what: string) => void logged.push(what),
   }
   const disk = new DiskSpace({
     clock,
@@ -19,8 +19,8 @@ it('a disk counts as full below the reserve, and as having room again only some 
     reserveBytes: () => 1_000,
     freeBytes: async () => free,
     writtenBytes: () => 0,
-    onFull: () => fullLooks++,
-    onFreed: () => roomLooks++,
+    onFull: () => fullPolls++,
+    onFreed: () => freedCalls++,
   })
   disk.start()
   await rest()
@@ -31,8 +31,8 @@ it('a disk counts as full below the reserve, and as having room again only some 
   }
   expect(seen).toEqual([false, true, true, true, false, false, true])
   expect(disk.freeBytes).toBe(999)
-  expect(told).toHaveLength(3)
-  expect([fullLooks, roomLooks]).toEqual([4, 1])
+  expect(logged).toHaveLength(3)
+  expect([fullPolls, freedCalls]).toEqual([4, 1])
   disk.stop()
   expect(clock.timers).toBe(0)
 })
@@ -45,7 +45,7 @@ it('a disk is full for a large message earlier than for a small one', async () =
   expect([10, 500, 501, 5_000].map((bytes) => disk.isFullFor(bytes))).toEqual([false, false, true, true])
 })
 
-it('a disk that does not tell changes nothing', async () => {
+it('a failed poll changes nothing', async () => {
   const clock = new HandClock()
   let fails = false
   const freeBytes = () => (fails ? Promise.reject(new Error('ENOSYS')) : Promise.resolve(1))
@@ -62,13 +62,13 @@ it('a disk that does not tell changes nothing', async () => {
   expect(disk).toMatchObject({ isFull: true, freeBytes: 1 })
 })
 
-/** A disk that one writes to, and what it knows of it. */
+/** A simulated disk with its monitor. */
 class World {
   readonly clock = new HandClock()
   reserve = 1_000
   free = 0
   written = 0
-  looks = 0
+  polls = 0
   #answer: (() => void) | undefined
   #isHeld = false
   readonly disk = new DiskSpace({
@@ -77,7 +77,7 @@ class World {
     reserveBytes: () => this.reserve,
     writtenBytes: () => this.written,
     freeBytes: async () => {
-      this.looks++
+      this.polls++
       const { free } = this
       if (this.#isHeld) {
         await new Promise<void>((resolve) => {
@@ -96,7 +96,7 @@ class World {
     await rest()
   }
 
-  /** Answers take until `answer`. */
+  /** Delays the results of polls until `answer` is called. */
   hold(): void {
     this.#isHeld = true
   }
@@ -107,37 +107,37 @@ class World {
   }
 }
 
-it('what was written since the last look counts at its worst, until the next one tells', async () => {
+it('bytes written since the last poll count at their worst-case cost until the next poll', async () => {
   const world = new World()
   await world.start(33_000)
-  expect(world.looks).toBe(1)
+  expect(world.polls).toBe(1)
   world.hold()
   world.written = 500
   expect(world.disk.isFull).toBe(false)
-  expect(world.looks).toBe(1)
+  expect(world.polls).toBe(1)
   world.written = 501
   expect(world.disk.isFull).toBe(false)
-  expect(world.looks).toBe(2)
+  expect(world.polls).toBe(2)
   world.written = 4_001
   expect(world.disk.isFull).toBe(true)
-  // It had cost less than the worst. What came while the system was asked counts on.
+  // The writes cost less than the worst case. Bytes written during the poll still count.
   await world.answer()
   expect(world.disk.isFull).toBe(false)
-  expect(world.looks).toBe(3)
+  expect(world.polls).toBe(3)
   world.written = 4_502
   expect(world.disk.isFull).toBe(true)
 })
 
-it('looks come more often while the free space is near the reserve', async () => {
+it('polls are more frequent while the free space is near the reserve', async () => {
   const world = new World()
   await world.start(4_000)
   await world.clock.advance(999)
-  expect(world.looks).toBe(1)
+  expect(world.polls).toBe(1)
   world.free = 3_999
   await world.clock.advance(1)
-  expect(world.looks).toBe(2)
+  expect(world.polls).toBe(2)
   await world.clock.advance(100)
-  expect(world.looks).toBe(3)
+  expect(world.polls).toBe(3)
   // The reserve grows with what has to be written in any case.
   world.reserve = 4_000
   await world.clock.advance(100)

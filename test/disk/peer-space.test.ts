@@ -4,7 +4,7 @@ import { HandClock } from '../checkpointing/support.ts'
 
 const ids = (...names: string[]) => names.map((id) => ({ id }))
 
-it('space is short when the voters with room are no majority, in either list of a joint change', () => {
+it('space is short when the voters with free space are not a majority, in either list of a joint change', () => {
   let electorate: { voters: { id: string }[]; votersOutgoing: { id: string }[] } | undefined
   const space = new PeerSpace({ clock: new HandClock(), electorate: () => electorate })
   space.onReport('n2', true)

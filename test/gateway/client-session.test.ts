@@ -43,7 +43,7 @@ describe('a session with bad input', () => {
     expect(acted).toEqual([])
   })
 
-  it('cuts the text of an error that is too long', () => {
+  it('truncates an error message that is too long', () => {
     const replies: ReplyItem[] = []
     const requests = { answer: (items: readonly ReplyItem[]) => void replies.push(...items) }
     const session = sessionOn(new FakeSocket(), { requests })
@@ -93,7 +93,7 @@ describe('a client that does not read', () => {
   })
 })
 
-describe('the requests and replies of one turn', () => {
+describe('the requests and replies of one event-loop turn', () => {
   it('travel in frames of limited size, in order', async () => {
     const socket = new FakeSocket()
     const session = sessionOn(socket, {}, { bufferBytesMax: 100_000_000 })

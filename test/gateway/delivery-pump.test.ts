@@ -109,7 +109,7 @@ function pumpOptions(bodies: Bodies, clientFrameBytesMax = CLIENT_FRAME_BYTES_MA
 }
 
 describe('the delivery pump', () => {
-  it('stops one frame above the limit of a client that does not read, and goes on from there later', () => {
+  it('stops one frame above the limit of a client that does not read, and continues from there later', () => {
     const socket = new SlowSocket()
     const { pump } = pumpOf(socket, [1, 11, 21], 200)
     pump.push(deliver(1, 1))
@@ -123,7 +123,7 @@ describe('the delivery pump', () => {
     expect(socket.deliveries).toEqual(Array.from({ length: 30 }, (_, i) => [i + 1, i + 1]))
   })
 
-  it('tells the client the fence of the deliveries', () => {
+  it('sends the client the fence of the deliveries', () => {
     const socket = new SlowSocket()
     pumpOf(socket, [1]).pump.push({ ...deliver(1, 1), fence: 77 })
     expect(decodeDeliverFrame(socket.sent[0]!).deliveries.map(({ fence }) => fence)).toEqual(Array(10).fill(77))
@@ -141,7 +141,7 @@ describe('the delivery pump', () => {
     expect(socket.deliveries).toEqual(Array.from({ length: 20 }, (_, i) => [i + 1, i + 1]))
   })
 
-  it('leaves out messages that are gone from the log, since they are not open any more', async () => {
+  it('leaves out messages that are gone from the log, since they are no longer in flight', async () => {
     const socket = new SlowSocket()
     const { pump, reads } = pumpOf(socket, [11], 20, [1])
     const first = deliver(1, 1)
@@ -206,7 +206,7 @@ describe('the delivery pump', () => {
     expect(consumersOf(socket)).toEqual([6, 6, 5, 5])
   })
 
-  it('lets consumers take turns, a frame each, while the client reads slowly', () => {
+  it('serves consumers round robin, a frame each, while the client reads slowly', () => {
     const socket = new SlowSocket()
     const { pump } = pumpOf(socket, [1, 11, 21], 200)
     for (const consumer of [5, 5, 5, 6, 6]) pump.push(deliver(1, 1, consumer))

@@ -36,7 +36,7 @@ it('Dry runs side by side see their own commands, and change nothing', async () 
   expect(world.machine.stateHash()).toBe(hash)
 })
 
-it('The oldest dry run goes when the copies have too many rows, and one that skips a command is refused', async () => {
+it('The oldest dry run is evicted when the copies have too many rows, and one that skips a command is refused', async () => {
   const { begin } = scene(250)
   const [first, second, third] = [await begin(), await begin(), await begin()]
   await expect(first(0, declare)).rejects.toMatchObject({ code: 'Overloaded' })

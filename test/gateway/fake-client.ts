@@ -60,7 +60,7 @@ export class FakeSocket implements FrameSocket {
 }
 
 /** Accepts requests and replies of the client, and does nothing. */
-export const silentDesk: RequestHandler & QueryHandler = { ask: () => {}, answer: () => {}, unseen: () => {} }
+export const silentHandler: RequestHandler & QueryHandler = { ask: () => {}, answer: () => {}, unseen: () => {} }
 
 export function sessionOn(
   socket: FakeSocket,
@@ -93,8 +93,8 @@ export function sessionOn(
       node: { gateway: { throttle: () => {} } },
     }),
     bodies: new Bodies(source, fail),
-    requests: { ...silentDesk, ...requests },
-    queries: queries ?? silentDesk,
+    requests: { ...silentHandler, ...requests },
+    queries: queries ?? silentHandler,
     traffic,
     logger: silentLogger,
     machineVersion: () => MACHINE_VERSION,

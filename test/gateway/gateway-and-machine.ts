@@ -15,7 +15,7 @@ import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
 import { entryOf } from '../machine/support/frames.ts'
 import { World } from '../machine/support/world.ts'
-import { silentDesk, turn } from './fake-client.ts'
+import { silentHandler, turn } from './fake-client.ts'
 
 const URL = 'ws://127.0.0.1:7101'
 const STEP_MS = 10
@@ -64,7 +64,7 @@ export class GatewayAndMachine {
         bodies: new Bodies(source, (error) => expect.fail(String(error))),
       },
       {
-        requests: silentDesk,
+        requests: silentHandler,
         report: { status: () => ({ machine: { version: machineVersion } }) },
         backups: { part: () => expect.unreachable(), definitions: () => expect.unreachable() },
       },
@@ -75,7 +75,7 @@ export class GatewayAndMachine {
     return this.until(connectWith(this.#openSocket, { servers: URL, logger: false, ...options }, this.clock))
   }
 
-  /** Blocks the event loop of the clients. The node goes on with the frames that they sent before. */
+  /** Blocks the event loop of the clients. The node continues with the frames that they sent before. */
   block(ms: number): void {
     for (let left = ms; left > 0; left -= STEP_MS) {
       for (const callback of this.#nodeTurns.splice(0)) callback()

@@ -22,7 +22,7 @@ import {
 import { ManualClock } from '../client/support/manual-clock.ts'
 import { encodeFrame, entryOf } from '../machine/support/frames.ts'
 import { World } from '../machine/support/world.ts'
-import { silentDesk, turn } from './fake-client.ts'
+import { silentHandler, turn } from './fake-client.ts'
 
 const config = parseNodeOptions({
   id: 'n1',
@@ -131,7 +131,7 @@ class Scene {
     const boot = { node: 'n1', bootId: 1 }
     const options = { access, config, clock: this.clock, wallNow: Date.now, boot, group, traffic: this.traffic }
     const bodies = new Bodies(source, (error) => expect.fail(String(error)))
-    const requests = { ...silentDesk, unseen: (items: readonly RequestedItem[]) => void this.unseen.push(...items) }
+    const requests = { ...silentHandler, unseen: (items: readonly RequestedItem[]) => void this.unseen.push(...items) }
     this.gateway = new Gateway(
       { ...options, bodies },
       {
@@ -206,7 +206,7 @@ it('a gateway knows the user of each session by the token of its hello', async (
   expect(scene.gateway.session(client.session)?.user).toBe(access.recognise({ token: 't' }))
 })
 
-it('a gateway counts no dead letters that it had counted in the former life of its node', () => {
+it('a gateway counts no dead letters that it had counted in the previous boot of its node', () => {
   const scene = new Scene()
   scene.isRegistered = false
   scene.perform([{ type: 'deadLettered', reason: 'failed', count: 5 }])
@@ -231,7 +231,7 @@ describe('a gateway that drains', () => {
     scene.perform(moveAway(scene, clients[1]!.session))
     await turn()
     expect(drained.isOver).toBe(true)
-    // Heartbeats and the history go on.
+    // Heartbeats and the history continue.
     expect(scene.clock.timers).toBe(2)
   })
 
@@ -277,7 +277,7 @@ describe('a gateway that drains', () => {
     expect(client.value(FrameKind.goodbye)).toEqual({ graceMs: 2_000 })
   })
 
-  it('gives up at the end of its grace', async () => {
+  it('gives up at the end of its grace period', async () => {
     const scene = new Scene()
     await scene.attached()
     const drained = scene.drained(3_000)
@@ -287,7 +287,7 @@ describe('a gateway that drains', () => {
     expect(drained.isOver).toBe(true)
   })
 
-  it('sends a client all frames of this turn before its socket is closed', async () => {
+  it('sends a client all batched frames before its socket is closed', async () => {
     const scene = new Scene()
     const client = await scene.attached()
     const session = scene.gateway.session(client.session)!
@@ -315,7 +315,7 @@ describe('a gateway that drains', () => {
 })
 
 describe('hellos that wait for their sessions', () => {
-  it('take a limited amount of memory while the log does not go on, and free it afterwards', async () => {
+  it('take a limited amount of memory while the log does not continue, and free it afterwards', async () => {
     const scene = new Scene()
     // The hello needs some long field. The token is quick to read.
     const token = 'x'.repeat(8 * 1024 * 1024)
@@ -374,7 +374,7 @@ describe('a gateway whose machine was restored', () => {
     expect(scene.gateway.sessions).toBe(1)
   })
 
-  it('sends a session its present state and then all open deliveries, even those that it already got', async () => {
+  it('sends a session its present state and then all in-flight deliveries, even those that it already got', async () => {
     const { scene, client, publisher, frame } = await consuming()
     client.send(frame(2))
     await scene.commit({ missed: true })
@@ -386,7 +386,7 @@ describe('a gateway whose machine was restored', () => {
     expect(scene.router.pendingBytes).toBe(0)
   })
 
-  it('sends frames again that the machine has not judged', async () => {
+  it('sends frames again that the machine has not applied', async () => {
     const { scene, client, frame } = await consuming()
     client.send(frame(2))
     await turn()

@@ -29,7 +29,7 @@ const answer = Uint8Array.of(9)
 const clusters: Cluster[] = []
 
 afterEach(() => {
-  for (const cluster of clusters.splice(0)) for (const node of cluster.nodes.values()) node.volatile.stop()
+  for (const cluster of clusters.splice(0)) for (const node of cluster.nodes.values()) node.requests.stop()
 })
 
 /** A node with its own replica. The test decides when this replica applies entries. */
@@ -37,7 +37,7 @@ class TestNode {
   readonly id: string
   readonly #cluster: Cluster
   machine = new Machine()
-  volatile: Requests
+  requests: Requests
   ready = true
   #applied = 0
   readonly #sessions = new Map<number, { readonly session: ClientSession; readonly socket: FakeSocket }>()
@@ -45,7 +45,7 @@ class TestNode {
   constructor(id: string, cluster: Cluster) {
     this.id = id
     this.#cluster = cluster
-    this.volatile = this.#start()
+    this.requests = this.#start()
   }
 
   #start(): Requests {
@@ -63,18 +63,18 @@ class TestNode {
         connected: (to) => peer(to) !== undefined,
         sendRequests: (to, rows) => {
           this.#cluster.sent.push(`requests of ${this.id} to ${to}`)
-          peer(to)?.volatile.onRequests(this.id, decodeRequests(encodeRequests(rows)))
+          peer(to)?.requests.onRequests(this.id, decodeRequests(encodeRequests(rows)))
           return peer(to) !== undefined
         },
         sendReplies: (to, rows) => {
           this.#cluster.sent.push(`replies of ${this.id} to ${to}`)
-          peer(to)?.volatile.onReplies(decodeReplies(encodeReplies(rows)))
+          peer(to)?.requests.onReplies(decodeReplies(encodeReplies(rows)))
           return peer(to) !== undefined
         },
         mayOvertake: () => false,
         sendNotes: (to, rows) => {
           this.#cluster.sent.push(`notes of ${this.id} to ${to}`)
-          peer(to)?.volatile.onNotes(this.id, decodeNotes(encodeNotes(rows)))
+          peer(to)?.requests.onNotes(this.id, decodeNotes(encodeNotes(rows)))
           return peer(to) !== undefined
         },
       },
@@ -90,12 +90,12 @@ class TestNode {
 
   /** Starts the node's process again. Its replica is empty then. */
   restart(): void {
-    this.volatile.stop()
+    this.requests.stop()
     this.machine = new Machine()
     this.#applied = 0
     this.#sessions.clear()
     this.ready = false
-    this.volatile = this.#start()
+    this.requests = this.#start()
   }
 
   apply(through: number): void {
@@ -107,14 +107,14 @@ class TestNode {
           this.#sessions.get(effect.to.session)?.session.flush()
           this.#sessions.delete(effect.to.session)
         }
-        this.volatile.perform(effect)
+        this.requests.perform(effect)
       }
     }
   }
 
   #open(to: { session: number; node: string; bootId: number; epoch: number }): void {
     const socket = new FakeSocket()
-    const requests = { unseen: (items: readonly RequestedItem[]) => this.volatile.unseen(items) }
+    const requests = { unseen: (items: readonly RequestedItem[]) => this.requests.unseen(items) }
     const session = sessionOn(socket, { requests }, { ...to, bufferBytesMax: 1_000_000 })
     this.#sessions.set(to.session, { session, socket })
     this.#cluster.sockets.set(`${to.session} ${this.id}`, socket)
@@ -170,8 +170,8 @@ class Cluster {
   }
 
   ask(client: Client, node: string, request = 1): void {
-    const { volatile } = this.on(node)
-    volatile.ask(this.on(node).session(client), [[request, 'a', 60_000, message]])
+    const { requests } = this.on(node)
+    requests.ask(this.on(node).session(client), [[request, 'a', 60_000, message]])
   }
 
   async requested(client: Client, node: string): Promise<RequestedItem[]> {
@@ -188,7 +188,7 @@ class Cluster {
   }
 }
 
-describe('a reply to an requester that has moved', () => {
+describe('a reply to a requester that has moved', () => {
   async function asked() {
     const cluster = new Cluster()
     const requester = cluster.client('n1')
@@ -201,7 +201,7 @@ describe('a reply to an requester that has moved', () => {
   it("reaches the requester's new node through the old one", async () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n2')
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
@@ -209,15 +209,15 @@ describe('a reply to an requester that has moved', () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n2')
     cluster.cut.add('n1')
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
-  it('waits at the responder’s node until this node knows where the requester is', async () => {
+  it('waits at the responder’s node until that node knows where the requester is', async () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n2', 'n3')
     cluster.cut.add('n1')
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.catchUp()
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
@@ -226,7 +226,7 @@ describe('a reply to an requester that has moved', () => {
   it("waits at the requester's new node until this node has applied the move", async () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n2', 'n2')
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     for (let i = 0; i < 5; i++) await turn()
     cluster.catchUp()
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
@@ -236,19 +236,19 @@ describe('a reply to an requester that has moved', () => {
     const { cluster, requester, token } = await asked()
     requester.detach()
     cluster.catchUp()
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     await cluster.clock.advance(9_900)
     cluster.move(requester, 'n2')
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
     expect(cluster.clock.timers).toBe(3)
   })
 
-  it('follows an requester that has moved twice, even if its first node was restarted', async () => {
+  it('follows a requester that has moved twice, even if its first node was restarted', async () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n3')
     cluster.move(requester, 'n2')
     cluster.on('n1').restart()
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.catchUp()
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
@@ -258,7 +258,7 @@ describe('a reply to an requester that has moved', () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n2')
     cluster.move(requester, to, 'n2')
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, to)).toEqual([])
     cluster.catchUp()
     expect(await cluster.replied(requester, to)).toEqual([[1, answer]])
@@ -269,7 +269,7 @@ describe('a reply to an requester that has moved', () => {
     cluster.move(requester, 'n2')
     requester.detach()
     cluster.catchUp()
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.move(requester, 'n3')
     expect(await cluster.replied(requester, 'n3')).toEqual([[1, answer]])
@@ -279,7 +279,7 @@ describe('a reply to an requester that has moved', () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n2')
     cluster.cut.add('n2')
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([])
     cluster.cut.delete('n2')
     await cluster.clock.advance(50)
@@ -292,13 +292,13 @@ describe('a reply to an requester that has moved', () => {
     cluster.move(requester, 'n2')
     void cluster
       .on('n1')
-      .volatile.leave(['n3'])
+      .requests.leave(['n3'])
       .then(() => cluster.cut.add('n1'))
     await cluster.clock.advance(1_000)
     cluster.cut.delete('n2')
     await cluster.clock.advance(50)
     expect([...cluster.cut]).toEqual(['n1'])
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
@@ -308,7 +308,7 @@ describe('a reply to an requester that has moved', () => {
     cluster.move(requester, 'n2')
     void cluster
       .on('n1')
-      .volatile.leave(['n3'])
+      .requests.leave(['n3'])
       .then(() => cluster.cut.add('n1'))
     await cluster.clock.advance(1_500)
     expect([...cluster.cut]).toEqual(['n2', 'n1'])
@@ -319,35 +319,35 @@ describe('a reply to an requester that has moved', () => {
     cluster.move(requester, 'n2', 'n1')
     cluster.move(requester, 'n3', 'n1')
     cluster.catchUp()
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n3')).toEqual([[1, answer]])
   })
 
-  it('is sent on and confirmed before the old node stops, even if it came at the last moment', async () => {
+  it('is forwarded and confirmed before the old node stops, even if it came at the last moment', async () => {
     const { cluster, requester, token } = await asked()
     cluster.move(requester, 'n2')
-    const { volatile } = cluster.on('n3')
-    const onNotes = volatile.onNotes.bind(volatile)
-    // This reply was on its way when n1 said that it takes no more.
-    volatile.onNotes = (from, notes) => {
+    const { requests } = cluster.on('n3')
+    const onNotes = requests.onNotes.bind(requests)
+    // This reply was in transit when n1 announced that it accepts no more.
+    requests.onNotes = (from, notes) => {
       if (notes.some((note) => note.type === 'parting' && note.stage === 2)) {
-        volatile.answer([[token, answer]])
-        volatile.onNotes = onNotes
+        requests.answer([[token, answer]])
+        requests.onNotes = onNotes
         onNotes(from, [{ type: 'parting', stage: 1 }])
       }
       onNotes(from, notes)
     }
-    await cluster.on('n1').volatile.leave(['n2', 'n3'])
+    await cluster.on('n1').requests.leave(['n2', 'n3'])
     cluster.cut.add('n1')
     expect(cluster.sent.lastIndexOf('notes of n2 to n1')).toBeGreaterThan(cluster.sent.indexOf('replies of n1 to n2'))
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
-  it('is not held if it comes late for an requester that has been here for long', async () => {
+  it('is not held if it comes late for a requester that has been here for long', async () => {
     const { cluster, requester, token } = await asked()
     await cluster.clock.advance(62_000)
     const { timers } = cluster.clock
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n1')).toEqual([])
     expect(cluster.clock.timers).toBe(timers)
   })
@@ -359,17 +359,17 @@ describe('a reply to an requester that has moved', () => {
     for (const gone of [false, true]) {
       if (gone) cluster.cut.add('n1')
       for (const node of ids) {
-        cluster.on('n3').volatile.answer([[writeToken({ ...known, node, nonce: known.nonce + 1 }), Uint8Array.of(66)]])
+        cluster.on('n3').requests.answer([[writeToken({ ...known, node, nonce: known.nonce + 1 }), Uint8Array.of(66)]])
       }
     }
     expect(await cluster.replied(requester, 'n2')).toEqual([])
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 })
 
 describe('a request to a responder that has moved', () => {
-  it('is sent on by the old node if the requester’s node does not know the move yet, and is answered once', async () => {
+  it('is forwarded by the old node if the requester’s node does not know the move yet, and is answered once', async () => {
     const cluster = new Cluster()
     const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
@@ -378,7 +378,7 @@ describe('a request to a responder that has moved', () => {
     const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
     expect(await cluster.requested(responder, 'n2')).toEqual([])
     expect(cluster.sent).toEqual(['requests of n1 to n2', 'requests of n2 to n3'])
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n1')).toEqual([[1, answer]])
   })
 
@@ -440,7 +440,7 @@ describe('a request to a responder that has moved', () => {
     cluster.ask(requester, 'n1', 2)
     expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(1)
     cluster.ask(requester, 'n1', 3)
-    // The node has taken the request, but the turn in which it would be sent has not ended.
+    // The node has taken the request, but the event-loop turn in which it would be sent has not ended.
     process.nextTick(() => (first.open = false))
     expect(await cluster.requested(responders[1]!, 'n3')).toHaveLength(2)
     // The first responder has seen this request, so no other one gets it, whatever happens.
@@ -459,14 +459,14 @@ describe('a request to a responder that has moved', () => {
     const [[token]] = (await cluster.requested(responder, 'n2')) as [RequestedItem]
     if (leaves) {
       cluster.move(responder, 'n3')
-      await cluster.on('n2').volatile.leave(['n1', 'n3'])
+      await cluster.on('n2').requests.leave(['n1', 'n3'])
     }
     cluster.cut.add('n2')
-    cluster.on('n1').volatile.onLost('n2')
+    cluster.on('n1').requests.onLost('n2')
     return { cluster, requester, token }
   }
 
-  it("fails at once when the responder's node is lost without a farewell", async () => {
+  it("fails at once when the responder's node is lost without a shutdown handover", async () => {
     const { cluster, requester } = await lost(false)
     const failed = [null, 'Connection', expect.stringContaining('n2')]
     expect(await cluster.replied(requester, 'n1')).toEqual([
@@ -475,18 +475,18 @@ describe('a request to a responder that has moved', () => {
     ])
   })
 
-  it("waits for the responder's new node if the old one has said farewell", async () => {
+  it("waits for the responder's new node if the old one has completed its shutdown handover", async () => {
     const { cluster, requester, token } = await lost(true)
     expect(await cluster.replied(requester, 'n1')).toEqual([])
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n1')).toEqual([[1, answer]])
     cluster.cut.add('n3')
-    cluster.on('n1').volatile.onLost('n3')
+    cluster.on('n1').requests.onLost('n3')
     expect((await cluster.replied(requester, 'n1'))[1]).toEqual([2, null, 'Connection', expect.stringContaining('n3')])
   })
 })
 
-describe('a responder whose socket closes with a request in hand', () => {
+describe('a responder whose socket closes while it handles a request', () => {
   async function cut(responderNode: string) {
     const cluster = new Cluster()
     const requester = cluster.client('n1')
@@ -500,7 +500,7 @@ describe('a responder whose socket closes with a request in hand', () => {
   const lost = [1, null, 'Connection', expect.stringContaining('lost')]
 
   it.each(['n1', 'n2'])(
-    'on %s may come back within its grace and answer. Otherwise the requester gets Connection',
+    'on %s may come back within its grace period and answer. Otherwise the requester gets Connection',
     async (at) => {
       const { cluster, requester } = await cut(at)
       await cluster.clock.advance(900)
@@ -511,7 +511,7 @@ describe('a responder whose socket closes with a request in hand', () => {
       await back.cluster.clock.advance(900)
       back.cluster.move(back.responder, 'n3')
       await back.cluster.clock.advance(5_000)
-      back.cluster.on('n3').volatile.answer([[back.token, answer]])
+      back.cluster.on('n3').requests.answer([[back.token, answer]])
       expect(await back.cluster.replied(back.requester, 'n1')).toEqual([[1, answer]])
     },
   )
@@ -546,7 +546,7 @@ describe('a responder whose socket closes with a request in hand', () => {
   })
 })
 
-describe('an requester that moves before a responder was picked', () => {
+describe('a requester that moves before a responder was picked', () => {
   it('gets a responder from its new node', async () => {
     const cluster = new Cluster()
     const requester = cluster.client('n1')
@@ -557,29 +557,29 @@ describe('an requester that moves before a responder was picked', () => {
     cluster.move(requester, 'n2')
     const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
     expect(readToken(token)!.node).toBe('n2')
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 })
 
-describe('a node that says farewell', () => {
+describe('a node in its shutdown handover', () => {
   it('gets no more requests, even from a node that does not know that its responders have moved', async () => {
     const cluster = new Cluster()
     const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
     cluster.move(responder, 'n3', 'n1')
-    await cluster.on('n2').volatile.leave(['n1', 'n3'])
+    await cluster.on('n2').requests.leave(['n1', 'n3'])
     cluster.cut.add('n2')
     cluster.ask(requester, 'n1')
     expect(await cluster.requested(responder, 'n3')).toHaveLength(1)
   })
 
-  it('has got all requests for it before the farewell is confirmed', async () => {
+  it('has got all requests for it before the handover is acknowledged', async () => {
     const cluster = new Cluster()
     const requester = cluster.client('n1')
     const responder = cluster.responder('n2')
     cluster.ask(requester, 'n1')
-    cluster.on('n1').volatile.onNotes('n2', [{ type: 'parting', stage: 1 }])
+    cluster.on('n1').requests.onNotes('n2', [{ type: 'parting', stage: 1 }])
     expect(cluster.sent).toEqual(['requests of n1 to n2', 'notes of n1 to n2'])
     expect(await cluster.requested(responder, 'n2')).toHaveLength(1)
   })
@@ -591,12 +591,12 @@ describe('a node that says farewell', () => {
     cluster.ask(requester, 'n1')
     const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
     cluster.move(requester, 'n2')
-    await cluster.on('n1').volatile.leave(['n2', 'n3'])
+    await cluster.on('n1').requests.leave(['n2', 'n3'])
     // The node's links are still open, but the node no longer reads from them.
-    cluster.on('n1').volatile.onReplies = () => {
+    cluster.on('n1').requests.onReplies = () => {
       throw new Error('a reply to a node that has left')
     }
-    cluster.on('n3').volatile.answer([[token, answer]])
+    cluster.on('n3').requests.answer([[token, answer]])
     expect(await cluster.replied(requester, 'n2')).toEqual([[1, answer]])
   })
 
@@ -613,37 +613,37 @@ describe('a node that says farewell', () => {
       clock,
       sent,
       reachable,
-      farewell: new ShutdownHandover({ clock, mesh: { sendNotes, mayOvertake: () => false } }),
+      handover: new ShutdownHandover({ clock, mesh: { sendNotes, mayOvertake: () => false } }),
     }
   }
   const seen = (stage: 1 | 2) => ({ type: 'partingSeen', stage }) as const
 
   it('waits for every peer at each of two stages', async () => {
-    const { clock, sent, farewell } = leaving()
+    const { clock, sent, handover } = leaving()
     let isOver = false
-    void farewell.leave(['n2', 'n3']).then(() => (isOver = true))
-    farewell.receive('n2', seen(1), () => {})
-    farewell.receive('n3', seen(2), () => {})
+    void handover.leave(['n2', 'n3']).then(() => (isOver = true))
+    handover.receive('n2', seen(1), () => {})
+    handover.receive('n3', seen(2), () => {})
     await clock.settle()
     expect(sent).toEqual(['n2 parting 1', 'n3 parting 1'])
-    farewell.receive('n3', seen(1), () => {})
+    handover.receive('n3', seen(1), () => {})
     await clock.settle()
     expect(sent.slice(2)).toEqual(['n2 parting 2', 'n3 parting 2'])
-    farewell.receive('n2', seen(2), () => {})
+    handover.receive('n2', seen(2), () => {})
     await clock.settle()
     expect(isOver).toBe(false)
-    farewell.receive('n3', seen(2), () => {})
+    handover.receive('n3', seen(2), () => {})
     await clock.settle()
     expect(isOver).toBe(true)
     expect(clock.timers).toBe(0)
   })
 
   it('does not wait for peers that cannot be reached, are lost, or are silent for half a second', async () => {
-    const { clock, sent, reachable, farewell } = leaving()
+    const { clock, sent, reachable, handover } = leaving()
     reachable.delete('n3')
     let isOver = false
-    void farewell.leave(['n2', 'n3']).then(() => (isOver = true))
-    farewell.lost('n2')
+    void handover.leave(['n2', 'n3']).then(() => (isOver = true))
+    handover.lost('n2')
     await clock.settle()
     expect(sent).toEqual(['n2 parting 1', 'n2 parting 2'])
     await clock.advance(499)
@@ -653,46 +653,46 @@ describe('a node that says farewell', () => {
   })
 
   it('is confirmed after everything that was meant for it, and forgotten when its links are gone', () => {
-    const { sent, farewell } = leaving()
-    farewell.receive('n2', { type: 'parting', stage: 1 }, () => sent.push('flushed'))
+    const { sent, handover } = leaving()
+    handover.receive('n2', { type: 'parting', stage: 1 }, () => sent.push('flushed'))
     expect(sent).toEqual(['flushed', 'n2 partingSeen 1'])
-    expect([farewell.stageOf('n2'), farewell.isAnyStopping]).toEqual([1, true])
-    farewell.lost('n2')
-    expect([farewell.stageOf('n2'), farewell.isAnyStopping]).toEqual([0, false])
+    expect([handover.stageOf('n2'), handover.isAnyStopping]).toEqual([1, true])
+    handover.lost('n2')
+    expect([handover.stageOf('n2'), handover.isAnyStopping]).toEqual([0, false])
   })
 })
 
-describe('strays', () => {
+describe('parked replies', () => {
   it('take a limited amount of memory, and none after a stop', () => {
     const clock = new ManualClock()
-    const strays = new ParkedReplies(clock)
+    const parked = new ParkedReplies(clock)
     let over = 0
-    const stray = { bytes: 1_000_000, expiresMs: 1_000_000, arrive: () => {}, expire: () => over++ }
-    for (let i = 0; i < 100; i++) strays.hold(i, stray)
-    expect(strays.bytes).toBeLessThanOrEqual(PARKED_BYTES_MAX)
+    const item = { bytes: 1_000_000, expiresMs: 1_000_000, arrive: () => {}, expire: () => over++ }
+    for (let i = 0; i < 100; i++) parked.hold(i, item)
+    expect(parked.bytes).toBeLessThanOrEqual(PARKED_BYTES_MAX)
     expect(over).toBe(100 - Math.floor(PARKED_BYTES_MAX / 1_000_256))
-    strays.stop()
-    expect([strays.bytes, clock.timers]).toEqual([0, 0])
+    parked.stop()
+    expect([parked.bytes, clock.timers]).toEqual([0, 0])
   })
 
   it('free their memory when they arrive or expire', async () => {
     const clock = new ManualClock()
-    const strays = new ParkedReplies(clock)
+    const parked = new ParkedReplies(clock)
     const told: string[] = []
-    const stray = (name: string, ms: number) => ({
+    const item = (name: string, ms: number) => ({
       bytes: 10,
       expiresMs: clock.now() + ms,
       arrive: () => told.push(`${name} arrived`),
       expire: () => told.push(`${name} over`),
     })
-    strays.hold(1, stray('a', 100))
-    strays.hold(1, stray('b', 1_000))
-    strays.hold(2, stray('c', 1_000))
+    parked.hold(1, item('a', 100))
+    parked.hold(1, item('b', 1_000))
+    parked.hold(2, item('c', 1_000))
     await clock.advance(200)
-    strays.attached({ session: 1, node: 'n1', bootId: 1, epoch: 1 })
+    parked.attached({ session: 1, node: 'n1', bootId: 1, epoch: 1 })
     expect(told).toEqual(['a over', 'b arrived'])
     await clock.advance(1_000)
     expect(told.slice(2)).toEqual(['c over'])
-    expect([strays.bytes, clock.timers]).toEqual([0, 0])
+    expect([parked.bytes, clock.timers]).toEqual([0, 0])
   })
 })

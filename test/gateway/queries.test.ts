@@ -49,7 +49,7 @@ describe('a query', () => {
     ])
   })
 
-  it('tells what operators have set', async () => {
+  it('returns the overrides of operators', async () => {
     const { world, ask, answers } = asking()
     world.machine.raise(4)
     world.open().control({ type: 'overrideSettings', queues: 'a.*', settings: { maxAttempts: 3 } })
@@ -57,7 +57,7 @@ describe('a query', () => {
     expect(await answers()).toEqual([{ id: 1, value: [{ queues: 'a.*', settings: { maxAttempts: 3 } }] }])
   })
 
-  it('tells who gets messages and requests on a topic, and by which patterns', async () => {
+  it('returns the queues and responders of a topic, with their patterns', async () => {
     const { world, ask, answers } = asking()
     const [first, second] = [world.open(), world.open({ node: 'n2' })]
     first.queue('billing', 'orders.*')
@@ -88,7 +88,7 @@ describe('a query', () => {
     ])
   })
 
-  it('tells who holds messages of a queue, with the ids of the messages', async () => {
+  it('returns the in-flight messages of a queue, with their ids and consumers', async () => {
     const { world, ask, answers } = asking()
     const client = world.open()
     client.queue('q', 'a.*')
@@ -110,8 +110,8 @@ describe('a query', () => {
   const lies: [string, object][] = [
     ['a name that is a map', { id: 1, what: 'queue', name: { toString: 1, valueOf: 1 }, consistent: true }],
     ['an origin that is a number', { id: 1, what: 'peek', name: 'q', origin: 7 }],
-    ['a question that is a map', { id: 1, what: { toString: 1, valueOf: 1 } }],
-    ['a question without end', { id: 1, what: 'q'.repeat(1_000) }],
+    ['a kind that is a map', { id: 1, what: { toString: 1, valueOf: 1 } }],
+    ['a kind that is too long', { id: 1, what: 'q'.repeat(1_000) }],
     ['an id that is a fraction', { id: 1.5, what: 'queues' }],
     ['an id that is too large', { id: 2n ** 64n - 1n, what: 'queues' }],
     ['no map', []],
@@ -129,20 +129,23 @@ describe('a query', () => {
     ['peek', 'none', 'NotFound'],
     ['inFlight', 'none', 'NotFound'],
     ['everything', undefined, 'Protocol'],
-  ])('for what there is not gets a coded answer, and the socket lives: %s', async (what, name, code) => {
-    const { ask, answers, socket } = asking()
-    ask({ id: 1, what, name, consistent: true })
-    expect(await answers()).toMatchObject([{ id: 1, code }])
-    expect(socket.failures).toEqual([])
-  })
+  ])(
+    'for something that does not exist gets an error code, and the socket stays open: %s',
+    async (what, name, code) => {
+      const { ask, answers, socket } = asking()
+      ask({ id: 1, what, name, consistent: true })
+      expect(await answers()).toMatchObject([{ id: 1, code }])
+      expect(socket.failures).toEqual([])
+    },
+  )
 
-  it('says NoQuorum when the barrier fails', async () => {
+  it('fails with NoQuorum when the barrier fails', async () => {
     const { ask, answers } = asking({ barrier: () => Promise.reject(new Error('no majority')) })
     ask({ id: 1, what: 'queues', consistent: true })
     expect(await answers()).toMatchObject([{ id: 1, code: 'NoQuorum' }])
   })
 
-  it('that cannot be answered ends only its socket, after the barrier too', async () => {
+  it('that cannot be answered closes only its socket, after the barrier too', async () => {
     const broken = new TypeError('cannot be encoded')
     const status = () => {
       throw broken

@@ -45,7 +45,7 @@ describe('the traffic of a node', () => {
 })
 
 describe('the machine', () => {
-  it('says how long a consumer held the oldest of the messages that it acknowledges', () => {
+  it('reports how long a consumer held the oldest of the messages that it acknowledges', () => {
     const { client, consumer, world } = consuming()
     client.publish('jobs')
     world.timeMs += 700
@@ -58,7 +58,7 @@ describe('the machine', () => {
     expect(heldMs(client.settle(consumer, 3, 1, 'released'))).not.toHaveProperty('heldMs')
   })
 
-  it('says why messages became dead letters, once for an entry', () => {
+  it('reports why messages became dead letters, once for an entry', () => {
     const { client, consumer } = consuming()
     client.publish('jobs', 'jobs', 'jobs')
     const item = { consumer, count: 1, outcome: SettleOutcome.rejected, ms: 0 }

@@ -25,7 +25,7 @@ describe('reading messages out of entries', () => {
   ])
   const second = entry(6, 200, [publishFrame(7, 43, [['b', 'five']])])
 
-  it('finds each message by frame and place, with its id, topic, time and attempt, in any order', () => {
+  it('finds each message by frame and position, with its id, topic, time and attempt, in any order', () => {
     const reader = new MessageReader()
     const read = (from: Entry, frame: number, i: number, attempt: number) => {
       const { message, ...rest } = reader.read(from, messagePosition(frame, i), attempt)!
@@ -102,7 +102,7 @@ describe('bodies', () => {
     expect([4, 5, 6, 7].map((index) => bodies.get(index)?.index)).toEqual([4, 5, 6, undefined])
   })
 
-  it('are not kept if their entries are not applied yet, since another leader may replace these', async () => {
+  it('are not cached if their entries are not applied yet, since another leader may replace these', async () => {
     const { port, reads } = source([], stored, 5)
     const bodies = new Bodies(port, rejectAll)
     const fetched = new Promise((resolve) => bodies.fetch(4, resolve))
@@ -111,7 +111,7 @@ describe('bodies', () => {
     expect([4, 5, 6].map((index) => bodies.get(index)?.index)).toEqual([4, 5, undefined])
   })
 
-  it('are kept if they are needed while their entry is being applied', async () => {
+  it('are cached if they are needed while their entry is being applied', async () => {
     const { port, reads } = source([], stored, 5)
     const bodies = new Bodies(port, rejectAll)
     const fetched = new Promise((resolve) => bodies.fetch(6, resolve))

@@ -29,7 +29,7 @@ it('A single wrong clock of three does not count, whichever it is', () => {
   }
 })
 
-it('A jump of the own clock changes nothing, before the others have told their time again', () => {
+it('A jump of the own clock changes nothing, before the others have sent their time again', () => {
   const { state, errorMs } = scene(0, 0, 0)
   state.errors[0] = YEAR_MS
   state.nowMs += 100
@@ -38,7 +38,7 @@ it('A jump of the own clock changes nothing, before the others have told their t
   expect(errorMs()).toBe(0)
 })
 
-it('The clock of a member that cannot be reached goes on', () => {
+it('The clock of a member that cannot be reached continues', () => {
   const { state, cluster, errorMs } = scene(0, 0, 0)
   state.errors = [YEAR_MS, 0, undefined]
   state.nowMs += 60_000

@@ -63,7 +63,7 @@ describe('a node whose process is gone', () => {
     expect(released()).toEqual(['local'])
   })
 
-  it('keeps them for the grace in machine version 4', async () => {
+  it('keeps them for the grace period in machine version 4', async () => {
     const { peer, watch, pass, released } = scene(4)
     peer.isDown = true
     watch.start()
@@ -72,7 +72,7 @@ describe('a node whose process is gone', () => {
   })
 })
 
-it('a node that is only silent keeps the messages of all its clients for the grace', async () => {
+it('a node that is only silent keeps the messages of all its clients for the grace period', async () => {
   const { watch, pass, released } = scene()
   watch.start()
   await pass(GRACE_MS)
@@ -81,7 +81,7 @@ it('a node that is only silent keeps the messages of all its clients for the gra
   expect(released()).toEqual(['local', 'remote'])
 })
 
-it('a gateway tells the cluster that a client runs in its process', async () => {
+it('a gateway reports to the cluster that a client runs in its process', async () => {
   const node = new GatewayAndMachine()
   await node.connect()
   expect([...node.world.machine.localAttachments('n1')]).toMatchObject([{ node: 'n1' }])

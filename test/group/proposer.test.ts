@@ -54,7 +54,7 @@ const frame = (size = 100) => {
 describe('the proposer', () => {
   let clock: HandClock
   let entries: Uint8Array[]
-  let room: number
+  let capacity: number
   let takes: (bytes: number) => boolean
   let wallMs: number
   let proposer: Proposer
@@ -63,7 +63,7 @@ describe('the proposer', () => {
   beforeEach(() => {
     clock = new HandClock()
     entries = []
-    room = Number.POSITIVE_INFINITY
+    capacity = Number.POSITIVE_INFINITY
     takes = () => true
     wallMs = 50_000
     isFull = false
@@ -72,9 +72,9 @@ describe('the proposer', () => {
       wallNow: () => wallMs,
       group: 0,
       driver: {
-        takes: (bytes) => entries.length < room && takes(bytes),
+        takes: (bytes) => entries.length < capacity && takes(bytes),
         propose: (data) => {
-          expect(entries.length).toBeLessThan(room)
+          expect(entries.length).toBeLessThan(capacity)
           entries.push(data)
           return { index: entries.length, term: 1 }
         },
@@ -89,7 +89,7 @@ describe('the proposer', () => {
   const stamps = () => entries.map((data) => readEntry(data)!.stamp)
   const counts = () => entries.map((data) => readEntry(data)!.frames)
 
-  it('puts the frames of one turn into one entry', () => {
+  it('puts the frames of one event-loop turn into one entry', () => {
     proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
     proposer.gather(frame())
     proposer.gather(frame())
@@ -123,7 +123,7 @@ describe('the proposer', () => {
         return Array.from({ length: frames }, (_, i) => logHeader.session(viewOf(data), frameStart(viewOf(data), i)))
       })
     expect(sessions()).toEqual([3])
-    // After a second the large frame has its turn first, and nothing passes it.
+    // After a second the large frame has priority, and nothing passes it.
     clock.advance(1_000)
     proposer.gather(of(4, 10))
     clock.turn()
@@ -150,40 +150,40 @@ describe('the proposer', () => {
   })
 
   it('keeps the other frames, in order, while the log accepts none', () => {
-    room = 1
+    capacity = 1
     proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
     const big = limits.frameBytesTarget
     proposer.gather(frame(big))
     proposer.gather(frame(big + 1))
     clock.turn()
     expect(counts()).toEqual([1])
-    room = 2
+    capacity = 2
     proposer.retry()
     clock.turn()
     expect(entries.map((data) => data.length)).toEqual([entries[0]!.length, entries[0]!.length + 1])
   })
 
-  it('proposes refused frames again even if nothing is applied, as after a failed hand-over', () => {
+  it('proposes refused frames again even if nothing is applied, as after a failed leadership transfer', () => {
     proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
-    room = 0
+    capacity = 0
     proposer.watchTimers(50)
     clock.advance(50)
-    room = 1
+    capacity = 1
     expect(counts()).toEqual([])
     clock.advance(100)
     expect(counts()).toEqual([1])
     expect(clock.timers).toBe(0)
   })
 
-  it('drops frames when too many bytes wait for the log, and accepts frames again when there is room', () => {
+  it('drops frames when too many bytes wait for the log, and accepts frames again when there is capacity', () => {
     const megabyte = new Uint8Array(1024 * 1024)
-    room = 0
+    capacity = 0
     proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
     for (let i = 0; i < 300; i++) proposer.gather(megabyte)
     clock.turn()
     let proposed = 0
     const drain = () => {
-      for (room = 1; ; entries.length = 0) {
+      for (capacity = 1; ; entries.length = 0) {
         proposer.retry()
         clock.turn()
         if (entries.length === 0) return
@@ -197,7 +197,7 @@ describe('the proposer', () => {
     expect(proposed).toBe(257)
   })
 
-  it('lets scheduled messages join when the wall clock shows their time, also after a jump of the clock', () => {
+  it('enqueues scheduled messages when the wall clock shows their time, also after a jump of the clock', () => {
     proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
     proposer.watchTimers(undefined, wallMs + 5_000)
     clock.advance(4_999)
@@ -292,7 +292,7 @@ describe('the proposer', () => {
     const publish = builder.finish({ group: 0, session: 7, epoch: 8, sequence: 40, seen: 0 })
     const acknowledging = new PublishFrameBuilder([{ consumer: 1, delivery: 1 }])
     acknowledging.add('', new Uint8Array(0))
-    // A transaction that publishes nothing takes no room, and makes some.
+    // A transaction that publishes nothing consumes no space, and frees some.
     const acks = acknowledging.finish({ group: 0, session: 7, epoch: 8, sequence: 43, seen: 0 })
     const node = frame()
     const framesOf = (entry: Uint8Array) => {

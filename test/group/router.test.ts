@@ -62,7 +62,7 @@ describe('the router', () => {
     expect(router.pendingBytes).toBe(0)
   })
 
-  it('keeps a frame whose last message is not judged yet', () => {
+  it('keeps a frame whose last message is not applied yet', () => {
     router.submitSequenced(1, 5, frame('b'))
     router.settleEffect({ type: 'confirm', to, upTo: 4 })
     router.lead('n2')
@@ -90,7 +90,7 @@ describe('the router', () => {
     expect(taken()).toEqual(['n2 b', 'n2 c'])
   })
 
-  it('sends a frame again that two checks in a row find first in line', () => {
+  it('sends a frame again that two checks in a row find at the head', () => {
     router.lead('n2')
     router.submitSequenced(1, 1, frame('a'))
     router.submitSequenced(1, 2, frame('b'))
@@ -104,7 +104,7 @@ describe('the router', () => {
   })
 
   /** Returns the frames that each of `count` checks sends. */
-  const looks = (count: number) =>
+  const checks = (count: number) =>
     Array.from({ length: count }, () => {
       router.resendStalled()
       return taken()
@@ -118,30 +118,30 @@ describe('the router', () => {
     for (let i = 1; i <= 4; i++) router.submitSettle(1, i, frame(`s${i}`))
     router.submitCommand('started', frame('started'))
     taken()
-    const sent = looks(64).map((what, look) => [look, what] as const)
+    const sent = checks(64).map((what, check) => [check, what] as const)
     const ends = 'started p1 p5 s1 s4'
-    expect(sent.filter(([, what]) => what !== '')).toEqual([1, 3, 7, 15, 31, 47, 63].map((look) => [look, ends]))
+    expect(sent.filter(([, what]) => what !== '')).toEqual([1, 3, 7, 15, 31, 47, 63].map((check) => [check, ends]))
   })
 
-  it('begins with short pauses again when the first frame has moved or there is a new leader', () => {
+  it('resets its backoff when the first frame has moved or there is a new leader', () => {
     router.lead('n2')
     router.submitSequenced(1, 1, frame('a'))
     router.submitSequenced(1, 2, frame('b'))
     router.submitCommand('started', frame('x'))
     taken()
-    looks(4)
+    checks(4)
     router.settleEffect({ type: 'confirm', to, upTo: 1 })
-    expect(looks(3)).toEqual(['', 'b', ''])
+    expect(checks(3)).toEqual(['', 'b', ''])
     router.lead('n2')
     taken()
-    expect(looks(2)).toEqual(['', 'x b'])
+    expect(checks(2)).toEqual(['', 'x b'])
   })
 
-  it('sends a large frame again later than a small one, since it takes longer on its way', () => {
+  it('sends a large frame again later than a small one, since it takes longer to transmit', () => {
     router.lead('n2')
     router.submitSequenced(1, 1, new Uint8Array(16 * 1024 * 1024))
     taken()
-    expect(looks(12).findIndex((what) => what !== '')).toBe(9)
+    expect(checks(12).findIndex((what) => what !== '')).toBe(9)
   })
 
   it('does not send a command again that is newer than the last check', () => {
@@ -150,7 +150,7 @@ describe('the router', () => {
     router.resendStalled()
     router.submitCommand('nonce 2', frame('y'))
     taken()
-    expect(looks(2)).toEqual(['x', 'y'])
+    expect(checks(2)).toEqual(['x', 'y'])
   })
 
   it('sends frames again for the same gap after a check has found that nothing moved', () => {
@@ -158,7 +158,7 @@ describe('the router', () => {
     for (const [i, name] of ['a', 'b', 'c', 'd'].entries()) router.submitSequenced(1, i + 1, frame(name))
     router.settleEffect({ type: 'gap', to, expected: 1 })
     taken()
-    expect(looks(2)).toEqual(['', 'a d'])
+    expect(checks(2)).toEqual(['', 'a d'])
     router.settleEffect({ type: 'confirm', to, upTo: 1 })
     router.settleEffect({ type: 'gap', to, expected: 2 })
     router.settleEffect({ type: 'gap', to, expected: 2 })

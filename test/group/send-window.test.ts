@@ -30,7 +30,7 @@ describe('messages that are not stored', () => {
     expect(node.loggedBytes - storedBytes).toBeLessThan(2 * storedBytes)
   })
 
-  it('are written about once when a full queue goes on refusing them', async () => {
+  it('are written about once when a full queue continues refusing them', async () => {
     const node = new GatewayAndMachine()
     const { client, queue } = await withQueue(node)
     await node.until(queue.declare({ maxLength: 1, overflow: 'reject' }))

@@ -7,18 +7,18 @@ function failure(code: string): Error {
   return Object.assign(new Error(code), { code })
 }
 
-/** An output with room for `room` bytes, which fails with `code` when it has none. */
+/** An output with capacity for `capacity` bytes, which fails with `code` when it has none. */
 class FakeOutput {
   text = ''
-  room = Number.POSITIVE_INFINITY
+  capacity = Number.POSITIVE_INFINITY
   code = 'EAGAIN'
   readonly failures: string[] = []
   readonly timers: (() => void)[] = []
   readonly output = new LogOutput({
     write: (bytes) => {
-      if (this.room === 0) throw failure(this.code)
-      const taken = bytes.subarray(0, this.room)
-      this.room -= taken.length
+      if (this.capacity === 0) throw failure(this.code)
+      const taken = bytes.subarray(0, this.capacity)
+      this.capacity -= taken.length
       this.text += Buffer.from(taken)
       return taken.length
     },
@@ -43,42 +43,42 @@ describe('the output of log lines', () => {
     expect(fake.text).toBe('a\n')
   })
 
-  it('keeps lines for a reader that pauses, and writes them whole and in order', () => {
+  it('buffers lines for a reader that pauses, and writes them whole and in order', () => {
     const fake = new FakeOutput()
-    fake.room = 3
+    fake.capacity = 3
     for (const text of ['one', 'two', 'three']) fake.line(text)
     expect(fake.text).toBe('one')
-    fake.room = 2
+    fake.capacity = 2
     fake.tick()
     expect(fake.text).toBe('one\nt')
-    fake.room = 100
+    fake.capacity = 100
     fake.tick()
     expect(fake.text).toBe('one\ntwo\nthree\n')
   })
 
-  it('keeps a bounded number of bytes, and tells how many lines were lost in their place', () => {
+  it('buffers a bounded number of bytes, and reports how many lines were lost in their place', () => {
     const fake = new FakeOutput()
-    fake.room = 0
+    fake.capacity = 0
     const long = 'x'.repeat(1023)
     for (let i = 0; i < 1030; i++) fake.line(long)
-    fake.room = Number.POSITIVE_INFINITY
+    fake.capacity = Number.POSITIVE_INFINITY
     fake.tick()
     fake.line('later')
     const lines = fake.text.trimEnd().split('\n')
     expect(lines).toHaveLength(1024 + 2)
-    expect(lines.slice(-2)).toEqual(['lost 6: nobody read them', 'later'])
+    expect(lines.slice(-2)).toEqual(['lost 6: the reader was blocked', 'later'])
     expect(fake.failures).toEqual([])
   })
 
   it.each(['ENOSPC', 'EPIPE', 'EIO'])('drops lines after %s, and counts them until the output is back', (code) => {
     const fake = new FakeOutput()
     fake.code = code
-    fake.room = 4
+    fake.capacity = 4
     for (const text of ['one', 'two', 'three']) fake.line(text)
     fake.tick()
     fake.tick()
     expect(fake.failures).toEqual([code])
-    fake.room = Number.POSITIVE_INFINITY
+    fake.capacity = Number.POSITIVE_INFINITY
     fake.line('four')
     expect(fake.text).toBe(`one\nlost 2: ${code}\nfour\n`)
   })
@@ -86,9 +86,9 @@ describe('the output of log lines', () => {
   it('reports lost lines even if no further line comes', () => {
     const fake = new FakeOutput()
     fake.code = 'ENOSPC'
-    fake.room = 0
+    fake.capacity = 0
     fake.line('one')
-    fake.room = 100
+    fake.capacity = 100
     fake.tick()
     expect(fake.text).toBe('lost 1: ENOSPC\n')
   })
@@ -96,9 +96,9 @@ describe('the output of log lines', () => {
   it('begins a new line after one that was cut off, and counts that one as lost', () => {
     const fake = new FakeOutput()
     fake.code = 'ENOSPC'
-    fake.room = 2
+    fake.capacity = 2
     fake.line('one')
-    fake.room = 100
+    fake.capacity = 100
     fake.line('two')
     expect(fake.text).toBe('on\nlost 1: ENOSPC\ntwo\n')
   })
@@ -107,9 +107,9 @@ describe('the output of log lines', () => {
     const fake = new FakeOutput()
     fake.code = 'ENOSPC'
     for (let i = 0; i < 2; i++) {
-      fake.room = 0
+      fake.capacity = 0
       fake.line('one')
-      fake.room = 100
+      fake.capacity = 100
       fake.tick()
     }
     expect(fake.failures).toEqual(['ENOSPC', 'ENOSPC'])

@@ -62,7 +62,7 @@ it('names the members that a new cluster waits for, after a moment', () => {
   expect(scene.seconds(3)).toEqual(['there is no cluster yet: a new one needs all of its members | n3'])
 })
 
-it('does not take a cluster whose nodes all restart for a new one', () => {
+it('does not mistake a cluster whose nodes all restart for a new one', () => {
   const lines = new Scene(true).seconds(8)
   expect(lines).toEqual(['no leader is known: a majority of the members must be running and connected | n3'])
 })
@@ -85,7 +85,7 @@ it('reports a member that was started with another list', () => {
   expect(scene.lines).toEqual([])
   ask(['n1', 'n2'])
   expect(scene.lines).toEqual([
-    'a member was started with another list of members: no cluster is founded until the lists are equal | n2 | n1 n2 | n1 n2 n3',
+    'a member was started with another list of members: the cluster cannot bootstrap until the lists are equal | n2 | n1 n2 | n1 n2 n3',
   ])
 })
 

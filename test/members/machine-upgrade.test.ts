@@ -4,7 +4,7 @@ import { MachineUpgrade, RAISE_AFTER_MS } from '../../node/members/machine-upgra
 import type { MembershipChange } from '../../raft/index.ts'
 import { HandClock } from '../checkpointing/support.ts'
 
-/** The leader of a cluster of three. Its own program knows version 5. */
+/** The leader of a cluster of three. Its own release supports version 5. */
 class Cluster {
   readonly clock = new HandClock()
   readonly changes: MembershipChange[] = []
@@ -55,7 +55,7 @@ class Cluster {
 }
 
 describe('the leader', () => {
-  it('raises the machine version an hour after the last older program was seen', () => {
+  it('raises the machine version an hour after the last older release was seen', () => {
     const cluster = new Cluster()
     cluster.linked.set('n3', undefined)
     cluster.pass(2 * RAISE_AFTER_MS)
@@ -67,7 +67,7 @@ describe('the leader', () => {
     expect(cluster.changes).toEqual([{ type: 'raise', machineVersion: 4 }])
   })
 
-  it('begins the hour again after a member could not be reached, since it may have an older program now', () => {
+  it('begins the hour again after a member could not be reached, since it may have an older release now', () => {
     const cluster = new Cluster()
     cluster.pass(RAISE_AFTER_MS - 60_000)
     cluster.linked.delete('n2')
@@ -86,13 +86,13 @@ describe('the leader', () => {
 })
 
 describe('a new cluster', () => {
-  it('begins with the newest rules that all founders know', () => {
+  it('begins with the newest machine version that all initial members support', () => {
     const cluster = new Cluster()
     cluster.linked.set('n3', 4)
     expect(cluster.upgrade.foundingVersion(['n1', 'n2', 'n3'])).toBe(4)
   })
 
-  it('names no version if a founder knows only the first rules, since that program would stop', () => {
+  it('names no version if an initial member supports only the first one, since that release would stop', () => {
     const cluster = new Cluster()
     cluster.linked.set('n3', undefined)
     expect(cluster.upgrade.foundingVersion(['n1', 'n2', 'n3'])).toBeUndefined()

@@ -5,7 +5,7 @@ import { HandClock, silent } from '../checkpointing/support.ts'
 
 const member = (id: string, incarnation = 'old') => ({ id, incarnation })
 
-describe('the keeper of the members', () => {
+describe('the member replacer', () => {
   const clock = new HandClock()
   let membership: Membership
   let role: 'leader' | 'follower'
@@ -14,7 +14,7 @@ describe('the keeper of the members', () => {
   /** Incarnations that were once members. */
   let joined: Set<string>
   /**
-   * The directory that has called this node, by id. Unless the test changes it, this is the one that answers at the
+   * The directory that has dialed this node, by id. Unless the test changes it, this is the one that answers at the
    * member's address.
    */
   let callers: Map<string, string | undefined>
@@ -24,10 +24,10 @@ describe('the keeper of the members', () => {
   let logged: string[]
   let changes: MembershipChange[]
   let refusal: ChangeRefusal | undefined
-  let keeper: MembershipKeeper
+  let replacer: MembershipKeeper
   let boot: number
 
-  const looks = async (count: number) => {
+  const polls = async (count: number) => {
     for (; count > 0; count--) await clock.advance(500)
   }
 
@@ -52,8 +52,8 @@ describe('the keeper of the members', () => {
     changes = []
     refusal = undefined
     boot = 1
-    keeper?.stop()
-    keeper = new MembershipKeeper({
+    replacer?.stop()
+    replacer = new MembershipKeeper({
       clock,
       logger: { ...silent, warn: (what) => void logged.push(what) },
       own: 'n1',
@@ -88,20 +88,20 @@ describe('the keeper of the members', () => {
       },
       onFatal: (error) => void fatal.push(error.message),
     })
-    keeper.start()
+    replacer.start()
   })
 
   it('makes a member whose directory was emptied a learner, and then a voter again', async () => {
-    await looks(10)
+    await polls(10)
     expect(changes).toEqual([])
     links.set('n3', 'new')
-    await looks(2)
+    await polls(2)
     expect(changes).toEqual([])
-    await looks(1)
+    await polls(1)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'new') }])
     membership = { ...membership, learners: [member('n3', 'new')] }
     refusal = 'notCaughtUp'
-    await looks(2)
+    await polls(2)
     expect(changes.slice(1)).toEqual([
       { type: 'promote', id: 'n3' },
       { type: 'promote', id: 'n3' },
@@ -112,14 +112,14 @@ describe('the keeper of the members', () => {
     links.set('n4', 'any')
     links.set('n5', 'is')
     membership = { ...membership, learners: [member('n5', 'is')] }
-    await looks(10)
+    await polls(10)
     expect(changes).toEqual([])
   })
 
   it('waits until it has seen the same directory for a while', async () => {
     for (let flap = 0; flap < 8; flap++) {
       links.set('n3', flap % 2 === 0 ? 'one' : 'two')
-      await looks(2)
+      await polls(2)
     }
     expect(changes).toEqual([])
   })
@@ -127,28 +127,28 @@ describe('the keeper of the members', () => {
   it('does not promote a learner whose place has another directory by now', async () => {
     membership = { ...membership, learners: [member('n3', 'new')] }
     links.set('n3', 'newer')
-    await looks(3)
+    await polls(3)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'newer') }])
   })
 
   it('takes a learner with another directory back as a learner', async () => {
     membership = { ...membership, learners: [member('n5', 'was')] }
     links.set('n5', 'is')
-    await looks(3)
+    await polls(3)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n5', 'is') }])
   })
 
-  it('does not take in a node that answers at the address of a member but does not call this node', async () => {
+  it('does not add a node that answers at the address of a member but does not dial this node', async () => {
     links.set('n3', 'new')
     callers.set('n3', undefined)
-    await looks(10)
+    await polls(10)
     expect(changes).toEqual([])
   })
 
   it('does nothing if this node does not lead', async () => {
     role = 'follower'
     links.set('n3', 'new')
-    await looks(10)
+    await polls(10)
     expect(changes).toEqual([])
   })
 
@@ -159,28 +159,28 @@ describe('the keeper of the members', () => {
       joined.add('new')
     })
 
-    const told = [member('n3'), { index: 9, by: 'new' }]
+    const notice = [member('n3'), { index: 9, by: 'new' }]
 
-    it('does not take it in, tells it so at every check, and tells operators once', async () => {
-      await looks(4)
+    it('does not add it, notifies it at every poll, and logs that once', async () => {
+      await polls(4)
       expect(changes).toEqual([])
-      expect(notices).toEqual(Array(8).fill(told))
-      expect(logged).toEqual(['a directory that was replaced comes back, and is turned away'])
+      expect(notices).toEqual(Array(8).fill(notice))
+      expect(logged).toEqual(['rejected a member whose data directory was replaced'])
       boot++
-      await looks(2)
+      await polls(2)
       expect(logged).toHaveLength(2)
     })
 
     it('finds it behind a link that does not count, too', async () => {
       links.set('n3', 'new')
       callers.set('n3', 'old')
-      await looks(1)
-      expect(notices).toEqual([told])
+      await polls(1)
+      expect(notices).toEqual([notice])
     })
 
-    it('takes in a fresh directory even if it has some of the log', async () => {
+    it('adds a fresh directory even if it has some of the log', async () => {
       links.set('n3', 'fresh')
-      await looks(3)
+      await polls(3)
       expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'fresh') }])
       expect(notices).toEqual([])
     })
@@ -192,44 +192,44 @@ describe('the keeper of the members', () => {
         learners: [member('n3', 'new')],
       }
       applied = { membership: before, membershipIndex: 8 }
-      await looks(5)
+      await polls(5)
       expect([changes, notices]).toEqual([[], []])
     })
 
     it('does nothing about a directory that is about to be listed again', async () => {
       membership = { ...membership, learners: [member('n3')] }
-      await looks(5)
+      await polls(5)
       expect(notices).toEqual([])
     })
 
     it('does nothing on a node that does not lead', async () => {
       role = 'follower'
-      await looks(5)
+      await polls(5)
       expect(notices).toEqual([])
     })
 
     it('does nothing about a node that was removed by its id, since an operator may add it again', async () => {
       membership = { ...membership, voters: [member('n1'), member('n2')] }
       applied = { membership, membershipIndex: 10 }
-      await looks(5)
+      await polls(5)
       expect([changes, notices]).toEqual([[], []])
     })
   })
 
   it("stops a node whose own directory was replaced, unless its own log is newer than that leader's", () => {
-    keeper.onReplaced({ index: 6, by: 'new' })
+    replacer.onReplaced({ index: 6, by: 'new' })
     expect(fatal).toEqual([])
-    keeper.onReplaced({ index: 7, by: 'new' })
+    replacer.onReplaced({ index: 7, by: 'new' })
     expect(fatal).toEqual([expect.stringContaining("node 'n1' is the directory new now")])
   })
 
   it('reports once which members this node has no address of, whether or not it leads', async () => {
     role = 'follower'
     membership = { ...membership, learners: [member('n8')] }
-    await looks(3)
+    await polls(3)
     expect(logged).toEqual(['members have no address in the --cluster of this node'])
     membership = { ...membership, learners: [member('n8'), member('n9')] }
-    await looks(3)
+    await polls(3)
     expect(logged).toHaveLength(2)
   })
 })

@@ -61,7 +61,7 @@ class Leader {
 }
 
 /** The result of a promise, if it has settled. */
-function ending(promise: Promise<unknown>) {
+function outcomeOf(promise: Promise<unknown>) {
   const seen: { value?: unknown; error?: unknown } = {}
   promise.then(
     (value) => Object.assign(seen, { value }),
@@ -85,7 +85,7 @@ describe('operations on the members', () => {
   })
 
   it('add the directory that the leader has a link to, and answer when the change is committed', async () => {
-    const seen = ending(world.operations.run({ what: 'add', id: 'n4', promote: false, timeoutMs: 1_000 }))
+    const seen = outcomeOf(world.operations.run({ what: 'add', id: 'n4', promote: false, timeoutMs: 1_000 }))
     await world.clock.advance(100)
     expect(world.changes).toEqual([{ type: 'addLearner', member: member('n4') }])
     expect(seen).toEqual({})
@@ -94,7 +94,7 @@ describe('operations on the members', () => {
     expect(seen.value).toEqual({ done: true, voters: ['n1', 'n2', 'n3'], learners: ['n4'], leader: 'n1' })
   })
 
-  it('add no node whose release lacks the rules in force', async () => {
+  it('add no node whose release lacks the active machine version', async () => {
     world.machine = { version: 5, known: 5, waitsFor: [] }
     const add = world.operations.run({ what: 'add', id: 'n4', promote: false, timeoutMs: 1 })
     await expect(add).rejects.toMatchObject({
@@ -104,9 +104,9 @@ describe('operations on the members', () => {
     expect(world.changes).toEqual([])
   })
 
-  it('do not upgrade if a member went back to an old release while another change was under way', async () => {
+  it('do not upgrade if a member went back to an old release while another change was in progress', async () => {
     world.refusals = ['changePending', 'changePending']
-    const seen = ending(world.operations.run({ what: 'upgrade', timeoutMs: 10_000 }))
+    const seen = outcomeOf(world.operations.run({ what: 'upgrade', timeoutMs: 10_000 }))
     await world.clock.advance(20)
     world.machine = { ...world.machine, waitsFor: ['n2 is old'] }
     await world.clock.advance(20)
@@ -115,10 +115,10 @@ describe('operations on the members', () => {
   })
 
   it('promote an added node when it has caught up, and wait for both halves of the change', async () => {
-    const seen = ending(world.operations.run({ what: 'add', id: 'n4', promote: true, timeoutMs: 10_000 }))
+    const seen = outcomeOf(world.operations.run({ what: 'add', id: 'n4', promote: true, timeoutMs: 10_000 }))
     world.applied = { ...world.applied, learners: [member('n4')] }
     world.refusals = ['changePending', 'notCaughtUp', 'notCaughtUp']
-    for (let look = 0; look < 6; look++) await world.clock.advance(20)
+    for (let poll = 0; poll < 6; poll++) await world.clock.advance(20)
     expect(world.changes).toEqual([
       { type: 'addLearner', member: member('n4') },
       { type: 'promote', id: 'n4' },
@@ -134,7 +134,7 @@ describe('operations on the members', () => {
 
   it('promote a node that is a learner already if a voter is wanted', async () => {
     world.applied = { ...world.applied, learners: [member('n4')] }
-    const seen = ending(world.operations.run({ what: 'add', id: 'n4', promote: true, timeoutMs: 10_000 }))
+    const seen = outcomeOf(world.operations.run({ what: 'add', id: 'n4', promote: true, timeoutMs: 10_000 }))
     await world.clock.advance(20)
     expect(world.changes).toEqual([{ type: 'promote', id: 'n4' }])
     world.applied = { ...world.applied, voters: [...world.applied.voters, member('n4')], learners: [] }
@@ -160,7 +160,7 @@ describe('operations on the members', () => {
     })
     expect(world.changes).toEqual([])
     world.applied = { ...world.applied, learners: [] }
-    const seen = ending(add())
+    const seen = outcomeOf(add())
     world.applied = { ...world.applied, learners: [member('n4')] }
     await world.clock.advance(20)
     expect(world.changes).toEqual([{ type: 'addLearner', member: member('n4') }])
@@ -182,10 +182,10 @@ describe('operations on the members', () => {
   it.each([
     ['notCaughtUp', 'it lacks 77 entries'],
     ['changePending', 'another change'],
-  ] as const)('end at their deadline while the core says %s', async (refusal, message) => {
+  ] as const)('end at their deadline while Raft reports %s', async (refusal, message) => {
     world.refusals = Array.from({ length: 1_000 }, () => refusal)
-    const seen = ending(world.operations.run({ what: 'promote', id: 'n4', timeoutMs: 100 }))
-    for (let look = 0; look < 8; look++) await world.clock.advance(20)
+    const seen = outcomeOf(world.operations.run({ what: 'promote', id: 'n4', timeoutMs: 100 }))
+    for (let poll = 0; poll < 8; poll++) await world.clock.advance(20)
     expect(seen.error).toMatchObject({ code: 'Timeout', outcome: 'not-applied' })
     expect(String(seen.error)).toContain(message)
   })
@@ -200,20 +200,20 @@ describe('operations on the members', () => {
   })
 
   it('do not name a leader that is no longer a member', async () => {
-    const seen = ending(world.operations.run({ what: 'remove', id: 'n1', timeoutMs: 1_000 }))
+    const seen = outcomeOf(world.operations.run({ what: 'remove', id: 'n1', timeoutMs: 1_000 }))
     world.applied = { ...world.applied, voters: ['n2', 'n3'].map((id) => member(id)) }
     await world.clock.advance(20)
     expect(seen.value).toEqual({ done: true, voters: ['n2', 'n3'], learners: [], leader: undefined })
   })
 
   it('report that a change may still be committed if no majority confirms it in time', async () => {
-    const seen = ending(world.operations.run({ what: 'remove', id: 'n3', timeoutMs: 100 }))
-    for (let look = 0; look < 8; look++) await world.clock.advance(20)
+    const seen = outcomeOf(world.operations.run({ what: 'remove', id: 'n3', timeoutMs: 100 }))
+    for (let poll = 0; poll < 8; poll++) await world.clock.advance(20)
     expect(seen.error).toMatchObject({ code: 'NoQuorum', outcome: 'unknown' })
   })
 
   it('hand leadership over, and answer when another node leads', async () => {
-    const seen = ending(world.operations.run({ what: 'transfer', to: 'n2', timeoutMs: 1_000 }))
+    const seen = outcomeOf(world.operations.run({ what: 'transfer', to: 'n2', timeoutMs: 1_000 }))
     await world.clock.advance(20)
     expect(world.transfers).toEqual(['n2'])
     // There is no leader in the next term yet.
@@ -232,8 +232,8 @@ describe('operations on the members', () => {
   })
 
   it('fail when no node takes over in time', async () => {
-    const seen = ending(world.operations.run({ what: 'transfer', to: undefined, timeoutMs: 100 }))
-    for (let look = 0; look < 8; look++) await world.clock.advance(20)
+    const seen = outcomeOf(world.operations.run({ what: 'transfer', to: undefined, timeoutMs: 100 }))
+    for (let poll = 0; poll < 8; poll++) await world.clock.advance(20)
     expect(seen.error).toMatchObject({ code: 'Timeout' })
     await rest()
   })

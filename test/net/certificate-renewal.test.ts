@@ -90,10 +90,10 @@ describe('expiry warnings', () => {
     const below = await issue('below', { by: oldRoot, isCa: true })
     const issuing = await issue('issuing', { by: root, isCa: true, days: soon })
     const cases: [Issued[], Issued[], RegExp][] = [
-      [[await leaf({ by: oldRoot })], [oldRoot], /'CN=old root' in .*node-ca\.pem ends in 2 days/],
-      [[await leaf({ by: below })], [below, oldRoot], /'CN=old root' in .*node-ca\.pem ends in 2 days/],
-      [[await leaf({ by: issuing })], [issuing], /'CN=issuing' in .*node-ca\.pem ends in 2 days/],
-      [[await leaf({ by: issuing }), issuing], [root], /'CN=issuing' in .*node-cert\.pem ends in 2 days/],
+      [[await leaf({ by: oldRoot })], [oldRoot], /'CN=old root' in .*node-ca\.pem expires in 2 days/],
+      [[await leaf({ by: below })], [below, oldRoot], /'CN=old root' in .*node-ca\.pem expires in 2 days/],
+      [[await leaf({ by: issuing })], [issuing], /'CN=issuing' in .*node-ca\.pem expires in 2 days/],
+      [[await leaf({ by: issuing }), issuing], [root], /'CN=issuing' in .*node-cert\.pem expires in 2 days/],
     ]
     for (const [chain, cas, warning] of cases) {
       const { certificates } = await open(chain, cas)

@@ -13,17 +13,17 @@ function open(files: Certificate, wallNow = Date.now) {
 }
 
 describe('the certificate of a node', () => {
-  it('is warned of 14 days before it ends', async () => {
+  it('causes a warning 14 days before it expires', async () => {
     const files = await authority.sign('short', ['127.0.0.1'], 30)
     let nowMs = Date.now() + 15 * DAY_MS
     const certificates = await open(files, () => nowMs)
     expect(certificates.warnings()).toEqual([])
     nowMs += 2 * DAY_MS
     expect(certificates.warnings()).toEqual([
-      expect.stringMatching(/short\.pem ends in 1[23] days \(20\d\d-\d\d-\d\d\)/),
+      expect.stringMatching(/short\.pem expires in 1[23] days \(20\d\d-\d\d-\d\d\)/),
     ])
     nowMs += 14 * DAY_MS
-    expect(certificates.warnings()).toEqual([expect.stringContaining('has ended')])
+    expect(certificates.warnings()).toEqual([expect.stringContaining('has expired')])
   })
 
   it('is refused at the start if its files cannot be used, and the error names the option', async () => {
@@ -37,7 +37,7 @@ describe('the certificate of a node', () => {
       [{ ...files, cert: empty }, /^tls\.cert: .* holds no certificate/],
       [{ ...files, key: empty }, /^tls\.key: .* holds no private key/],
       [{ ...files, key: other.key }, /^tls\.key: .* does not belong to/],
-      [{ ...files, ca: stranger.ca }, /^tls\.ca: no authority in/],
+      [{ ...files, ca: stranger.ca }, /^tls\.ca: no CA in/],
     ]
     for (const [each, message] of refusals) {
       await expect(open(each)).rejects.toMatchObject({ code: 'Validation', message: expect.stringMatching(message) })

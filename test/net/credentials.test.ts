@@ -9,7 +9,7 @@ type Keys = webcrypto.CryptoKeyPair
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 const makeKeys = () => webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
 
-test('authorities that have signed each other are refused if the node trusts neither of them', async () => {
+test('CAs that have signed each other are refused if the node trusts neither of them', async () => {
   const [one, other, node, stranger] = await Promise.all([makeKeys(), makeKeys(), makeKeys(), makeKeys()])
   const sign = async (subject: string, { publicKey }: Keys, issuer: string, { privateKey: signingKey }: Keys) => {
     const names = { subject: `CN=${subject}`, issuer: `CN=${issuer}` }
@@ -20,7 +20,7 @@ test('authorities that have signed each other are refused if the node trusts nei
   const cert = leaf + (await sign('one', one, 'other', other)) + (await sign('other', other, 'one', one))
   const key = String(KeyObject.from(node.privateKey).export({ type: 'pkcs8', format: 'pem' }))
   const files = { cert: 'node.pem', key: 'key.pem', ca: 'ca.pem', plain: 'refuse' } as const
-  const judge = (ca: string) => () => checkCredentials(files, { cert, key, ca })
-  expect(judge(await sign('stranger', stranger, 'stranger', stranger))).toThrow('no authority in ca.pem has signed')
-  expect(judge(await sign('other', other, 'other', other))).not.toThrow()
+  const check = (ca: string) => () => checkCredentials(files, { cert, key, ca })
+  expect(check(await sign('stranger', stranger, 'stranger', stranger))).toThrow('no CA in ca.pem has signed')
+  expect(check(await sign('other', other, 'other', other))).not.toThrow()
 })

@@ -5,11 +5,11 @@ import { HandClock, rest, silent } from '../checkpointing/support.ts'
 
 function world({ limit, connectionsMax = 10 }: { limit: number | undefined; connectionsMax?: number }) {
   const clock = new HandClock()
-  const told: [string, unknown][] = []
+  const logged: [string, unknown][] = []
   const state = { open: 40 as number | undefined, sockets: 0, socketsMax: 0 }
   const descriptors = new Descriptors({
     clock,
-    logger: { ...silent, warn: (what: string, details: unknown) => void told.push([what, details]) },
+    logger: { ...silent, warn: (what: string, details: unknown) => void logged.push([what, details]) },
     connectionsMax,
     limit,
     count: async () => state.open,
@@ -18,13 +18,13 @@ function world({ limit, connectionsMax = 10 }: { limit: number | undefined; conn
       state.socketsMax = socketsMax
     },
   })
-  return { clock, descriptors, state, told }
+  return { clock, descriptors, state, logged }
 }
 
-it('clients are accepted until only the reserve is left, and again when there is room', async () => {
-  const { descriptors, state, told } = world({ limit: 100 })
+it('clients are accepted until only the reserve is left, and again when there is capacity', async () => {
+  const { descriptors, state, logged } = world({ limit: 100 })
   await descriptors.start()
-  expect(told).toEqual([])
+  expect(logged).toEqual([])
   // 40 descriptors are open, and a quarter of the 100 is the reserve.
   for (const [sockets, isIn] of [
     [1, true],
@@ -36,11 +36,11 @@ it('clients are accepted until only the reserve is left, and again when there is
     state.sockets = sockets
     expect([sockets, descriptors.hasRoom()]).toEqual([sockets, isIn])
   }
-  expect(told).toEqual([['clients are sent elsewhere: the limit of open files is near', { limit: 100, sockets: 36 }]])
+  expect(logged).toEqual([['rejecting new clients: close to the limit of open files', { limit: 100, sockets: 36 }]])
   expect(state.socketsMax).toBe(48)
 })
 
-it('descriptors that the rest of the process opens leave less room for clients', async () => {
+it('descriptors that the rest of the process opens leave less capacity for clients', async () => {
   const { clock, descriptors, state } = world({ limit: 1_000 })
   await descriptors.start()
   state.sockets = 500
@@ -53,9 +53,9 @@ it('descriptors that the rest of the process opens leave less room for clients',
 })
 
 it('a limit below connectionsMax is reported at the start, with the number of clients that fit', async () => {
-  const { descriptors, told } = world({ limit: 1_024, connectionsMax: 10_000 })
+  const { descriptors, logged } = world({ limit: 1_024, connectionsMax: 10_000 })
   await descriptors.start()
-  expect(told).toEqual([
+  expect(logged).toEqual([
     [expect.stringMatching(/ulimit -n.*connectionsMax/), { limit: 1_024, connectionsMax: 10_000, clientsMax: 920 }],
   ])
 })
@@ -69,7 +69,7 @@ it('a process without a limit, or one that cannot count its descriptors, accepts
   blind.state.open = undefined
   await blind.descriptors.start()
   expect(blind.descriptors.hasRoom()).toBe(true)
-  expect([...unlimited.told, ...blind.told]).toEqual([])
+  expect([...unlimited.logged, ...blind.logged]).toEqual([])
 })
 
 it('the system reports the limit, and counts each file that is opened', async () => {

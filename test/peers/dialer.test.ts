@@ -26,7 +26,7 @@ function optionsOf(node: string): MeshOptions {
 }
 
 describe('a dialer', () => {
-  it('pauses longer and longer before a peer that closes each link right after the handshake', async () => {
+  it('backs off exponentially from a peer that closes each link right after the handshake', async () => {
     const listener = new Listener(optionsOf('n2'), (link) => setImmediate(() => link.close()))
     const peer = await openDoors(0, new PeerDoor(listener))
     const links: number[] = []
@@ -45,11 +45,11 @@ describe('a dialer', () => {
     })
     listener.stop()
     await peer.close()
-    // Five pauses from 20 ms on, each twice the one before, each at least half of itself by its jitter.
+    // Five backoffs from 20 ms on, each twice the one before, each at least half of itself by its jitter.
     expect(links[5]! - links[0]!).toBeGreaterThanOrEqual((20 + 40 + 80 + 160 + 320) / 2)
   })
 
-  it('takes nothing more from a link that its stop has overtaken', () => {
+  it('ignores frames of a link whose handshake ends after the stop', () => {
     const warnings: string[] = []
     const logger = { debug() {}, info() {}, warn: (message: string) => void warnings.push(message), error() {} }
     let terminated = 0
@@ -76,7 +76,7 @@ describe('a dialer', () => {
     socket.receive(acceptance.challenge())
     const { reply } = acceptance.accept(socket.sent[0]!)
     dialer.stop()
-    // The other end takes the link for open and sends at once.
+    // The other end considers the link open and sends at once.
     for (const frame of [reply, Uint8Array.of(1, 2, 3)]) {
       try {
         socket.receive(frame)

@@ -17,7 +17,7 @@ function shake(dialer: HandshakeOptions, acceptor: HandshakeOptions, to = accept
 }
 
 describe('the handshake of peers', () => {
-  it('makes both sides sure of who the other is', () => {
+  it('authenticates both sides', () => {
     expect(shake(n1, n2)).toEqual({ seenByAcceptor: n1.self, seenByDialer: n2.self })
   })
 
@@ -53,22 +53,22 @@ describe('the handshake of peers', () => {
   })
 
   it.each([
-    ['a program that lacks the rules in force', withMachine(4, 4, 3)],
-    ['a program that knows only the first rules', n1],
+    ['a release that lacks the active machine version', withMachine(4, 4, 3)],
+    ['a release that supports only the first machine version', n1],
   ])('refuses %s, and names the version', (_, old) => {
     const raised = { ...withMachine(5, 5, 5), self: { ...withMachine(5, 5, 5).self, node: 'n2' } }
     for (const shaking of [() => shake(old, raised), () => shake(raised, old)])
       expect(shaking).toThrow("node 'n1' needs a newer release: its cluster has machine version 5 in force")
   })
 
-  it('lets in a node whose operator holds the cluster back after it has gone on', () => {
+  it('accepts a node whose operator pins a version below the active one', () => {
     const raised = { ...withMachine(5, 5, 5), self: { ...withMachine(5, 5, 5).self, node: 'n2' } }
     expect(shake(withMachine(5, 3, 3), raised).seenByAcceptor.machine).toEqual({ known: 5, allowed: 3, inForce: 3 })
   })
 
   it.each([
     ['another cluster', { ...n1, cluster: 'other' }, n2, 'n2', "belongs to cluster 'other'"],
-    ['a dialer that looks for somebody else', n1, n2, 'n3', "was looking for node 'n3'"],
+    ['a dialer that expects another node', n1, n2, 'n3', "was looking for node 'n3'"],
   ])('refuses %s', (_, dialer, acceptor, to, message) => {
     expect(() => shake(dialer, acceptor, to)).toThrow(message)
   })
@@ -77,7 +77,7 @@ describe('the handshake of peers', () => {
     ['clusterId', { clusterId: 'd' }],
     ['clusterId', { clusterId: null }],
     ['joined', { joined: false }],
-  ])('notices a %s that was changed on the way, in either direction', (_, change) => {
+  ])('notices a %s that was changed in transit, in either direction', (_, change) => {
     const forge = (frame: Uint8Array) => encode({ ...(decode(frame) as object), ...change })
     const [dialer, acceptor] = [{ ...n1, self: { ...n1.self, clusterId: 'c', joined: true } }, n2]
     const acceptance = new Acceptance(acceptor)
@@ -92,7 +92,7 @@ describe('the handshake of peers', () => {
     const other = { ...n1, self: { ...n1.self, clusterId: 'd', joined: true } }
     expect(() => shake(other, n2)).toThrow("peer 'n1' belongs to another cluster of this name: d, and not c")
     expect(() => shake(n2, other)).toThrow("peer 'n2' belongs to another cluster of this name: c, and not d")
-    // An acceptor that looks at nothing: the dialer still does.
+    // The acceptor has no cluster id to check.
     const dialing = new Dialing(other, 'n2')
     const blind = new Acceptance({ ...n2, self: { ...n2.self, clusterId: undefined } })
     const { reply } = blind.accept(dialing.answer(blind.challenge()))
@@ -100,7 +100,7 @@ describe('the handshake of peers', () => {
     expect(shake(n2, n1).seenByDialer).toEqual(n1.self)
   })
 
-  it('tells what the directory knows at the moment of each handshake', () => {
+  it('sends the current identity of the directory at each handshake', () => {
     const directory = {
       nodeId: 'n1',
       incarnation: 'a',
@@ -131,19 +131,19 @@ describe('white space around a secret', () => {
     ['s3cret\n', 's3cret'],
     ['s3cret', ' s3cret '],
     ['s3cret\n', 's3cret '],
-  ])('means nothing between nodes that know so: %j and %j', (one, other) => {
+  ])('is ignored between nodes that trim it: %j and %j', (one, other) => {
     shake(withSecret(n1, one), withSecret(n2, other))
   })
 
   it('counts for an earlier node, which has it too', () => {
     const raw = 's3cret\n'
-    // It does not say that it trims.
+    // The earlier release does not announce `trims`.
     const earlier = new Acceptance(withSecret(n2, raw))
     const { trims: _, ...challenge } = decode(earlier.challenge()) as Record<string, unknown>
     const dialing = new Dialing(withSecret(n1, raw), 'n2')
     const { reply } = earlier.accept(dialing.answer(encode(challenge)))
     expect(dialing.complete(reply).node).toBe('n2')
-    // The answer is proven with the white space: who only knows the trimmed secret refuses it.
+    // The proof includes the white space, so a node with only the trimmed secret rejects it.
     const strict = new Acceptance(withSecret(n2, 's3cret'))
     const plain = decode(strict.challenge()) as Record<string, unknown>
     const answer = new Dialing(withSecret(n1, raw), 'n2').answer(encode({ ...plain, trims: undefined }))

@@ -1,4 +1,4 @@
-/** Links between nodes where two processes have one name: real sockets on loopback, in this process. */
+/** Links between nodes where two processes have one id: real sockets on loopback, in this process. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import { systemClock } from '../../node/base/clock.ts'
@@ -27,7 +27,7 @@ interface Line {
 /** A node that has links and nothing else. */
 class Station {
   readonly warnings: Line[] = []
-  /** Starts of this node that peers knew of. */
+  /** This node's boot ids that peers have reported. */
   readonly known: string[] = []
   readonly mesh: Mesh
   readonly #doors: Promise<OpenDoors>
@@ -113,14 +113,14 @@ class Station {
   }
 }
 
-/** A process that greets a node as a peer and then does nothing: `silent`, it does not even answer a ping. */
+/** A process that completes the peer handshake and then does nothing. `silent`: it does not even answer a ping. */
 async function call(port: number, self: PeerIdentity, to: string, silent: boolean): Promise<WebSocket> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/peer`, { autoPong: !silent })
   closers.push(() => socket.terminate())
   const dialing = new Dialing({ cluster: 'mesh', secret: 's3cret', self }, to)
-  await new Promise<void>((greeted) => {
+  await new Promise<void>((connected) => {
     socket.once('message', (challenge: Buffer) => {
-      socket.once('message', () => greeted())
+      socket.once('message', () => connected())
       socket.send(dialing.answer(challenge))
     })
   })
@@ -144,21 +144,21 @@ it('a node knows what the clocks of its peers show', async () => {
   expect(Math.abs(shownBy(other.mesh, 'n1')!)).toBeLessThan(60_000)
 })
 
-describe('a node that two processes of one name call', () => {
+describe('a node that two processes with one id dial', () => {
   const n1 = (incarnation: string, bootId = 1): PeerIdentity => {
     return { node: 'n1', incarnation, bootId, clusterId: undefined, joined: false }
   }
 
-  it('keeps its links to the one that runs, and both sides are told who that is', async () => {
+  it('keeps its links to the one that runs, and both sides log which one that is', async () => {
     const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
     const node = new Station({ node: 'n2' }, two, { n1: one })
     new Station(n1('real'), one, { n2: two })
     await node.linked('n1', 'real/1')
     expect(node.known).toEqual(['n1 7', 'n1 7'])
     const copy = new Station(n1('copy', 2), elsewhere, { n2: two })
-    const told = await copy.warned(/'n1' runs already: directory real, port/)
+    const told = await copy.warned(/'n1' is already running: directory real, port/)
     expect(told.fields).toMatchObject({ peer: 'n2', url: `ws://127.0.0.1:${two}` })
-    expect((await node.warned(/runs already/)).fields).toMatchObject({
+    expect((await node.warned(/is already running/)).fields).toMatchObject({
       peer: 'n1',
       directory: 'copy',
       place: `port ${elsewhere}`,
@@ -172,7 +172,7 @@ describe('a node that two processes of one name call', () => {
     new Station(n1('real'), one, { n2: two })
     await node.linked('n1', 'real/1')
     const copy = new Station(n1('real', 2), elsewhere, { n2: two })
-    await copy.warned(/runs already/)
+    await copy.warned(/is already running/)
     expect(node.directories('n1')).toEqual(['real/1', 'real/1'])
   })
 
@@ -187,34 +187,34 @@ describe('a node that two processes of one name call', () => {
     expect(node.warnings.filter(({ fields }) => fields.directory !== 'real')).toEqual([])
   })
 
-  it('prefers the one at the address that it has for the member while no cluster is founded', async () => {
+  it('prefers the one at the address that it has for the member while no cluster is bootstrapped', async () => {
     const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
     const node = new Station({ node: 'n2' }, two, { n1: one })
-    const stray = new Station(n1('stray'), elsewhere, { n2: two })
-    await eventually(() => node.directories('n1').join() === 'stray/1')
+    const other = new Station(n1('other'), elsewhere, { n2: two })
+    await eventually(() => node.directories('n1').join() === 'other/1')
     new Station(n1('real'), one, { n2: two })
     await node.linked('n1', 'real/1')
-    await stray.warned(/'n1' (is directory real now|runs already: directory real)/)
+    await other.warned(/'n1' (is directory real now|is already running: directory real)/)
   })
 
   it('prefers the directory that the members list, though another one answers at the address', async () => {
     const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
-    const node = new Station({ node: 'n2' }, two, { n1: one }, { real: 'listed', stray: 'unlisted' })
-    const stray = new Station(n1('stray'), one, { n2: two })
-    await node.linked('n1', 'stray/1')
+    const node = new Station({ node: 'n2' }, two, { n1: one }, { real: 'listed', other: 'unlisted' })
+    const other = new Station(n1('other'), one, { n2: two })
+    await node.linked('n1', 'other/1')
     new Station(n1('real'), elsewhere, { n2: two })
     await eventually(() => node.directories('n1').join() === 'real/1')
-    await stray.warned(/'n1' is directory real now/)
+    await other.warned(/'n1' is directory real now/)
   })
 
-  it('has no link to an empty directory that calls from elsewhere, also while the member is down', async () => {
+  it('has no link to an empty directory that dials from elsewhere, also while the member is down', async () => {
     const [one, two, elsewhere] = (await freePorts(3)) as [number, number, number]
     const node = new Station({ node: 'n2' }, two, { n1: one }, { real: 'listed', copy: 'unlisted', new: 'unlisted' })
     const copy = new Station(n1('copy'), elsewhere, { n2: two })
     await copy.warned(new RegExp(`'n1' is another directory, and yours does not answer at ws://127.0.0.1:${one}`))
     expect(node.directories('n1')).toEqual([])
     copy.stop()
-    // At the address of the member it is let in, and nobody is warned: the disk was replaced.
+    // At the address of the member it is accepted without a warning: the disk was replaced.
     const warnings = node.warnings.length
     const emptied = new Station(n1('new'), one, { n2: two })
     await node.linked('n1', 'new/1')

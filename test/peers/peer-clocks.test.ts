@@ -10,7 +10,7 @@ function aheadOf(...clocks: readonly number[]): number | undefined {
   return own.aheadMs
 }
 
-it('knows nothing before a peer has told its time, and nothing from pings that tell none', () => {
+it('knows nothing before a peer has sent its time, and nothing from pings without a time', () => {
   const clocks = new PeerClocks(
     () => 1_000_000,
     () => 0,
@@ -19,7 +19,7 @@ it('knows nothing before a peer has told its time, and nothing from pings that t
   expect(clocks.aheadMs).toBeUndefined()
 })
 
-it('tells the difference of the node whose clock is wrong, and not of the others', () => {
+it('reports the skew on the node whose clock is wrong, and not on the others', () => {
   const [right, wrong] = [1_000_000, 940_000]
   expect(aheadOf(right, right + 20)).toBe(0)
   expect(aheadOf(right, wrong)).toBe(0)
@@ -28,7 +28,7 @@ it('tells the difference of the node whose clock is wrong, and not of the others
   expect(aheadOf(1_030_000, 1_030_010)).toBe(-30_000)
 })
 
-it('does not take a ping that was late for a wrong clock', () => {
+it('does not mistake a delayed ping for a wrong clock', () => {
   let now = 1_000_000
   const clocks = new PeerClocks(
     () => now,

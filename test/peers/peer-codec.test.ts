@@ -19,7 +19,7 @@ const group = { id: 3, incarnation: 7 }
 const ends = { from: 'n1', fromIncarnation: 'a', to: 'n2', toIncarnation: 'b' }
 
 const index = fc.integer({ min: 0, max: 2 ** 48 })
-const envelope = {
+const addressing = {
   from: fc.constant(ends.from),
   fromIncarnation: fc.constant(ends.fromIncarnation),
   to: fc.constant(ends.to),
@@ -38,7 +38,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   fc.record(
     {
       ...typed('voteRequest'),
-      ...envelope,
+      ...addressing,
       pre: fc.boolean(),
       lastIndex: index,
       lastTerm: index,
@@ -49,7 +49,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     {
       requiredKeys: [
         'type',
-        ...(Object.keys(envelope) as (keyof typeof envelope)[]),
+        ...(Object.keys(addressing) as (keyof typeof addressing)[]),
         'pre',
         'lastIndex',
         'lastTerm',
@@ -59,7 +59,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   ),
   fc.record({
     ...typed('voteResponse'),
-    ...envelope,
+    ...addressing,
     pre: fc.boolean(),
     granted: fc.boolean(),
     doubt: index,
@@ -68,7 +68,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   index.chain((prevIndex) =>
     fc.record({
       ...typed('appendRequest'),
-      ...envelope,
+      ...addressing,
       prevIndex: fc.constant(prevIndex),
       prevTerm: index,
       commit: index,
@@ -77,20 +77,20 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   ),
   fc.record({
     ...typed('appendResponse'),
-    ...envelope,
+    ...addressing,
     success: fc.boolean(),
     index,
     hintIndex: index,
     hintTerm: index,
     doubt: index,
   }),
-  fc.record({ ...typed('heartbeat'), ...envelope, commit: index, round: index, trusted: index }),
-  fc.record({ ...typed('heartbeatResponse'), ...envelope, round: index, doubt: index }),
-  fc.record({ ...typed('readRequest'), ...envelope, requestId: index }),
-  fc.record({ ...typed('readResponse'), ...envelope, requestId: index, index: fc.oneof(index, fc.constant(-1)) }),
+  fc.record({ ...typed('heartbeat'), ...addressing, commit: index, round: index, trusted: index }),
+  fc.record({ ...typed('heartbeatResponse'), ...addressing, round: index, doubt: index }),
+  fc.record({ ...typed('readRequest'), ...addressing, requestId: index }),
+  fc.record({ ...typed('readResponse'), ...addressing, requestId: index, index: fc.oneof(index, fc.constant(-1)) }),
   fc.record({
     ...typed('installRequest'),
-    ...envelope,
+    ...addressing,
     index,
     lastTerm: index,
     membership: fc.record({
@@ -100,7 +100,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
       data: fc.uint8Array({ maxLength: 40 }),
     }),
   }),
-  fc.record({ ...typed('timeoutNow'), ...envelope }),
+  fc.record({ ...typed('timeoutNow'), ...addressing }),
 )
 
 function pack(messages: readonly Message[]): Uint8Array {
@@ -111,9 +111,9 @@ function pack(messages: readonly Message[]): Uint8Array {
 
 function unpack(bytes: Uint8Array): Message[] {
   const messages: Message[] = []
-  readEnvelopes(bytes, (parcel) => {
-    expect(parcel).toMatchObject({ group: group.id, groupIncarnation: group.incarnation })
-    messages.push(readRaftMessage(parcel, ends)!)
+  readEnvelopes(bytes, (envelope) => {
+    expect(envelope).toMatchObject({ group: group.id, groupIncarnation: group.incarnation })
+    messages.push(readRaftMessage(envelope, ends)!)
   })
   return messages
 }
@@ -143,7 +143,7 @@ const appendOf = (entries: readonly Entry[]): AppendRequest => ({
 })
 
 describe('messages between peers', () => {
-  it('come out of one turn’s parcels as they went in', () => {
+  it('come out of a batch of envelopes as they went in', () => {
     fc.assert(
       fc.property(fc.array(message, { minLength: 1, maxLength: 6 }), (messages) => {
         expect(plain(unpack(pack(messages)))).toEqual(plain(messages))
@@ -163,7 +163,7 @@ describe('messages between peers', () => {
           expect(error).toBeInstanceOf(Error)
           return
         }
-        // A cut between two parcels leaves the former ones whole.
+        // A cut between two envelopes leaves the former ones whole.
         expect(plain(read)).toEqual(plain(messages.slice(0, read.length)))
         expect(read.length).toBeLessThan(messages.length)
       }),
@@ -180,7 +180,7 @@ describe('messages between peers', () => {
           const bytes = pack(m)
           bytes[at % bytes.length]! ^= x
           try {
-            readEnvelopes(bytes, (parcel) => readRaftMessage(parcel, ends))
+            readEnvelopes(bytes, (envelope) => readRaftMessage(envelope, ends))
           } catch (error) {
             expect(error).toBeInstanceOf(Error)
           }
@@ -189,7 +189,7 @@ describe('messages between peers', () => {
     )
   })
 
-  it('keep nothing in memory, by the entries that stay, of what came with them', () => {
+  it('do not stay in memory because of small entries that they carried', () => {
     const entries = [entryOf(5, 100), entryOf(6, 0), entryOf(7, 60)]
     const request = appendOf(entries)
     const writer = new EnvelopeWriter()
@@ -208,12 +208,12 @@ describe('messages between peers', () => {
 
   it('leave kinds that are not Raft’s to others', () => {
     const payload = Uint8Array.of(1, 2, 3)
-    const parcel = { kind: ParcelKind.forward, flags: 0, group: 0, groupIncarnation: 1, payload }
-    expect(readRaftMessage(parcel, ends)).toBeUndefined()
+    const envelope = { kind: ParcelKind.forward, flags: 0, group: 0, groupIncarnation: 1, payload }
+    expect(readRaftMessage(envelope, ends)).toBeUndefined()
   })
 })
 
-describe('volatile messages between nodes', () => {
+describe('request-reply messages between nodes', () => {
   it('come out as they went in', () => {
     const requests = [
       {

@@ -24,8 +24,8 @@ describe('a dial that failed', () => {
     ['the first refused, and the second did not answer', failures('ECONNREFUSED', 'ETIMEDOUT'), false],
     ['the second refused, and the first cannot be reached', failures('EHOSTUNREACH', 'ECONNREFUSED'), false],
     ['the only address did not answer', failure('ETIMEDOUT'), false],
-    ['no address was asked', failures('EADDRNOTAVAIL', 'EAFNOSUPPORT'), false],
-  ])('tells whether the process is gone: %s', (_, error, isGone) => {
+    ['no address was tried', failures('EADDRNOTAVAIL', 'EAFNOSUPPORT'), false],
+  ])('shows whether the process is down: %s', (_, error, isGone) => {
     expect(isRefusal(error)).toBe(isGone)
   })
 
@@ -47,7 +47,7 @@ describe('a dial that failed', () => {
 
 it('finds a member whose name has got another address', async () => {
   const node = await openDoors(0, new PeerDoor({ accept: (socket) => socket.close(1000, 'found') }))
-  // At first the name leads to an address where nobody listens.
+  // At first the name leads to an address without a listener.
   const addresses = ['127.0.0.2', '127.0.0.1']
   type Found = (error: null, address: unknown, family?: number) => void
   const answer = (_name: string, { all }: { all?: boolean }, done: Found) => {

@@ -28,18 +28,18 @@ import { type Client, World } from '../machine/support/world.ts'
 const nonces = new Nonces()
 
 const message = Uint8Array.of(0)
-const volatiles: Requests[] = []
+const instances: Requests[] = []
 
 afterEach(() => {
-  for (const each of volatiles.splice(0)) each.stop()
+  for (const each of instances.splice(0)) each.stop()
 })
 
-/** Two nodes with one replicated state. Their parcels are encoded and decoded as between processes. */
+/** Two nodes with one replicated state. Their envelopes are encoded and decoded as between processes. */
 class TwoNodes {
   readonly world = new World()
   readonly sessions = new Map<number, { session: ClientSession; socket: FakeSocket; node: string }>()
-  /** Size of each parcel between the nodes, bytes. */
-  readonly parcels: number[] = []
+  /** Size of each envelope between the nodes, bytes. */
+  readonly envelopes: number[] = []
   barrier: () => Promise<number> = () => Promise.resolve(0)
   readonly #nodes = new Map(['n1', 'n2'].map((node) => [node, this.#start(node)]))
 
@@ -94,15 +94,15 @@ class TwoNodes {
         connected: () => true,
         mayOvertake: () => false,
         sendRequests: (to, requests) => {
-          const parcel = encodeRequests(requests)
-          this.parcels.push(parcel.length)
-          this.on(to).onRequests(node, decodeRequests(parcel))
+          const envelope = encodeRequests(requests)
+          this.envelopes.push(envelope.length)
+          this.on(to).onRequests(node, decodeRequests(envelope))
           return true
         },
         sendReplies: (to, replies) => {
-          const parcel = encodeReplies(replies)
-          this.parcels.push(parcel.length)
-          this.#nodes.get(to)?.onReplies(decodeReplies(parcel))
+          const envelope = encodeReplies(replies)
+          this.envelopes.push(envelope.length)
+          this.#nodes.get(to)?.onReplies(decodeReplies(envelope))
           return this.#nodes.has(to)
         },
         sendNotes: (to, notes) => {
@@ -111,14 +111,14 @@ class TwoNodes {
         },
       },
     })
-    volatiles.push(started)
+    instances.push(started)
     return started
   }
 }
 
-function pair(askerNode = 'n1', responderNode = 'n2') {
+function pair(requesterNode = 'n1', responderNode = 'n2') {
   const nodes = new TwoNodes()
-  const requester = nodes.client(askerNode)
+  const requester = nodes.client(requesterNode)
   const responder = nodes.client(responderNode)
   responder.control({ type: 'listen', pattern: 'a' })
   return { nodes, requester, responder }
@@ -136,7 +136,7 @@ describe('a reply', () => {
     expect(await nodes.replied(requester)).toEqual([[1, Uint8Array.of(9)]])
   })
 
-  it('of a client that was not asked is ignored, even if requester, request and node are right', async () => {
+  it('of a client that was not sent the request is ignored, even if requester, request and node are right', async () => {
     const { nodes, requester, responder } = pair()
     nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
@@ -194,8 +194,8 @@ describe('a reply', () => {
   }
 })
 
-describe('the requests and replies of one turn for another node', () => {
-  it('travel in parcels of limited size, whole and in order', async () => {
+describe('the requests and replies of one event-loop turn for another node', () => {
+  it('travel in envelopes of limited size, whole and in order', async () => {
     const { nodes, requester, responder } = pair()
     const count = 300
     const large = new Uint8Array(64 * 1024)
@@ -206,12 +206,12 @@ describe('the requests and replies of one turn for another node', () => {
     expect((await nodes.replied(requester)).map(([request]) => request)).toEqual(
       Array.from({ length: count }, (_, i) => i),
     )
-    expect(Math.max(...nodes.parcels)).toBeLessThan(limits.frameBytesTarget + 10_000)
+    expect(Math.max(...nodes.envelopes)).toBeLessThan(limits.frameBytesTarget + 10_000)
   })
 })
 
 describe('responders of a topic', () => {
-  it('share the requests of each topic equally, even if several nodes ask for several topics in turn', async () => {
+  it('share the requests of each topic equally, even if several nodes interleave requests on several topics', async () => {
     const nodes = new TwoNodes()
     const requesters = [nodes.client('n1'), nodes.client('n2')]
     const responders = ['n1', 'n2', 'n2'].map((node) => nodes.client(node))
@@ -220,7 +220,7 @@ describe('responders of a topic', () => {
     for (let i = 0; i < 90; i++) for (const requester of requesters) nodes.ask(requester, i, topics[i % topics.length]!)
     for (const responder of responders) {
       const requested = await nodes.requested(responder)
-      // There are 60 requests of each topic, 30 from each node. The three responders take turns.
+      // There are 60 requests of each topic, 30 from each node. The three responders are picked round robin.
       for (const topic of topics) expect(requested.filter(([, each]) => each === topic)).toHaveLength(20)
     }
   })
@@ -260,7 +260,7 @@ describe('requests that wait', () => {
     expect(requests.bytes).toBe(0)
   })
 
-  it('fail with Overloaded above the memory limit of their session, until there is room again', async () => {
+  it('fail with Overloaded above the memory limit of their session, until there is capacity again', async () => {
     const { nodes, requester, responder } = pair()
     const large = new Uint8Array(limits.smallMessageBytesMax)
     const fits = Math.floor(SESSION_BYTES_MAX / (limits.smallMessageBytesMax + 1_000))
@@ -284,7 +284,7 @@ describe('requests that wait', () => {
 
   const waiting = (bytes: number, expiresMs = 1_000) => new Waiting('a', new Uint8Array(bytes), expiresMs)
 
-  it('take a limited amount of memory on a node, whoever asks', () => {
+  it('take a limited amount of memory on a node, however many sessions send them', () => {
     const requests = new WaitingRequests()
     let taken = 0
     for (let requester = 0; requester < 1_000; requester++) if (requests.add(requester, 1, waiting(1_000_000))) taken++

@@ -174,7 +174,7 @@ describe('a pinned checkpoint', () => {
     })
   })
 
-  test('stays when it is released while it is still in force', async () => {
+  test('stays when it is released while it is still current', async () => {
     await opened(async (checkpoints) => {
       await make(checkpoints, 10)
       checkpoints.pin(10)()
@@ -241,7 +241,7 @@ describe('a damaged checkpoint', () => {
     await opened(async ({ damaged, current }) => expect([damaged, current?.mark.index]).toEqual([false, 5]))
   })
 
-  test('is noticed by its next reader when it rots while the node runs', async () => {
+  test('is noticed by its next reader when it is corrupted while the node runs', async () => {
     await opened(async (checkpoints) => {
       await make(checkpoints, 10)
       disk.rot(firstChunk())
@@ -267,7 +267,7 @@ test('a checkpoint may have any number of chunks, at a start and when it is repl
   expect(chunkKeys()).toHaveLength(3)
 })
 
-test('a damaged checkpoint is replaced by one at the same index, and a whole one is not', async () => {
+test('a damaged checkpoint is replaced by one at the same index, and an intact one is not', async () => {
   await opened(async (checkpoints) => {
     const whole = await make(checkpoints, 10)
     expect(await make(checkpoints, 10)).toBe(whole)
@@ -311,7 +311,7 @@ test('after each chunk the writer leaves the disk to the log for as long as the 
   expect(await world.settle(tenChunks())).toBeCloseTo(10 * (30 + 30))
 })
 
-test('after a power loss at any moment the old checkpoint or the new one is there, whole, and nothing else', async () => {
+test('after a power loss at any moment the old checkpoint or the new one is there, intact, and nothing else', async () => {
   await fc.assert(
     fc.asyncProperty(fc.integer(), fc.array(fc.integer({ min: 1, max: 12 }), { maxLength: 6 }), async (seed, lives) => {
       disk = simulatedStore(seed)

@@ -23,7 +23,7 @@ const staysOfBacklog = (index: number) => index % 5 < 2
 /** One in ten later messages stays. So the backlog grows, and each new segment holds a part of it. */
 const staysOfTraffic = (index: number) => index % 10 === 0
 
-/** Compacts as a node does: at most one plan waits, and the compaction under way knows of it. */
+/** Compacts as a node does: at most one plan waits, and the compaction in progress is notified of it. */
 class Checkpoints {
   readonly #wal: Wal
   readonly #cutter: EntryCutter | undefined
@@ -108,7 +108,7 @@ test('a deep backlog beside a busy queue takes at most three times its own size,
   const checkpoints = new Checkpoints(bench.wal)
   checkpoints.make(bench.index, live)
   let mostBeyond = 0
-  const look = () => {
+  const measure = () => {
     mostBeyond = Math.max(mostBeyond, bench.diskBytes - 3 * live.size * entryBytes)
   }
   const traffic = async () => {
@@ -116,7 +116,7 @@ test('a deep backlog beside a busy queue takes at most three times its own size,
     while (bench.index * entryBytes < 256 * MIB) {
       await bench.append()
       for (const index of bench.newest) if (staysOfTraffic(index)) live.add(index)
-      look()
+      measure()
       if (bench.index < due) continue
       due += checkpointBytes / entryBytes
       checkpoints.make(bench.index, live)

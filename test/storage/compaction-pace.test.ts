@@ -1,4 +1,7 @@
-/** Tests how a compaction works while the node goes on: what it does first, when it stops, and what it reads anew. */
+/**
+ * Tests how a compaction works while the node keeps running: what it does first, when it stops, and what it reads
+ * again.
+ */
 import { expect, test } from 'vitest'
 import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
@@ -89,7 +92,7 @@ test('the sparsest segments are rewritten first', async () => {
   expect(gone).toContain(3)
 })
 
-test('an entry that is repaired while its segment is rewritten is not read at its old place any more', async () => {
+test('an entry that is repaired while its segment is rewritten is not read at its old location any more', async () => {
   const { world, wal, log } = await benchWith(60)
   const live = new Set([1, 2, 3, 4, 5, 6, 7])
   const rewrite = log.rewrite.bind(log)
@@ -97,8 +100,8 @@ test('an entry that is repaired while its segment is rewritten is not read at it
   log.rewrite = async (piece) => {
     const written = await rewrite(piece)
     if (pieces++ > 0) return written
-    // After the first piece, the last entry of the second one rots. The damage is found, and a peer gives the entry
-    // again.
+    // After the first piece, the last entry of the second one is corrupted. The damage is found, and a peer sends the
+    // entry again.
     const bytes = world.files.contents(`${directory}/0000000000000001.wal`)
     bytes[Buffer.from(bytes).indexOf('7 7 7 7')] = 0
     await log.readHeld(7, 1)
@@ -114,7 +117,7 @@ test('an entry that is repaired while its segment is rewritten is not read at it
   expect(await log.missing([...live])).toEqual([])
 })
 
-test('the kept entries of some segments are found in slices, even if entries are added meanwhile', () => {
+test('the retained entries of some segments are found in slices, even if entries are added meanwhile', () => {
   const kept = new RetainedTable()
   const held = new HeldEntries(new LogIndexTable(), new TermRuns(0), kept)
   for (let index = 1; index <= 100; index++) kept.put(index, index % 5, index, 10)

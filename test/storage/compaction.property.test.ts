@@ -1,7 +1,7 @@
 /**
- * Random histories of appends, cuts, checkpoints, compactions and installs on a disk that crashes, tears, rots and
- * loses files. No append that resolved is lost unless the start reports it, no held entry is wrong, and a second start
- * agrees with the first.
+ * Random histories of appends, truncations, checkpoints, compactions and installs on a disk with crashes, torn writes,
+ * corruption and lost files. No append that resolved is lost unless the start reports it, no held entry is wrong, and a
+ * second start agrees with the first.
  */
 
 import { expect, test } from 'vitest'
@@ -125,8 +125,8 @@ test('a log that is compacted and crashes keeps all needed entries, and reports 
   for (const what of ['removed', 'rewritten', 'installs', 'torn']) expect(seen[what], what).toBeGreaterThan(0)
 }, 300_000)
 
-test('a log that rots or loses files reports it, holds no wrong entry, and is whole again once it was repaired', async () => {
+test('a log that is corrupted or loses files reports it, holds no wrong entry, and is intact again once it was repaired', async () => {
   const property = fc.asyncProperty(fc.nat(), lives(true), (seed, all) => play(seed, all as never))
   await fc.assert(property, { numRuns: RUNS })
-  for (const what of ['damages', 'forgets', 'repaired', 'misfits']) expect(seen[what], what).toBeGreaterThan(0)
+  for (const what of ['damages', 'forgets', 'repaired', 'mismatches']) expect(seen[what], what).toBeGreaterThan(0)
 }, 300_000)

@@ -155,7 +155,7 @@ describe('compaction', () => {
     expect(await bench.held()).toEqual([3, ...range(38, 40)])
   })
 
-  test('lets appends go on while it rewrites segments', async () => {
+  test('lets appends continue while it rewrites segments', async () => {
     const bench = new Bench()
     await bench.open({ segmentBytes: 1024 * 1024 })
     await bench.fill(1, 60, 60_000)
@@ -177,7 +177,7 @@ describe('compaction', () => {
     expect((await bench.world.settle(compaction)).rewritten).toBeGreaterThan(2)
   })
 
-  test('ends early when the log is closed, and the next one goes on where it ended', async () => {
+  test('ends early when the log is closed, and the next one continues where it ended', async () => {
     const bench = new Bench()
     await bench.open()
     await bench.fill(1, 60)
@@ -205,7 +205,7 @@ describe('compaction', () => {
   })
 })
 
-describe('kept entries', () => {
+describe('retained entries', () => {
   test('are held once they are synced, even if the log has another entry at their index', async () => {
     const bench = new Bench()
     await bench.open()
@@ -255,8 +255,8 @@ describe('kept entries', () => {
   })
 })
 
-describe('rot that a running node finds', () => {
-  async function rotten(part: 'header' | 'body'): Promise<{ bench: Bench; damaged: number[] }> {
+describe('corruption that a running node finds', () => {
+  async function corrupt(part: 'header' | 'body'): Promise<{ bench: Bench; damaged: number[] }> {
     const bench = new Bench()
     await bench.open()
     await bench.fill(1, 6, 100)
@@ -274,7 +274,7 @@ describe('rot that a running node finds', () => {
   test.each(['header', 'body'] as const)(
     'in the %s of an entry below the checkpoint is reported once, and the entry is missing until it is repaired',
     async (part) => {
-      const { bench, damaged } = await rotten(part)
+      const { bench, damaged } = await corrupt(part)
       expect(bench.log.holds(2)).toBe(true)
       expect(indexes(await bench.world.settle(bench.log.readHeld(1, 350)))).toEqual([1, 3])
       expect(indexes(await bench.world.settle(bench.log.readHeld(2, 100)))).toEqual([3])
@@ -287,8 +287,8 @@ describe('rot that a running node finds', () => {
     },
   )
 
-  test('above the checkpoint stops the node, because others may count on its copy', async () => {
-    const { bench } = await rotten('body')
+  test('above the checkpoint stops the node, because others may depend on its copy', async () => {
+    const { bench } = await corrupt('body')
     await expect(bench.world.settle(bench.log.read(4, 1_000))).rejects.toMatchObject({ code: 'DamagedLog' })
     await expect(bench.world.settle(bench.log.readHeld(5, 1_000))).rejects.toMatchObject({ code: 'DamagedLog' })
   })
@@ -385,7 +385,7 @@ test('entries that an append replaces are needed until the append is synced', as
     const bench = new Bench()
     await bench.open({ batchBytesMax: 1_000 })
     await bench.fill(1, 20)
-    // The cut waits for all of these, so it is written much later.
+    // The truncation waits for all of these, so it is written much later.
     for (let index = 21; index <= 60; index++) void bench.log.append({ entries: [entry(index)] })
     void bench.log.append({ entries: [entry(11, 700, 2)] })
     void bench.wal.compact({ group, firstIndex: 11, live: new Set() })
@@ -426,7 +426,7 @@ test('a record that proves that entries before damage still count stays as long 
   expect(await bench.log.missing([1, 2])).toEqual([])
 })
 
-test('the commit index that a checkpoint tells is still known after that checkpoint is replaced', async () => {
+test('the commit index that a checkpoint implies is still known after that checkpoint is replaced', async () => {
   const bench = new Bench()
   await bench.open()
   for (let index = 1; index <= 10; index++) await bench.world.settle(bench.log.append({ entries: [entry(index)] }))

@@ -11,7 +11,7 @@ beforeEach(() => {
 
 describe('a doubt', () => {
   const first = { number: 5, reason: 'torn', at: 1_000 }
-  const second = { number: 9, reason: 'rotten', at: 2_000 }
+  const second = { number: 9, reason: 'corrupt', at: 2_000 }
   const doubt = () => withStore(disk, async (store) => (await Doubts.open(store)).mark)
 
   test('outlives the process until it is cleared by its number', async () => {
@@ -45,7 +45,7 @@ describe('a doubt', () => {
     expect(await doubt()).toEqual(second)
   })
 
-  test('is noticed even if its mark has rotted', async () => {
+  test('is noticed even if its mark is corrupt', async () => {
     await withStore(disk, async (store) => (await Doubts.open(store)).raise(first))
     disk.rot('doubt')
     await withStore(disk, async (store) => {

@@ -34,7 +34,7 @@ class FullFiles implements Files {
 }
 
 test.each([{ compacted: false }, { compacted: true }])(
-  'a start whose disk is full at any of its writes ends with NoSpace, and nothing is lost when there is room again: %o',
+  'a start whose disk is full at any of its writes ends with NoSpace, and nothing is lost when there is free space again: %o',
   async ({ compacted }) => {
     const world = new StorageWorld()
     await world.prepare({ voters: 3, compacted })

@@ -26,7 +26,7 @@ function heldOf(held: HeldEntries): number[] {
   return placement.indexes
 }
 
-describe('a compaction that is under way', () => {
+describe('a compaction that is in progress', () => {
   const need = { live: [new Set([5, 15])], keepFrom: 9 }
   let held: HeldEntries
 
@@ -48,19 +48,19 @@ describe('a compaction that is under way', () => {
     expect(finish()).toEqual(found)
   })
 
-  test('leaves entries that are kept meanwhile, though the plan does not know them', () => {
+  test('leaves entries that are retained meanwhile, though the plan does not know them', () => {
     held.put(entry(6), 9, 512)
     expect(held.has(6)).toBe(true)
     expect(finish()).toContain(6)
   })
 
-  test('leaves entries that a reset of the log keeps meanwhile', () => {
+  test('leaves entries that a reset of the log retains meanwhile', () => {
     held.reset({ index: 40, term: 2 }, 30)
     expect(finish()).toEqual([5, 15, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30])
   })
 })
 
-test('a compaction leaves entries that were kept beside the log lately, but not the log’s own entries in the same segment', () => {
+test('a compaction leaves entries that were retained recently, but not the log’s own entries in the same segment', () => {
   const held = heldUpTo(30)
   held.put(entry(25), 3, 9_999)
   held.compact(31, 30, { live: [], keepFrom: 3 })
@@ -68,7 +68,7 @@ test('a compaction leaves entries that were kept beside the log lately, but not 
   expect(heldOf(held)).toEqual([25])
 })
 
-describe('an entry that lies in the log and beside it', () => {
+describe('an entry that is both in the log and retained', () => {
   const inLog = { sequence: 1, offset: 515 }
   const beside = { sequence: 7, offset: 99 }
   let held: HeldEntries
@@ -85,7 +85,7 @@ describe('an entry that lies in the log and beside it', () => {
     return index === 3 ? sequence : undefined
   }
 
-  test('is held, and can be read, as long as one of the two copies is whole', () => {
+  test('is held, and can be read, as long as one of the two copies is intact', () => {
     expect(placeOf3()).toBe(7)
     expect(held.markDamaged(3, beside)).toBe(true)
     expect([held.has(3), held.isDamaged(3), placeOf3()]).toEqual([true, false, 1])
@@ -101,13 +101,13 @@ describe('an entry that lies in the log and beside it', () => {
     expect([held.has(3), placeOf3()]).toEqual([true, 7])
   })
 
-  test('is kept from the log when the copy beside it is damaged', () => {
+  test('is retained from the log when the retained copy is damaged', () => {
     held.markDamaged(3, beside)
     held.reset({ index: 20, term: 2 }, 10)
     expect([held.has(3), placeOf3()]).toEqual([true, 1])
   })
 
-  test('does not count as damaged because of a place that is not used any more', () => {
+  test('does not count as damaged because of a location that is not used any more', () => {
     expect(held.markDamaged(3, { sequence: 5, offset: 99 })).toBe(false)
     expect(held.markDamaged(3, beside)).toBe(true)
     expect(held.markDamaged(3, beside)).toBe(false)
@@ -131,7 +131,7 @@ test('a copy with messages cut out does not take the place of a damaged entry in
   expect([held.has(2), held.isDamaged(2), held.index.sequenceOf(2)]).toEqual([true, false, 9])
 })
 
-describe('a read with places that are out of date', () => {
+describe('a read with locations that are out of date', () => {
   const rot = (world: World, text: string) => {
     const bytes = world.files.contents(`${directory}/0000000000000001.wal`)
     const at = Buffer.from(bytes).indexOf(text)
@@ -144,7 +144,7 @@ describe('a read with places that are out of date', () => {
     return placement
   }
 
-  test('does not take a repaired entry for a damaged one', async () => {
+  test('does not mistake a repaired entry for a damaged one', async () => {
     const world = new World(5)
     const log = (await world.open()).group(group)
     await world.settle(log.retain([entry(3)]))
@@ -160,7 +160,7 @@ describe('a read with places that are out of date', () => {
     expect([log.holds(3), damaged]).toEqual([true, [3]])
   })
 
-  test('returns the copy in the log when the one beside it is damaged, above the checkpoint too', async () => {
+  test('returns the copy in the log when the retained one is damaged, above the checkpoint too', async () => {
     const world = new World(5)
     const log = (await world.open()).group(group)
     await world.settle(log.retain([entry(1)]))

@@ -4,12 +4,12 @@ import type { SimulatedStore } from '../simulation/simulated-store.ts'
 import { simulatedStore, withStore } from './support/store.ts'
 
 let disk: SimulatedStore
-let minted: number
+let generated: number
 let wall: number
 
 beforeEach(() => {
   disk = simulatedStore()
-  minted = 0
+  generated = 0
   wall = 1_000
 })
 
@@ -21,9 +21,9 @@ function start<T>(use: (identity: Identity) => Promise<T>, overrides: Overrides 
     const identity = await Identity.open({
       store,
       nodeId: 'n1',
-      logExists: minted > 0,
+      logExists: generated > 0,
       readLogIdentity: async () => undefined,
-      mintIncarnation: () => `life-${++minted}`,
+      mintIncarnation: () => `life-${++generated}`,
       wallNow: () => wall,
       ...overrides,
     })
@@ -36,11 +36,11 @@ const bootId = (identity: Identity): Promise<number> => Promise.resolve(identity
 const incarnation = (identity: Identity): Promise<string> => Promise.resolve(identity.incarnation)
 
 describe('an identity', () => {
-  test('mints its incarnation once, when the directory is new', async () => {
+  test('generates its incarnation once, when the directory is new', async () => {
     expect(await start(async ({ origin }) => origin)).toBe('generated')
     expect(await start(async ({ origin }) => origin)).toBe('stored')
     expect(await start(incarnation)).toBe('life-1')
-    expect(minted).toBe(1)
+    expect(generated).toBe(1)
   })
 
   test('has another incarnation after the directory was emptied (trap 19)', async () => {
@@ -71,7 +71,7 @@ describe('an identity', () => {
     expect(await start(async ({ joined }) => joined)).toBe(true)
   })
 
-  test('gives boot ids that rise with every start and are not below the wall clock', async () => {
+  test('gives boot ids that increase with every start and are not below the wall clock', async () => {
     expect(await start(bootId)).toBe(1_000)
     expect(await start(bootId)).toBe(1_001)
     wall = 5_000.7
@@ -116,7 +116,7 @@ describe('an identity', () => {
   })
 })
 
-describe('an identity whose record is gone or rotten', () => {
+describe('an identity whose record is gone or corrupt', () => {
   const readLogIdentity = async (): Promise<{ nodeId: string; incarnation: string }> => ({
     nodeId: 'n1',
     incarnation: 'life-1',
@@ -125,7 +125,7 @@ describe('an identity whose record is gone or rotten', () => {
   test.each([
     ['missing', () => disk.lose()],
     ['damaged', () => disk.rot('identity')],
-  ])('(%s) is rebuilt from the log, and its boot id still rises', async (origin, damage) => {
+  ])('(%s) is rebuilt from the log, and its boot id still increases', async (origin, damage) => {
     await start((identity) => identity.setClusterId('c1'))
     damage()
     wall = 2_000
@@ -137,25 +137,25 @@ describe('an identity whose record is gone or rotten', () => {
       { readLogIdentity },
     )
     expect(await start(async ({ origin }) => origin)).toBe('stored')
-    expect(minted).toBe(1)
+    expect(generated).toBe(1)
   })
 
   test.each([
     ['IdentityMissing', () => disk.lose()],
     ['IdentityDamaged', () => disk.rot('identity')],
-  ])('is refused with %s at every start when the log does not tell whose it is', async (code, damage) => {
+  ])('is refused with %s at every start when the log does not identify its node', async (code, damage) => {
     await start(incarnation)
     damage()
     await expect(start(incarnation)).rejects.toMatchObject({ code, message: expect.stringContaining('meshmq repair') })
     await expect(start(incarnation)).rejects.toMatchObject({ code })
-    expect(minted).toBe(1)
+    expect(generated).toBe(1)
   })
 
   test('does not become a new one because the log is gone too', async () => {
     await start(incarnation)
     disk.rot('identity')
     await expect(start(incarnation, { logExists: false })).rejects.toMatchObject({ code: 'IdentityDamaged' })
-    expect(minted).toBe(1)
+    expect(generated).toBe(1)
   })
 
   test('is refused when the log belongs to another node', async () => {
@@ -177,7 +177,7 @@ describe('a directory is refused', () => {
     expect(await start(incarnation)).toBe('life-1')
   })
 
-  test('when a later version of the program wrote its identity', async () => {
+  test('when a later release wrote its identity', async () => {
     await withStore(disk, (store) =>
       store.write({ puts: [['identity', new TextEncoder().encode('{"format":99,"nodeId":"n1"}')]] }),
     )

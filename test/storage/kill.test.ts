@@ -69,19 +69,19 @@ test('a process that is killed again and again loses no append that it saw resol
   }
 })
 
-test('a process that is killed again and again leaves a whole checkpoint, not older than the last one that it saw in force', {
+test('a process that is killed again and again leaves an intact checkpoint, not older than the last one that it committed', {
   timeout: 120_000,
 }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'meshmq-kill-'))
   const directory = join(folder, 'store')
   try {
     for (let round = 0; round < 4; round++) {
-      const told = await writeAndKill(checkpointer, directory, 8 + round * 5)
+      const reported = await writeAndKill(checkpointer, directory, 8 + round * 5)
       const store = await LevelStore.open({ files: nodeFiles, directory })
       const checkpoints = await Checkpoints.open(store)
       expect(checkpoints.damaged).toBe(false)
       const index = checkpoints.current?.mark.index as number
-      expect(index).toBeGreaterThanOrEqual(told)
+      expect(index).toBeGreaterThanOrEqual(reported)
       expect(checkpoints.current?.chunks).toBe(writtenChunks(index))
       for (let n = 0; n < writtenChunks(index); n++) {
         const chunk = (await checkpoints.readChunk(index, n)) as Uint8Array

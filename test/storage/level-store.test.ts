@@ -90,7 +90,7 @@ describe('a store', () => {
     await open()
   })
 
-  test('finishes what is under way before it closes, and does nothing afterwards', async () => {
+  test('finishes what is in progress before it closes, and does nothing afterwards', async () => {
     const first = await open()
     const written = [1, 2, 3].map((n) => first.write({ puts: [['a', bytes(n)]] }))
     await Promise.all([first.close(), ...written])

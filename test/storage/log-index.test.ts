@@ -19,7 +19,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('restart' as const), share }) },
 )
 
-test('a table and its terms that grow, are cut and dropped from the front agree with a plain list', () => {
+test('a table and its terms that grow, are truncated and dropped from the front agree with a plain list', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       let first = 1
@@ -80,7 +80,7 @@ test('a table and its terms that grow, are cut and dropped from the front agree 
   )
 })
 
-describe('a place', () => {
+describe('a location', () => {
   test.each([2 ** 21 + 1, SEQUENCES_MAX])('in segment %d is as exact as in the first one', (sequence) => {
     for (const offset of [0, 1001, 2 ** 32 - 1]) {
       const table = new LogIndexTable()

@@ -24,7 +24,7 @@ afterEach(async () => {
 })
 
 async function open(nodeId = 'n1', files = nodeFiles): Promise<NodeStorage> {
-  let minted = 0
+  let generated = 0
   opened = await openStorage({
     files,
     dataDir: join(folder, 'deep', 'data'),
@@ -34,7 +34,7 @@ async function open(nodeId = 'n1', files = nodeFiles): Promise<NodeStorage> {
     alone: true,
     clock: systemClock,
     segmentBytes: 256 * 1024,
-    mintIncarnation: () => `life-${++minted}`,
+    mintIncarnation: () => `life-${++generated}`,
     wallNow: () => 77,
   })
   return opened

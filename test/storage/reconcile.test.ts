@@ -26,7 +26,7 @@ describe('a log and a checkpoint', () => {
     ['a log that ends at the checkpoint', logOf(1, 12), markAt(12, 3)],
     ['a log that begins right after the checkpoint', logOf(13, 20), markAt(12, 3)],
     ['an empty log after the checkpoint', logOf(13, 12), markAt(12, 3)],
-  ])('fit: %s', (_, log, mark) => {
+  ])('are consistent: %s', (_, log, mark) => {
     for (const origin of ['local', 'installed'] as const) {
       expect(findMisfit(log, mark && { mark, origin })).toBeUndefined()
     }
@@ -35,9 +35,9 @@ describe('a log and a checkpoint', () => {
   test.each([
     ['there is no checkpoint, and the log does not begin at 1', logOf(2, 20), undefined, 0],
     ['there is a gap between the checkpoint and the log', logOf(14, 20), markAt(12, 3), 12],
-  ])('do not fit, and something is forgotten: %s', (_, log, mark, base) => {
-    const misfit = findMisfit(log, mark && { mark, origin: 'installed' })
-    expect(misfit).toMatchObject({ forgets: true, base: { index: base, term: mark?.term ?? 0 } })
+  ])('are inconsistent, and data is lost: %s', (_, log, mark, base) => {
+    const mismatch = findMisfit(log, mark && { mark, origin: 'installed' })
+    expect(mismatch).toMatchObject({ forgets: true, base: { index: base, term: mark?.term ?? 0 } })
   })
 
   test.each([
@@ -45,7 +45,7 @@ describe('a log and a checkpoint', () => {
     ['there is no log', logOf(1, 0), markAt(12, 3)],
     ['the entry of the mark has another term', logOf(1, 20), markAt(12, 4)],
     ['the entry before the log has another term', logOf(13, 20), markAt(12, 4)],
-  ])('do not fit, and something is forgotten unless the checkpoint was installed: %s', (_, log, mark) => {
+  ])('are inconsistent, and data is lost unless the checkpoint was installed: %s', (_, log, mark) => {
     const base = { index: mark.index, term: mark.term }
     expect(findMisfit(log, { mark, origin: 'local' })).toMatchObject({ base, forgets: true })
     expect(findMisfit(log, { mark, origin: 'installed' })).toMatchObject({ base, forgets: false })
@@ -83,7 +83,7 @@ describe('the only voter', () => {
   })
 })
 
-test('a log whose segments name two directories does not tell whose it is', async () => {
+test('a log whose segments name two directories does not identify its node', async () => {
   const world = new StorageWorld()
   await world.prepare({ voters: 3, compacted: false })
   const header = { sequence: 9, firstBatch: 99, previousEnd: 512, segmentBytes: 5_120 }

@@ -50,20 +50,20 @@ function place(sequence: number, offset: number): string {
 async function openAccepting(
   world: World,
   options: Partial<WalOptions>,
-): Promise<{ wal: Wal; told: RecoveryReport[] }> {
-  const told: RecoveryReport[] = []
+): Promise<{ wal: Wal; reported: RecoveryReport[] }> {
+  const reported: RecoveryReport[] = []
   const onDoubt = async (report: RecoveryReport): Promise<void> => {
-    told.push(report)
-    expect(world.files.counts.writes, 'nothing is written before it was told').toBe(writesBefore)
+    reported.push(report)
+    expect(world.files.counts.writes, 'nothing is written before the damage was reported').toBe(writesBefore)
   }
   const writesBefore = world.files.counts.writes
   const wal = await world.open({ segmentBytes, mustExist: true, onDoubt, ...options })
-  expect(told.length === 0 || told[0] === wal.report).toBe(true)
-  return { wal, told }
+  expect(reported.length === 0 || reported[0] === wal.report).toBe(true)
+  return { wal, reported }
 }
 
 async function outcomeOf(world: World, options: Partial<WalOptions> = {}): Promise<Outcome> {
-  const { wal, told } = await openAccepting(world, options)
+  const { wal, reported } = await openAccepting(world, options)
   const log = wal.group(group)
   const { firstIndex, lastIndex, hardState, baseTerm } = log.recovered()
   const { torn, damages, forgets } = wal.report
@@ -82,18 +82,22 @@ async function outcomeOf(world: World, options: Partial<WalOptions> = {}): Promi
   if (!forgets && lastIndex > 0)
     expectEqual(hardState, { term: reaches.term, vote: `n${lastIndex}`, commit: lastIndex - 1 })
   await world.settle(wal.close())
-  expectEqual(told.length > 0, torn !== undefined || damages.length > 0 || forgets)
+  expectEqual(reported.length > 0, torn !== undefined || damages.length > 0 || forgets)
   const places = damages.map(({ file, offset }) => `${file}@${offset}`)
   return { first: firstIndex, last: lastIndex, torn: torn !== undefined, damages: places, forgets }
 }
 
 /**
- * Checks that a second start finds the same and reports nothing, that the log goes on, and that a third start finds the
- * new entry.
+ * Checks that a second start finds the same and reports nothing, that the log continues, and that a third start finds
+ * the new entry.
  */
-async function expectToGoOn(world: World, { first, last }: Outcome, options: Partial<WalOptions> = {}): Promise<void> {
-  const { wal, told } = await openAccepting(world, options)
-  expect(told).toEqual([])
+async function expectToContinue(
+  world: World,
+  { first, last }: Outcome,
+  options: Partial<WalOptions> = {},
+): Promise<void> {
+  const { wal, reported } = await openAccepting(world, options)
+  expect(reported).toEqual([])
   expect(wal.group(group).recovered()).toMatchObject({ firstIndex: first, lastIndex: last })
   const next = imageEntry(last + 1)
   const term = Math.max(next.term, wal.group(group).recovered().hardState.term)
@@ -101,7 +105,7 @@ async function expectToGoOn(world: World, { first, last }: Outcome, options: Par
   await world.settle(wal.group(group).append({ hardState, entries: [next] }))
   world.files.crash()
   const again = await openAccepting(world, options)
-  expect(again.told).toEqual([])
+  expect(again.reported).toEqual([])
   expect(again.wal.group(group).recovered()).toMatchObject({ firstIndex: first, lastIndex: last + 1, hardState })
   await world.settle(again.wal.close())
 }
@@ -162,14 +166,14 @@ describe('a log with a marker after its last batch', { timeout }, () => {
           expect([...survivors(hit), entriesInOne]).toContain(outcome.last)
           if (outcome.last < entriesInOne) expect(outcome.forgets, `byte ${at}`).toBe(true)
         }
-        if (at % 61 === 0) await expectToGoOn(world, outcome)
+        if (at % 61 === 0) await expectToContinue(world, outcome)
       }
     }
   })
 
   test('a damaged record does not make the other records of its batch useless', async () => {
     const third = image.batches[3]!
-    // This is the first byte of the vote. The entry after it is whole, and a later batch has a newer vote.
+    // This is the first byte of the vote. The entry after it is intact, and a later batch has a newer vote.
     const world = await worldWith(image, (fresh) => flip(fresh, segmentPath(1), third.start + 40 + 48, 1))
     expect(await outcomeOf(world)).toEqual({ ...whole(entriesInOne), damages: [place(1, third.start + 40)] })
   })
@@ -190,11 +194,11 @@ describe('a log with a marker after its last batch', { timeout }, () => {
       const hit = hitBy(image, 1, at)
       expect(outcome.damages).toHaveLength(hit === undefined ? 0 : 1)
       expect([1, (hit?.entries ?? 0) + 1]).toContain(outcome.first)
-      if (at % 31 === 0) await expectToGoOn(world, outcome, { checkpoint: { group, mark } })
+      if (at % 31 === 0) await expectToContinue(world, outcome, { checkpoint: { group, mark } })
     }
   })
 
-  test('a caller that is told of damage may refuse, and the files stay as they were', async () => {
+  test('a caller that is notified of damage may refuse, and the files stay as they were', async () => {
     const world = await worldWith(image, (fresh) => flip(fresh, segmentPath(1), image.batches[2]!.start, 1))
     const before = Buffer.from(world.files.contents(segmentPath(1)))
     const refusal = new Error('no')
@@ -230,7 +234,7 @@ describe('a log without a marker after its last batch', { timeout }, () => {
         else if (at < last.start) expect(outcome.damages, `byte ${at}`).toHaveLength(1)
         else {
           expect(outcome, `byte ${at}`).toEqual({ ...whole(entriesInOne - 1), torn: true, forgets: true })
-          if (at % 16 === 0) await expectToGoOn(world, outcome)
+          if (at % 16 === 0) await expectToContinue(world, outcome)
         }
       }
     }
@@ -246,7 +250,7 @@ describe('a log without a marker after its last batch', { timeout }, () => {
       const torn = rest?.some((byte) => byte !== 0) === true
       const outcome = await outcomeOf(world)
       expect(outcome, `byte ${at}`).toEqual({ ...whole(entries), torn, forgets: torn })
-      if (at % 64 === 0) await expectToGoOn(world, outcome)
+      if (at % 64 === 0) await expectToContinue(world, outcome)
     }
   })
 
@@ -258,7 +262,7 @@ describe('a log without a marker after its last batch', { timeout }, () => {
       const outcome = await outcomeOf(world)
       expect(outcome.damages.length, `byte ${at}`).toBeGreaterThan(0)
       expect(outcome.forgets).toBe(true)
-      if (at % 97 === 0) await expectToGoOn(world, outcome)
+      if (at % 97 === 0) await expectToContinue(world, outcome)
     }
   })
 
@@ -277,8 +281,8 @@ describe('a log without a marker after its last batch', { timeout }, () => {
     await world.settle(wal.group(group).reset({ index: 9, term: 3 }))
     await world.settle(wal.group(group).append({ entries: [{ ...imageEntry(10), term: 3 }] }))
     await world.settle(wal.close())
-    const { told } = await openAccepting(world, {})
-    expect(told).toMatchObject([{ forgets: true, damages: [{ what: expect.stringContaining('checkpoint') }] }])
+    const { reported } = await openAccepting(world, {})
+    expect(reported).toMatchObject([{ forgets: true, damages: [{ what: expect.stringContaining('checkpoint') }] }])
   })
 })
 
@@ -305,7 +309,7 @@ describe('a log of several segments', { timeout }, () => {
   test('is read back as a whole', async () => {
     const world = await worldWith(image, () => {})
     expect(await outcomeOf(world)).toEqual(whole(entriesInThree))
-    await expectToGoOn(world, whole(entriesInThree))
+    await expectToContinue(world, whole(entriesInThree))
   })
 
   test('a flipped byte in any batch or header of a finished segment is damage', async () => {
@@ -322,12 +326,12 @@ describe('a log of several segments', { timeout }, () => {
           expect([...survivors(hit), entriesInThree]).toContain(outcome.last)
           expect(outcome.forgets).toBe(outcome.last < entriesInThree)
         }
-        if (at % 173 === 0) await expectToGoOn(world, outcome)
+        if (at % 173 === 0) await expectToContinue(world, outcome)
       }
     }
   })
 
-  test('damage in a segment that lies wholly at or below the checkpoint loses nothing above it', async () => {
+  test('damage in a segment that is entirely at or below the checkpoint loses nothing above it', async () => {
     const lastInOne = Math.max(...image.batches.filter(({ segment }) => segment === 1).map(({ entries }) => entries))
     const mark = { index: lastInOne, term: imageEntry(lastInOne).term }
     const options = { checkpoint: { group, mark } }
@@ -342,7 +346,7 @@ describe('a log of several segments', { timeout }, () => {
       const outcome = await outcomeOf(world, options)
       expect(outcome).toMatchObject({ first: lastInOne + 1, last: entriesInThree, torn: false, forgets: false })
       expect(outcome.damages.length).toBeGreaterThan(0)
-      await expectToGoOn(world, outcome, options)
+      await expectToContinue(world, outcome, options)
     }
   })
 
@@ -356,7 +360,7 @@ describe('a log of several segments', { timeout }, () => {
       })
       const outcome = await outcomeOf(world)
       expect(outcome, `byte ${at}`).toEqual({ ...whole(entriesInThree - 1), torn: true, forgets: true })
-      if (at % 64 === 0) await expectToGoOn(world, outcome)
+      if (at % 64 === 0) await expectToContinue(world, outcome)
     }
   })
 
@@ -366,7 +370,7 @@ describe('a log of several segments', { timeout }, () => {
     const withBadBatch = await worldWith(image, (fresh) => flip(fresh, segmentPath(3), 520, 0x20))
     const outcome = await outcomeOf(withBadBatch)
     expect(outcome).toMatchObject({ damages: [place(3, 512)], forgets: true })
-    await expectToGoOn(withBadBatch, outcome)
+    await expectToContinue(withBadBatch, outcome)
   })
 
   test('a bad header is damage if two batches follow it, because the second proves that the first was synced', async () => {
@@ -387,7 +391,7 @@ describe('a log of several segments', { timeout }, () => {
     const firstLost = image.batches.find(({ segment }) => segment === sequence) as BatchPlace
     expect(survivors(firstLost)).toContain(outcome.last)
     expect(outcome.forgets).toBe(true)
-    await expectToGoOn(world, outcome)
+    await expectToContinue(world, outcome)
   })
 
   test('the loss of the last files is damage too, because the successor of every used segment is created before its use', async () => {
@@ -397,7 +401,7 @@ describe('a log of several segments', { timeout }, () => {
       })
       const outcome = await outcomeOf(world)
       expect(outcome).toMatchObject({ damages: [place(from, 0)], forgets: true })
-      await expectToGoOn(world, outcome)
+      await expectToContinue(world, outcome)
     }
   })
 
@@ -409,7 +413,7 @@ describe('a log of several segments', { timeout }, () => {
     const world = await worldWith(image, (fresh) => fresh.files.lose(segmentPath(1)))
     const outcome = await outcomeOf(world, options)
     expect(outcome).toEqual({ first: lastInOne + 1, last: entriesInThree, ...quiet })
-    await expectToGoOn(world, outcome, options)
+    await expectToContinue(world, outcome, options)
     // A crash may have left the file. It does not count any more, and is deleted.
     const leftover = await worldWith(image, () => {})
     expect(await outcomeOf(leftover, options)).toEqual({ first: lastInOne + 1, last: entriesInThree, ...quiet })
@@ -423,8 +427,8 @@ describe('a log of several segments', { timeout }, () => {
     const mark = { index: lastInOne, term: imageEntry(lastInOne).term }
     const world = await worldWith(image, () => {})
     const outcome = await outcomeOf(world, { manifest, checkpoint: { group, mark } })
-    // The manifest lists all files but the first as removed, and also the last segment in use. Nobody can tell what
-    // came after that one.
+    // The manifest lists all files but the first as removed, and also the last segment in use. What came after that one
+    // is unknown.
     expect(outcome).toMatchObject({ last: lastInOne, damages: [place(200_002, 0)] })
     expect(await world.settle(world.files.list('/data/wal'))).not.toContain(segmentPath(2).split('/').at(-1))
   })
@@ -437,10 +441,10 @@ describe('a log of several segments', { timeout }, () => {
     const outcome = await outcomeOf(world)
     expect(outcome).toMatchObject({ last: 0, forgets: true })
     expect(outcome.damages).toContain(place(1, 0))
-    await expectToGoOn(world, outcome)
+    await expectToContinue(world, outcome)
   })
 
-  test('a batch of another segment at the same place is not taken for one of this segment', async () => {
+  test('a batch of another segment at the same offset is not mistaken for one of this segment', async () => {
     // This looks as if segment 3 were a recycled file that still held bytes of segment 2 after its first batch.
     const last = image.batches.at(-1)!
     const world = await worldWith(image, (fresh) => {
@@ -478,7 +482,7 @@ describe('a log of several segments', { timeout }, () => {
     const lost = await worldWith(empty, () => {})
     const outcome = await outcomeOf(lost)
     expect(outcome).toEqual({ first: 1, last: 0, torn: false, damages: [place(1, 0)], forgets: true })
-    await expectToGoOn(lost, outcome)
+    await expectToContinue(lost, outcome)
     expect(await outcomeOf(await worldWith(empty, () => {}), { mustExist: false })).toEqual(whole(0))
     // The manifest must never cover a segment of the new log.
     const manifest = { value: { removedBelow: 7, removed: [{ from: 9, to: 10 }] }, remove: () => Promise.resolve() }

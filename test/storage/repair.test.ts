@@ -13,11 +13,11 @@ import { group } from './support/world.ts'
 
 const segmentBytes = 64 * 1024
 let dataDir: string
-let minted: number
+let generated: number
 
 beforeEach(async () => {
   dataDir = await mkdtemp(join(tmpdir(), 'meshmq-repair-'))
-  minted = 0
+  generated = 0
 })
 
 afterEach(() => rm(dataDir, { recursive: true }))
@@ -34,7 +34,7 @@ async function opened<T>(use: (storage: NodeStorage) => Promise<T>, alone = fals
     alone,
     clock: systemClock,
     segmentBytes,
-    mintIncarnation: () => `life-${++minted}`,
+    mintIncarnation: () => `life-${++generated}`,
     wallNow: () => 1_000,
   })
   try {
@@ -44,7 +44,7 @@ async function opened<T>(use: (storage: NodeStorage) => Promise<T>, alone = fals
   }
 }
 
-function look(acceptLoss = false): Promise<RepairReport> {
+function diagnose(acceptLoss = false): Promise<RepairReport> {
   const wallNow = () => 2_000
   return repair({ files: nodeFiles, dataDir, openStore, group, clock: systemClock, wallNow, segmentBytes, acceptLoss })
 }
@@ -81,32 +81,32 @@ describe('a repair', () => {
   test('finds nothing on a healthy node, and accepts nothing', async () => {
     await prepare(3, 4)
     const report = { nodeId: 'n1', findings: [], meaning: undefined, accepted: false }
-    expect(await look()).toEqual(report)
-    expect(await look(true)).toEqual(report)
+    expect(await diagnose()).toEqual(report)
+    expect(await diagnose(true)).toEqual(report)
     expect(await opened(async ({ doubt, identity }) => [doubt, identity.incarnation])).toEqual([undefined, 'life-1'])
     expect(await lastIndex()).toBe(9)
   })
 
   test('is refused while the node runs', async () => {
     await prepare(3)
-    await opened(() => expect(look(true)).rejects.toMatchObject({ code: 'DirectoryInUse' }))
+    await opened(() => expect(diagnose(true)).rejects.toMatchObject({ code: 'DirectoryInUse' }))
   })
 
   test('refuses a folder that is not a data directory, and leaves it as it is', async () => {
-    await expect(look(true)).rejects.toMatchObject({ code: 'IdentityMissing' })
+    await expect(diagnose(true)).rejects.toMatchObject({ code: 'IdentityMissing' })
     expect(await readdir(dataDir)).toEqual([])
   })
 
   test('finds nothing if a node got no further than making its store', async () => {
     await (await openStore(join(dataDir, 'store'))).close()
-    expect(await look(true)).toMatchObject({ nodeId: undefined, findings: [], accepted: false })
+    expect(await diagnose(true)).toMatchObject({ nodeId: undefined, findings: [], accepted: false })
   })
 
   test('only reports, until the loss is accepted', async () => {
     await prepare(1)
     await damageEntry(6)
     const before = await readFile(logFile())
-    const report = await look()
+    const report = await diagnose()
     expect(report).toMatchObject({ nodeId: 'n1', accepted: false, meaning: expect.stringContaining('the only voter') })
     expect(report.findings[0]).toContain('0001.wal')
     expect(await readFile(logFile())).toEqual(before)
@@ -115,33 +115,33 @@ describe('a repair', () => {
 })
 
 describe('an accepted loss', () => {
-  test('lets the only voter of a cluster go on with what is left, without doubt', async () => {
+  test('lets the only voter of a cluster continue with what is left, without doubt', async () => {
     await prepare(1)
     await damageEntry(6)
-    expect(await look(true)).toMatchObject({ accepted: true })
+    expect(await diagnose(true)).toMatchObject({ accepted: true })
     expect(await lastIndex()).toBe(5)
     expect(await doubt()).toBeUndefined()
-    expect(await look()).toMatchObject({ findings: [], meaning: undefined })
+    expect(await diagnose()).toMatchObject({ findings: [], meaning: undefined })
   })
 
   test('lets one of three count again at once', async () => {
     await prepare(3)
     await damageEntry(6)
-    expect(await look()).toMatchObject({ meaning: expect.stringContaining('The other voters hold the data') })
+    expect(await diagnose()).toMatchObject({ meaning: expect.stringContaining('The other voters hold the data') })
     expect(await doubt()).toBeDefined()
-    const report = await look(true)
+    const report = await diagnose(true)
     expect(report.findings).toEqual([expect.stringMatching(/^in doubt since 1970-01-01T00:00:01.000Z: .*0001\.wal/)])
     expect(report.accepted).toBe(true)
     expect(await doubt()).toBeUndefined()
     expect(await lastIndex()).toBe(5)
   })
 
-  test('sets a store aside that is damaged as a whole, and the identity comes back from the log', async () => {
+  test('quarantines a store that is damaged as a whole, and the identity comes back from the log', async () => {
     await prepare(3)
     await writeFile(join(dataDir, 'store', 'CURRENT'), 'nonsense')
-    expect(await look()).toMatchObject({ findings: ['the store is damaged as a whole'], accepted: false })
+    expect(await diagnose()).toMatchObject({ findings: ['the store is damaged as a whole'], accepted: false })
     expect((await readdir(dataDir)).sort()).toEqual(['boot', 'store', 'wal'])
-    expect(await look(true)).toMatchObject({ accepted: true })
+    expect(await diagnose(true)).toMatchObject({ accepted: true })
     expect(await readdir(join(dataDir, 'lost-2000'))).toEqual(['store'])
     expect(await opened(async ({ identity, doubt }) => [identity.incarnation, doubt?.reason])).toEqual([
       'life-1',
@@ -150,54 +150,54 @@ describe('an accepted loss', () => {
     expect(await lastIndex()).toBe(9)
   })
 
-  test('lets a lone node with a damaged store go on with its log, or start anew without a log', async () => {
+  test('lets a lone node with a damaged store continue with its log, or start anew without a log', async () => {
     await prepare(1, 4)
     await writeFile(join(dataDir, 'store', 'CURRENT'), 'nonsense')
     await expect(opened(async () => {}, true)).rejects.toMatchObject({ code: 'StoreDamaged' })
     expect((await readdir(dataDir)).sort()).toEqual(['boot', 'store', 'wal'])
-    expect(await look(true)).toMatchObject({ accepted: true })
+    expect(await diagnose(true)).toMatchObject({ accepted: true })
     const found = await opened(async ({ doubt, identity }) => [doubt, identity.incarnation], true)
     expect(found).toEqual([undefined, 'life-1'])
     expect(await lastIndex()).toBe(9)
 
     await opened(({ wal }) => wal.group(group).reset({ index: 4, term: 1 }))
     await writeFile(join(dataDir, 'store', 'CURRENT'), 'nonsense')
-    expect(await look(true)).toMatchObject({ accepted: true })
+    expect(await diagnose(true)).toMatchObject({ accepted: true })
     expect(await opened(async ({ identity }) => identity.incarnation, true)).toBe('life-2')
     expect(await readdir(join(dataDir, 'lost-2001'))).toEqual(['store'])
     expect((await readdir(join(dataDir, 'lost-2002'))).sort()).toEqual(['store', 'wal'])
   })
 
-  test('lets one of three with nothing left keep its identity and its cluster, so that it founds no second one', async () => {
+  test('lets one of three with nothing left keep its identity and its cluster, so that it bootstraps no second one', async () => {
     await prepare(3, 4)
     await opened(({ wal }) => wal.group(group).reset({ index: 4, term: 1 }))
     await rm(join(dataDir, 'store'), { recursive: true })
-    expect(await look(true)).toMatchObject({ accepted: true })
+    expect(await diagnose(true)).toMatchObject({ accepted: true })
     const found = await opened(async ({ doubt, identity }) => [doubt, identity.incarnation, identity.clusterId])
     expect(found).toEqual([undefined, 'life-1', 'c1'])
     expect(await lastIndex()).toBe(0)
   })
 
-  test('sets the directory aside when the only voter has nothing left, so that it starts anew', async () => {
+  test('quarantines the directory when the only voter has nothing left, so that it starts anew', async () => {
     await prepare(1, 4)
     await opened(({ wal }) => wal.group(group).reset({ index: 4, term: 1 }))
     await rm(join(dataDir, 'store'), { recursive: true })
     await expect(lastIndex()).rejects.toMatchObject({ code: 'DamagedLog' })
-    expect(await look()).toMatchObject({ nodeId: 'n1', meaning: expect.stringContaining('the only voter') })
-    expect(await look(true)).toMatchObject({ accepted: true })
+    expect(await diagnose()).toMatchObject({ nodeId: 'n1', meaning: expect.stringContaining('the only voter') })
+    expect(await diagnose(true)).toMatchObject({ accepted: true })
     expect((await readdir(join(dataDir, 'lost-2000'))).sort()).toEqual(['store', 'wal'])
     expect(await opened(async ({ identity }) => identity.incarnation)).toBe('life-2')
     expect(await lastIndex()).toBe(0)
   })
 
-  test('makes a directory that does not tell whose it is a new member', async () => {
+  test('makes a directory that does not identify its node a new member', async () => {
     await prepare(3)
     await rm(join(dataDir, 'store'), { recursive: true })
     await rm(join(dataDir, 'wal'), { recursive: true })
     await mkdir(join(dataDir, 'wal'))
     await writeFile(logFile(), Buffer.alloc(segmentBytes))
     await expect(lastIndex()).rejects.toMatchObject({ code: 'IdentityMissing' })
-    expect(await look(true)).toMatchObject({ nodeId: undefined, accepted: true })
+    expect(await diagnose(true)).toMatchObject({ nodeId: undefined, accepted: true })
     expect(await opened(async ({ identity }) => identity.incarnation)).toBe('life-2')
   })
 })
@@ -221,13 +221,13 @@ describe('a start that finds the store damaged as a whole', () => {
     ['the end of a table', () => damageTable((bytes) => void bytes.fill(0xff, bytes.length - 48))],
     ['a block of a table', () => damageTable((bytes) => void bytes.fill(0xff, 0, 40))],
     ['the index of a table', () => damageTable((bytes) => void bytes.fill(0xff, bytes.length - 90, bytes.length - 48))],
-  ])('sets it aside, and goes on in doubt: %s', async (_, damage) => {
+  ])('quarantines it, and continues in doubt: %s', async (_, damage) => {
     await prepare(3, 4)
     // The second start moves into a table what the first one has logged.
     await opened(async () => {})
     await damage()
     const found = await opened(async ({ doubt, identity }) => [doubt?.reason, identity.incarnation])
-    expect(found).toEqual([expect.stringContaining(`set aside in ${join(dataDir, 'lost-1000')}`), 'life-1'])
+    expect(found).toEqual([expect.stringContaining(`it was moved to ${join(dataDir, 'lost-1000')}`), 'life-1'])
     expect((await readdir(dataDir)).sort()).toEqual(['boot', 'lost-1000', 'store', 'wal'])
     expect(await lastIndex()).toBe(9)
     expect(await doubt()).toMatchObject({ reason: found[0] })

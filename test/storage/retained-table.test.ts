@@ -37,7 +37,7 @@ class Run {
   #position = 0
 
   put(index: number): void {
-    this.table.put(...this.#mint(index))
+    this.table.put(...this.#generate(index))
   }
 
   takeOver(first: number, count: number): void {
@@ -49,7 +49,7 @@ class Run {
     const had: number[] = []
     for (let index = first; index < first + count; index++) {
       const known = this.model.get(index)
-      const [, ...place] = this.#mint(index)
+      const [, ...place] = this.#generate(index)
       log.push(...place)
       if (known === undefined) continue
       had.push(index)
@@ -86,7 +86,7 @@ class Run {
     expect(new Map(this.table.use)).toEqual(useOf(this.model.values()))
   }
 
-  #mint(index: number): Row {
+  #generate(index: number): Row {
     this.#position++
     const row: Row = [index, this.#position % 9, 7, this.#position % 1000]
     this.model.set(index, row)
@@ -102,7 +102,7 @@ test('after any puts, takeovers and drops a scan finds every row that is left, o
         if (each.type === 'put') run.put(each.index)
         else if (each.type === 'run') for (let i = 0; i < each.count; i++) run.put(each.from + i * 3)
         else if (each.type === 'takeOver') {
-          // A compaction that is under way never concerns entries that the log still holds.
+          // A compaction that is in progress never concerns entries that the log still holds.
           while (run.table.purge(10_000));
           run.takeOver(each.from, each.count)
         } else if (each.type === 'drop') run.drop(each.before, each.modulus)

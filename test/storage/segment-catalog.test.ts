@@ -28,11 +28,11 @@ describe('a segment that made records void', () => {
     expect(removable(6)).toEqual([])
   })
 
-  test('may go together with the last of these segments', () => {
+  test('may be removed together with the last of these segments', () => {
     expect(removable(4, 5, 6)).toEqual([4, 5, 6])
   })
 
-  test('may go when these segments are gone, though older ones stay', () => {
+  test('may be removed when these segments are gone, though older ones stay', () => {
     remove(4, 5)
     expect(removable(6, 7)).toEqual([6, 7])
     expect(removable(2, 6)).toEqual([2, 6])
@@ -48,20 +48,20 @@ describe('a segment that made records void', () => {
     expect(removable(6)).toEqual([6])
   })
 
-  test('goes after the segments that it guards, and these go after those that they guard', () => {
+  test('is removed after the segments that it guards, and these after those that they guard', () => {
     catalog.guard(8, 6)
     expect(removable(5, 6, 7, 8)).toEqual([5, 7])
     expect(removable(4, 5, 6, 8)).toEqual([4, 5, 6])
     expect(removable(4, 5, 6, 7, 8)).toEqual([4, 5, 6, 7, 8])
   })
 
-  test('may go at any time if the void records were its own', () => {
+  test('may be removed at any time if the void records were its own', () => {
     catalog.guard(8, 8)
     expect(removable(8)).toEqual([8])
   })
 })
 
-test('a damaged segment, and the one that tells of the damage, go only when nothing older is left', () => {
+test('a damaged segment, and the one that records the damage, are removed only when nothing older is left', () => {
   catalog.guard(6, 4)
   catalog.distrust(3, 7)
   remove(4, 5)

@@ -1,4 +1,4 @@
-/** Tests files of removed segments that become segments again. The power may go at each moment of that. */
+/** Tests files of removed segments that become segments again. The power may fail at each moment of that. */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { isSpareName, segmentName, segmentSequence } from '../../node/storage/log/segment.ts'
@@ -7,7 +7,7 @@ import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/st
 import type { Wal, WalOptions } from '../../node/storage/wal.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
 import { STRIDE } from '../support/property.ts'
-import { findStrangers } from './support/strangers.ts'
+import { findForeignBatches } from './support/foreign-batches.ts'
 import { directory, group, readWhole, World } from './support/world.ts'
 
 const segmentBytes = 8192
@@ -85,7 +85,7 @@ test('some removed segments become spares, and the spares become the next segmen
   expect(bench.spares).toEqual([])
   const now = bench.segments.map((sequence) => bench.placeOf(segmentName(sequence)))
   for (const place of before) expect(now.includes(place)).toBe(true)
-  expect(findStrangers(world, bench.removed)).toEqual([])
+  expect(findForeignBatches(world, bench.removed)).toEqual([])
   await world.settle(bench.wal.close())
   await bench.open({ mustExist: true, checkpoint: { group, mark: { index: 59, term: 1 } } })
   expect(bench.wal.report).toMatchObject({ damages: [], forgets: false })
@@ -103,7 +103,7 @@ test('a spare stays a spare if a stop interrupts its filling with zeros', async 
   await world.settle(bench.fill(12, 60_000))
   await world.settle(bench.wal.close())
   expect(bench.spares).toHaveLength(SPARES_MAX)
-  expect(findStrangers(world, bench.removed)).toEqual([])
+  expect(findForeignBatches(world, bench.removed)).toEqual([])
 })
 
 test('while the disk is nearly full no spare is kept, and existing ones are removed', async () => {
@@ -134,7 +134,7 @@ test('files are removed if new segments have another size', async () => {
   expect(bench.spares).toEqual([])
 })
 
-test('a start removes the spares that it finds, whatever is in them, and takes a missing one for no damage', async () => {
+test('a start removes the spares that it finds, whatever is in them, and does not report a missing one as damage', async () => {
   const bench = new Bench()
   const { world } = bench
   await bench.open()
@@ -187,7 +187,7 @@ test('after a power loss at any moment no segment holds records of an older one,
     const { bench } = run
     isOver = run.isOver
     recycled += bench.spares.length
-    expect(findStrangers(bench.world, bench.removed).length, `after ${steps} steps`).toBeLessThan(2)
+    expect(findForeignBatches(bench.world, bench.removed).length, `after ${steps} steps`).toBeLessThan(2)
     const index = bench.wal.group(group).held.index.firstIndex - 1
     const mark = { index, term: index === 0 ? 0 : 1 }
     await bench.open({ mustExist: true, checkpoint: { group, mark } })
@@ -198,7 +198,7 @@ test('after a power loss at any moment no segment holds records of an older one,
     expect(lastIndex).toBeGreaterThanOrEqual(bench.synced)
     if (firstIndex === 1) await bench.world.settle(readWhole(log, lastIndex))
     // After the end of the log there are only zeros, so the next batches are not taken for torn ones.
-    expect(findStrangers(bench.world, bench.removed)).toEqual([])
+    expect(findForeignBatches(bench.world, bench.removed)).toEqual([])
     await bench.world.settle(bench.wal.close())
   }
   expect(recycled).toBeGreaterThan(100 / STRIDE)

@@ -9,7 +9,7 @@ import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { patientFiles } from '../../node/storage/files/retrying-files.ts'
 import { isShortage, Patience } from '../../node/storage/files/shortage-retry.ts'
 import { HandClock, rest } from '../checkpointing/support.ts'
-import { type Told, writeStarved } from './support/starved-storage.ts'
+import { type Result, writeStarved } from './support/starved-storage.ts'
 
 const refusal = (code: string, syscall: string) =>
   Object.assign(new Error(`${code}: no, ${syscall}`), { code, syscall })
@@ -50,26 +50,26 @@ function failingFiles(errors: Error[]): Files & { readonly opens: unknown[] } {
 
 function waiting(errors: Error[]) {
   const clock = new HandClock()
-  let told = 0
-  const patience = new Patience({ clock, onShortage: () => told++ })
+  let reported = 0
+  const patience = new Patience({ clock, onShortage: () => reported++ })
   const files = failingFiles(errors)
-  return { clock, patience, files, patient: patientFiles(files, patience), told: () => told }
+  return { clock, patience, files, retrying: patientFiles(files, patience), reported: () => reported }
 }
 
 test('an open is tried again for as long as the shortage lasts while the node serves', async () => {
-  const { clock, patience, patient, told } = waiting(Array.from({ length: 150 }, () => refusal('EMFILE', 'open')))
+  const { clock, patience, retrying, reported } = waiting(Array.from({ length: 150 }, () => refusal('EMFILE', 'open')))
   patience.serve()
-  const opened = patient.open('a')
+  const opened = retrying.open('a')
   await rest()
   for (let i = 0; i < 150; i++) await clock.advance(100)
   await expect(opened).resolves.toBeDefined()
-  expect(told()).toBe(150)
+  expect(reported()).toBe(150)
 })
 
 test('before a node serves, and once it stops, an open gives up after ten seconds', async () => {
-  const { clock, patience, patient } = waiting(Array.from({ length: 1_000 }, () => refusal('ENFILE', 'open')))
+  const { clock, patience, retrying } = waiting(Array.from({ length: 1_000 }, () => refusal('ENFILE', 'open')))
   const outcomes: unknown[] = []
-  const open = () => void patient.open('a').catch((error: unknown) => outcomes.push(error))
+  const open = () => void retrying.open('a').catch((error: unknown) => outcomes.push(error))
   open()
   await rest()
   await clock.advance(9_900)
@@ -88,8 +88,8 @@ test('before a node serves, and once it stops, an open gives up after ten second
 })
 
 test('a file that was created before memory ran out is opened, not created again', async () => {
-  const { clock, files, patient } = waiting([refusal('ENOMEM', 'open'), refusal('EEXIST', 'open')])
-  const opened = patient.open('a', { create: true })
+  const { clock, files, retrying } = waiting([refusal('ENOMEM', 'open'), refusal('EEXIST', 'open')])
+  const opened = retrying.open('a', { create: true })
   await rest()
   await clock.advance(100)
   await expect(opened).resolves.toBeDefined()
@@ -97,9 +97,9 @@ test('a file that was created before memory ran out is opened, not created again
 })
 
 test('a failed disk is reported at once', async () => {
-  const { patient, told } = waiting([refusal('EIO', 'open')])
-  await expect(patient.open('a')).rejects.toMatchObject({ code: 'EIO' })
-  expect(told()).toBe(0)
+  const { retrying, reported } = waiting([refusal('EIO', 'open')])
+  await expect(retrying.open('a')).rejects.toMatchObject({ code: 'EIO' })
+  expect(reported()).toBe(0)
 })
 
 test('the error of a shortage says that the disk may be fine', () => {
@@ -120,9 +120,9 @@ test('log and store lose nothing while the process has no descriptor left', asyn
     })
     let output = ''
     for await (const chunk of child.stdout) output += chunk
-    const told = JSON.parse(output) as Told
-    expect(told).toMatchObject({ entries: 60, values: 60 })
-    expect(told.failedAttempts).toBeGreaterThan(5)
+    const reported = JSON.parse(output) as Result
+    expect(reported).toMatchObject({ entries: 60, values: 60 })
+    expect(reported.failedAttempts).toBeGreaterThan(5)
   } finally {
     await rm(folder, { recursive: true })
   }

@@ -1,4 +1,4 @@
-/** The simulated disk is a judge in many tests. Here it is tested itself. */
+/** Many tests depend on the simulated disk. This file tests the simulation itself. */
 import { describe, expect, test } from 'vitest'
 import { World } from './support/world.ts'
 
@@ -22,7 +22,7 @@ describe('a crash', () => {
     }
   })
 
-  test('leaves old, new and torn sectors of a write under way, and changes nothing else', async () => {
+  test('leaves old, new and torn sectors of a write in progress, and changes nothing else', async () => {
     const seen = { old: 0, new: 0, torn: 0, all: 0, none: 0 }
     for (let seed = 0; seed < 200; seed++) {
       const world = new World(seed)

@@ -18,7 +18,7 @@ const stores = {
   },
   'without a checkpoint that vanished': (world) => world.vanish('checkpoint'),
   'without a table of contents': (world) => world.vanish('contents'),
-  'with a rotten table of contents': ({ store }) => store.rot('contents'),
+  'with a corrupt table of contents': ({ store }) => store.rot('contents'),
 } satisfies Record<string, (world: StorageWorld) => void | Promise<void>>
 
 /** What was done to its log. For a checkpoint ahead of the log, that checkpoint is put into the store. */
@@ -85,9 +85,9 @@ const table: readonly [
   ['whole', 'older', 'ok', '1–20', '1–20'],
 
   ['whole', 'without a checkpoint that vanished', 'ok', '1–20', '1–20'],
-  // Nobody can tell whether there was a doubt.
+  // It is unknown whether there was a doubt.
   ['whole', 'without a table of contents', 'ok', '1–20 ?', '1–20 ?'],
-  ['whole', 'with a rotten table of contents', 'ok', '1–20 ?', '1–20 ?'],
+  ['whole', 'with a corrupt table of contents', 'ok', '1–20 ?', '1–20 ?'],
 
   ['compacted', 'ok', 'ok', '11–20', '11–20'],
   ['compacted', 'without a checkpoint that vanished', 'ok', '1–0 ?', 'DamagedLog'],
@@ -197,7 +197,7 @@ describe('a doubt', () => {
     expect(await world.with(async ({ doubt }) => doubt)).toBeUndefined()
   })
 
-  test('is in force again after its mark has rotted', async () => {
+  test('is raised again after its mark was corrupted', async () => {
     const world = new StorageWorld()
     await world.prepare({ voters: 3, compacted: false })
     await world.damageEntry(15)
@@ -206,7 +206,7 @@ describe('a doubt', () => {
     expect(await world.with(async ({ doubt }) => doubt?.reason)).toContain('record of the store')
   })
 
-  test.each(['doubt', 'identity'])('is in force again after this record has vanished: %s', async (key) => {
+  test.each(['doubt', 'identity'])('is raised again after this record has vanished: %s', async (key) => {
     const world = new StorageWorld()
     await world.prepare({ voters: 3, compacted: false })
     await world.damageEntry(15)
@@ -232,7 +232,7 @@ describe('a doubt', () => {
     expect(await numberOf()).toBeLessThan(second)
   })
 
-  test('is durable before the log is cut, whenever the power goes', async () => {
+  test('is durable before the log is truncated, whenever the power fails', async () => {
     const damaged = async (seed: number): Promise<StorageWorld> => {
       const world = new StorageWorld(seed)
       await world.prepare({ voters: 3, compacted: false })
@@ -280,7 +280,7 @@ test('a rebuilt identity learns its cluster from the checkpoint', async () => {
 describe('a rebuilt identity without a checkpoint', () => {
   const isFounded = (world: StorageWorld) => world.with(async ({ identity }) => identity.founded)
 
-  test('knows from its log that there was a cluster, at each later start too, so that it founds no other', async () => {
+  test('knows from its log that there was a cluster, at each later start too, so that it bootstraps no other', async () => {
     const world = new StorageWorld()
     await world.prepare({ voters: 3, compacted: true })
     world.store.lose()
@@ -288,7 +288,7 @@ describe('a rebuilt identity without a checkpoint', () => {
     expect([await isFounded(world), await isFounded(world)]).toEqual([true, true])
   })
 
-  test('knows this even if the first entry of the log is damaged, whenever the power goes', async () => {
+  test('knows this even if the first entry of the log is damaged, whenever the power fails', async () => {
     for (let ms = 0; ms < 30; ms++) {
       const world = new StorageWorld()
       await world.prepare({ voters: 3, compacted: false })
@@ -302,7 +302,7 @@ describe('a rebuilt identity without a checkpoint', () => {
     }
   })
 
-  test('takes part in the founding of its cluster if nothing was ever in its log', async () => {
+  test('takes part in the bootstrap of its cluster if nothing was ever in its log', async () => {
     const world = new StorageWorld()
     await world.with(async () => {})
     world.store.lose()
@@ -327,7 +327,7 @@ test('a data directory of another node is refused, with and without its store', 
   await expect(world.open({ nodeId: 'n2' })).rejects.toMatchObject({ code: 'ForeignDirectory' })
 })
 
-test('if a crash interrupts an install after its checkpoint was stored, the log goes on after that checkpoint, without a doubt', async () => {
+test('if a crash interrupts an install after its checkpoint was stored, the log continues after that checkpoint, without a doubt', async () => {
   const world = new StorageWorld()
   await world.prepare({ voters: 3, compacted: false })
   await world.putCheckpoint(30, 'installed')
@@ -340,7 +340,7 @@ test('if a crash interrupts an install after its checkpoint was stored, the log 
   expect(await outcomeOf(world, false)).toBe('31–31')
 })
 
-test('tells the free bytes of its disk', async () => {
+test('reports the free bytes of its disk', async () => {
   const world = new StorageWorld()
   world.world.files.free = 12_345
   expect(await world.with(({ freeBytes }) => freeBytes())).toBe(12_345)

@@ -25,7 +25,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
   const { TermRuns } = await import('../../node/storage/log/term-runs.ts')
   const { EntryType } = await import('../../raft/index.ts')
 
-  /** How often the busiest function was called since the last look. */
+  /** How often the busiest function was called since the last call. */
   async function takeCalls(): Promise<number> {
     const { result } = await session.post('Profiler.takePreciseCoverage')
     const functions = result.filter(({ url }) => url.includes('/node/storage/')).flatMap((script) => script.functions)

@@ -26,7 +26,7 @@ async function written(world: World) {
   return { wal, log }
 }
 
-/** From now on reads that touch these bytes of the first segment fail, as reads of a rotten sector do. */
+/** From now on reads that touch these bytes of the first segment fail, as reads of a corrupt sector do. */
 function spoil(world: World, from: number, to: number, code = 'EIO'): void {
   const { files } = world
   const open = files.open.bind(files)
@@ -53,7 +53,7 @@ async function started(world: World, checkpoint = 0) {
 }
 
 describe('a sector that cannot be read', () => {
-  test('is reported as damage by a start, which goes on with all the rest', async () => {
+  test('is reported as damage by a start, which continues with all the rest', async () => {
     const world = new World()
     await world.settle((await written(world)).wal.close())
     spoil(world, 15_000, 15_512)
@@ -66,7 +66,7 @@ describe('a sector that cannot be read', () => {
     expect(read[3]?.data).toEqual(entry(5).data)
   })
 
-  test('under the last batch is not taken for a place that was never written', async () => {
+  test('under the last batch is not mistaken for space that was never written', async () => {
     const world = new World()
     const log = (await world.open(options)).group(group)
     // Each batch takes one sector, after those of the header and of a marker. The seventh one begins a page. Everything

@@ -16,7 +16,7 @@ function listed<T>(use: (store: Store) => Promise<T>): Promise<T> {
   return withStore(disk, async (store) => use(await VerifiedStore.open(store)))
 }
 
-async function look(store: Store, key: string): Promise<number[] | 'damaged' | undefined> {
+async function read(store: Store, key: string): Promise<number[] | 'damaged' | undefined> {
   try {
     const value = await store.get(key)
     return value && [...value]
@@ -26,8 +26,8 @@ async function look(store: Store, key: string): Promise<number[] | 'damaged' | u
   }
 }
 
-const lookAt = (...keys: string[]) =>
-  listed(async (store) => Object.fromEntries(await Promise.all(keys.map(async (key) => [key, await look(store, key)]))))
+const readAll = (...keys: string[]) =>
+  listed(async (store) => Object.fromEntries(await Promise.all(keys.map(async (key) => [key, await read(store, key)]))))
 
 /** Changes the disk without the knowledge of the store. */
 function behindItsBack(change: (values: Map<string, Uint8Array>) => void): void {
@@ -36,21 +36,21 @@ function behindItsBack(change: (values: Map<string, Uint8Array>) => void): void 
   disk.restore(values)
 }
 
-describe('a listed store', () => {
+describe('a verified store', () => {
   test('returns what was written, and nothing for keys that were deleted or never written', async () => {
     await listed(async (store) => {
       await store.write({ puts: [['a', bytes(1)], ['b', bytes(2)]] }) // biome-ignore format: one line
       await store.write({ puts: [['a', bytes(3)]], deletes: ['b', 'never'] })
-      expect([await look(store, 'a'), await look(store, 'b'), await look(store, 'c')]).toEqual([[3], undefined, undefined]) // biome-ignore format: one line
+      expect([await read(store, 'a'), await read(store, 'b'), await read(store, 'c')]).toEqual([[3], undefined, undefined]) // biome-ignore format: one line
     })
-    expect(await lookAt('a', 'b', 'c')).toEqual({ a: [3], b: undefined, c: undefined })
+    expect(await readAll('a', 'b', 'c')).toEqual({ a: [3], b: undefined, c: undefined })
   })
 
-  test('reads the result of all writes before the call, even while they are under way', async () => {
+  test('reads the result of all writes before the call, even while they are in progress', async () => {
     await listed(async (store) => {
       const seen = [1, 2, 3].flatMap((n) => {
         void store.write({ puts: [['a', bytes(n)]] })
-        return look(store, 'a')
+        return read(store, 'a')
       })
       expect(await Promise.all(seen)).toEqual([[1], [2], [3]])
     })
@@ -64,33 +64,33 @@ describe('a listed store', () => {
       values.delete('a')
       for (const key of ['b', 'c']) values.set(key, older.get(key) as Uint8Array)
     })
-    expect(await lookAt('a', 'b', 'c')).toEqual({ a: 'damaged', b: 'damaged', c: 'damaged' })
+    expect(await readAll('a', 'b', 'c')).toEqual({ a: 'damaged', b: 'damaged', c: 'damaged' })
     // This lasts until the value is written anew or deleted.
     await listed((store) => store.write({ puts: [['a', bytes(5)]], deletes: ['b'] }))
-    expect(await lookAt('a', 'b', 'c')).toEqual({ a: [5], b: undefined, c: 'damaged' })
+    expect(await readAll('a', 'b', 'c')).toEqual({ a: [5], b: undefined, c: 'damaged' })
   })
 
   test.each([
     ['is gone', () => behindItsBack((values) => values.delete('contents'))],
-    ['is rotten', () => disk.rot('contents')],
+    ['is corrupt', () => disk.rot('contents')],
   ])(
-    'whose table of contents %s trusts the values that are there, and takes the missing ones for lost',
+    'whose table of contents %s trusts the values that are there, and counts the missing ones as lost',
     async (_, damage) => {
       await listed((store) => store.write({ puts: [['a', bytes(1)]] }))
       damage()
-      expect(await lookAt('a', 'b')).toEqual({ a: [1], b: 'damaged' })
+      expect(await readAll('a', 'b')).toEqual({ a: [1], b: 'damaged' })
       await listed((store) => store.write({ puts: [['c', bytes(2)]] }))
-      expect(await lookAt('a', 'b', 'c')).toEqual({ a: [1], b: undefined, c: [2] })
+      expect(await readAll('a', 'b', 'c')).toEqual({ a: [1], b: undefined, c: [2] })
     },
   )
 
   test('that never held anything reports no loss', async () => {
-    expect(await lookAt('a')).toEqual({ a: undefined })
+    expect(await readAll('a')).toEqual({ a: undefined })
   })
 
   test('that holds nothing but chunks has lost the record that they belong to', async () => {
     await withStore(disk, (store) => store.write({ puts: [['chunk/1', bytes(1)]] }))
-    expect(await lookAt('a', 'chunk/1', 'chunk/2')).toEqual({ a: 'damaged', 'chunk/1': [1], 'chunk/2': undefined })
+    expect(await readAll('a', 'chunk/1', 'chunk/2')).toEqual({ a: 'damaged', 'chunk/1': [1], 'chunk/2': undefined })
   })
 
   test('has the old values or the new ones after a crash, and a table of contents that fits', async () => {
@@ -101,7 +101,7 @@ describe('a listed store', () => {
       void store.write({ puts: [['a', bytes(round)], ['b', bytes(round)]] }) // biome-ignore format: one line
       await new Promise((resolve) => setImmediate(resolve))
       disk.crash()
-      const { a, b } = await lookAt('a', 'b')
+      const { a, b } = await readAll('a', 'b')
       expect([a, b]).not.toContain('damaged')
       outcomes.add(String(a?.[0] === round))
     }

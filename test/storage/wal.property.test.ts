@@ -152,10 +152,10 @@ class Run {
 
   #append({ group: which, cutBack, sizes, vote, empty }: Operation & { type: 'append' }): void {
     const state = this.#states[which]
-    // Committed entries are never cut.
+    // Committed entries are never truncated.
     const firstIndex = Math.max(state.hardState.commit + 1, state.entries.length + 1 - cutBack)
     const before = state.entries[firstIndex - 2]
-    // Only a newer leader cuts, with entries of its own term.
+    // Only a newer leader truncates, with entries of its own term.
     const term = Math.max(before?.term ?? 1, state.hardState.term) + (cutBack > 0 ? 1 : 0)
     const entries = (empty ? [] : sizes).map((size, i): Entry => {
       this.#written++
@@ -225,7 +225,7 @@ function same(a: State, b: State): boolean {
   return JSON.stringify(comparable(a)) === JSON.stringify(comparable(b))
 }
 
-test('after any history of appends, cuts, crashes and restarts every resolved append is there, and nothing else', async () => {
+test('after any history of appends, truncations, crashes and restarts every resolved append is there, and nothing else', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(), fc.array(operation, { minLength: 5, maxLength: 60 }), async (seed, operations) => {
       const run = new Run(seed)

@@ -23,7 +23,7 @@ async function openLogged(world: World, options: Partial<WalOptions> = {}): Prom
 }
 
 describe('group commit', () => {
-  test('appends that arrive while a write is under way become one write, whatever the group', async () => {
+  test('appends that arrive while a write is in progress become one write, whatever the group', async () => {
     const world = new World()
     const { wal, writes } = await openLogged(world)
     const first = wal.group(group).append({ entries: [entry(1)] })
@@ -112,7 +112,7 @@ describe('the marker of an idle log', () => {
     expect(writes.filter((bytes) => bytes === 40)).toHaveLength(1)
   })
 
-  test('is written by an orderly close', async () => {
+  test('is written by a graceful close', async () => {
     const world = new World()
     const { wal, writes } = await openLogged(world)
     const appended = wal.group(group).append({ entries: [entry(1)] })
@@ -178,7 +178,7 @@ describe('segments', () => {
 })
 
 describe('reading', () => {
-  test('reports a body that rotted since it was written, and returns nothing', async () => {
+  test('reports a body that was corrupted since it was written, and returns nothing', async () => {
     const world = new World()
     const wal = await world.open()
     const log = wal.group(group)
@@ -216,10 +216,10 @@ describe('after a failed write (trap 21)', () => {
       await world.pass(1_000)
       const { bytesWritten } = world.files.counts
       world.files.failNext('write', code)
-      const underWay = log.append({ entries: [entry(2)] })
+      const inProgress = log.append({ entries: [entry(2)] })
       await world.pass(0)
       const waiting = [log.append({ entries: [entry(3)] }), wal.group(otherGroup).append({ entries: [entry(1)] })]
-      const outcomes = await world.settle(Promise.allSettled([underWay, ...waiting]))
+      const outcomes = await world.settle(Promise.allSettled([inProgress, ...waiting]))
       for (const outcome of outcomes) {
         expect(outcome).toMatchObject({
           status: 'rejected',

@@ -7,28 +7,29 @@ import { decodeSegmentHeader, SECTOR_BYTES, segmentSeed, segmentSequence } from 
 import { isRemoved, type RemovedSegments } from '../../../node/storage/store/segment-manifest.ts'
 import { directory, identity, type World } from './world.ts'
 
-export interface Stranger {
+export interface ForeignBatch {
   readonly sequence: number
   readonly offset: number
 }
 
 /**
- * A torn write may look like a stranger, but a crash leaves at most one. Files that the manifest lists do not count.
+ * A torn write may look like a foreign batch, but a crash leaves at most one. Files that the manifest lists do not
+ * count.
  */
-export function findStrangers(world: World, removed: RemovedSegments): Stranger[] {
-  const found: Stranger[] = []
+export function findForeignBatches(world: World, removed: RemovedSegments): ForeignBatch[] {
+  const found: ForeignBatch[] = []
   for (const path of world.files.paths(directory)) {
     const sequence = segmentSequence(path.slice(directory.length + 1))
     if (sequence === undefined || isRemoved(removed, sequence)) continue
     const bytes = Buffer.from(world.files.contents(path))
     for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
-      if (isStrange(bytes, offset, sequence)) found.push({ sequence, offset })
+      if (isForeign(bytes, offset, sequence)) found.push({ sequence, offset })
     }
   }
   return found
 }
 
-function isStrange(bytes: Buffer, offset: number, sequence: number): boolean {
+function isForeign(bytes: Buffer, offset: number, sequence: number): boolean {
   if (offset === 0) {
     const header = decodeSegmentHeader(bytes)
     return header !== undefined && header !== 'unknownVersion' && header.sequence !== sequence

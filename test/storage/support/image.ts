@@ -1,4 +1,6 @@
-/** A small log as it lies on the disk, with the places of its batches. The recovery tests cut it and flip its bytes. */
+/**
+ * A small log as it is on disk, with the locations of its batches. The recovery tests truncate it and flip its bytes.
+ */
 import { join } from 'node:path'
 import type { File, Files } from '../../../node/storage/files/files.ts'
 import { segmentName } from '../../../node/storage/log/segment.ts'

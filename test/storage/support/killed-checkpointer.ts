@@ -1,6 +1,6 @@
 /**
- * Makes one checkpoint after the other until its process is killed. Prints the index of each checkpoint that is in
- * force.
+ * Makes one checkpoint after the other until its process is killed. Prints the index of each checkpoint that is
+ * committed.
  */
 import { writeSync } from 'node:fs'
 import { nodeFiles } from '../../../node/storage/files/node-files.ts'

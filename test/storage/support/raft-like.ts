@@ -1,10 +1,10 @@
 /**
  * A log that is used as Raft, checkpoints, installs and compactions use it, and a model of what it must hold. The
- * property test of all that together runs it on a disk that crashes, tears and rots.
+ * property test of all that together runs it on a disk with crashes, torn writes and corruption.
  *
  * The model knows the *truth*: what the cluster has committed at each index. It also has the list of all records in the
  * order of the calls. What a start finds must be the effect of a prefix of that list that covers every resolved call.
- * Otherwise the start must say what it lacks.
+ * Otherwise the start must report what it lacks.
  */
 import assert from 'node:assert/strict'
 import { expect } from 'vitest'
@@ -14,7 +14,7 @@ import type { RecoveryReport } from '../../../node/storage/start/recovery-report
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../../node/storage/store/segment-manifest.ts'
 import type { Wal } from '../../../node/storage/wal.ts'
 import { type Entry, EntryType, type HardState } from '../../../raft/index.ts'
-import { findStrangers } from './strangers.ts'
+import { findForeignBatches } from './foreign-batches.ts'
 import { directory, group, World } from './world.ts'
 
 type Record =
@@ -61,7 +61,7 @@ export class RaftLike {
   /** Indexes that messages refer to. */
   needed = new Set<number>()
   checkpoint: { mark: { index: number; term: number; membership: Entry }; origin: 'local' | 'installed' } | undefined
-  readonly seen = { damages: 0, forgets: 0, torn: 0, removed: 0, rewritten: 0, repaired: 0, installs: 0, misfits: 0 }
+  readonly seen = { damages: 0, forgets: 0, torn: 0, removed: 0, rewritten: 0, repaired: 0, installs: 0, mismatches: 0 }
   #state = emptyState()
   /** The state to which the records in `#records` are applied. */
   #foundation = emptyState()
@@ -88,7 +88,7 @@ export class RaftLike {
     const state = this.#state
     const { commit } = state.hardState
     const floor = Math.max(commit, state.base.index, this.checkpoint?.mark.index ?? 0)
-    // The leader knows what is committed, so a log that differs is cut there.
+    // The leader knows what is committed, so a log that differs is truncated there.
     const differs = state.log.find((entry) => entry.index <= this.truth.length && !this.#isTrue(entry))
     const wanted = Math.min(lastOf(state) + 1 - cutBack, differs?.index ?? Number.POSITIVE_INFINITY)
     const first = Math.max(floor + 1, wanted)
@@ -97,9 +97,9 @@ export class RaftLike {
     const entries: Entry[] = []
     for (const [i, size] of sizes.entries()) {
       const index = first + i
-      // A committed entry is the same whoever sends it again.
+      // A committed entry is the same whichever leader sends it again.
       const known = this.truth[index - 1]
-      const entry = known ?? this.#mint(index, term, size)
+      const entry = known ?? this.#generate(index, term, size)
       term = Math.max(term, entry.term)
       entries.push(entry)
     }
@@ -112,14 +112,16 @@ export class RaftLike {
     // If entries replace others, Raft may say at once that the new ones are committed. On the disk the commit index
     // must not cover them before they are there.
     const isCut = first <= lastOf(state)
-    const told = isCut ? { ...hardState, commit: Math.min(hardState.commit, Math.max(commit, first - 1)) } : hardState
+    const reported = isCut
+      ? { ...hardState, commit: Math.min(hardState.commit, Math.max(commit, first - 1)) }
+      : hardState
     this.#records.push(
-      { type: 'hardState', hardState: told },
+      { type: 'hardState', hardState: reported },
       ...entries.map((entry) => ({ type: 'entry', entry }) as const),
     )
-    apply(state, { type: 'hardState', hardState: told })
+    apply(state, { type: 'hardState', hardState: reported })
     for (const entry of entries) apply(state, { type: 'entry', entry })
-    for (let index = this.truth.length + 1; index <= told.commit; index++) {
+    for (let index = this.truth.length + 1; index <= reported.commit; index++) {
       this.truth.push(state.log[index - state.base.index - 1] as Entry)
     }
     this.#await(this.log.append({ hardState, entries }))
@@ -170,7 +172,7 @@ export class RaftLike {
     const target = Math.max(lastOf(this.#state), this.truth.length) + ahead
     const term = Math.max(this.#termFloor, this.#state.hardState.term, this.truth.at(-1)?.term ?? 0) + 1
     while (this.truth.length < target) {
-      this.truth.push(this.#mint(this.truth.length + 1, term, sizes[this.truth.length % sizes.length] ?? 0))
+      this.truth.push(this.#generate(this.truth.length + 1, term, sizes[this.truth.length % sizes.length] ?? 0))
     }
     const references = this.truth.map(({ index }) => index).filter(isLive)
     const missing = (await this.log.missing(references)).map((index) => this.truth[index - 1] as Entry)
@@ -183,13 +185,13 @@ export class RaftLike {
     this.#reset(this.checkpoint.mark)
   }
 
-  // ---- death and return
+  // ---- crash and restart
 
   crash(): void {
     this.#life++
     this.world.files.crash()
-    // One batch may be torn, which leaves one stranger.
-    if (!this.#wasDamaged) expect(findStrangers(this.world, this.#removed).length).toBeLessThan(2)
+    // One batch may be torn, which leaves one foreign batch.
+    if (!this.#wasDamaged) expect(findForeignBatches(this.world, this.#removed).length).toBeLessThan(2)
     this.#unanswered = []
     this.#compacting = undefined
   }
@@ -216,17 +218,17 @@ export class RaftLike {
     else this.world.files.setContents(path, this.world.files.contents(path).slice(0, which % 9_000))
   }
 
-  /** Opens the log and judges what it finds, twice. Then fetches missing entries as the node would. */
+  /** Opens the log and validates what it finds, twice. Then fetches missing entries as the node would. */
   async open(): Promise<void> {
     // A leader never makes two entries with one index and term. So entries after a crash get a higher term.
     this.#termFloor = this.#termMax + 1
     const first = await this.#start()
-    await this.#judge(first)
+    await this.#validate(first)
     const before = await this.#summary()
     if (first.length > 0) {
       this.crash()
       const second = await this.#start()
-      expect(second, 'a second start has nothing to tell').toEqual([])
+      expect(second, 'a second start has nothing to report').toEqual([])
       expect(await this.#summary(), 'a second start finds the same').toEqual(before)
     }
     this.#isDamaged = false
@@ -235,28 +237,29 @@ export class RaftLike {
   }
 
   async #start(): Promise<RecoveryReport[]> {
-    const told: RecoveryReport[] = []
+    const reported: RecoveryReport[] = []
     this.wal = await this.world.open({
       segmentBytes: 8192,
       batchBytesMax: 4000,
       idleMarkerMs: 20,
       mustExist: this.#life > 0,
       manifest: this.#manifest(),
-      onDoubt: async (report) => void told.push(report),
+      onDoubt: async (report) => void reported.push(report),
       ...(this.checkpoint && { checkpoint: { group, mark: this.checkpoint.mark } }),
     })
     this.log = this.wal.group(group)
-    const misfit = findMisfit(this.log.recovered(), this.checkpoint)
-    if (misfit !== undefined) {
-      this.seen.misfits++
-      if (misfit.forgets) expect(told, `${misfit.what}: noticed by the log already`).toMatchObject([{ forgets: true }])
-      await this.world.settle(this.log.reset(misfit.base))
+    const mismatch = findMisfit(this.log.recovered(), this.checkpoint)
+    if (mismatch !== undefined) {
+      this.seen.mismatches++
+      if (mismatch.forgets)
+        expect(reported, `${mismatch.what}: noticed by the log already`).toMatchObject([{ forgets: true }])
+      await this.world.settle(this.log.reset(mismatch.base))
     }
-    return told
+    return reported
   }
 
-  async #judge(told: readonly RecoveryReport[]): Promise<void> {
-    const [report] = told
+  async #validate(reported: readonly RecoveryReport[]): Promise<void> {
+    const [report] = reported
     if (report?.torn !== undefined) this.seen.torn++
     if (report !== undefined && report.damages.length > 0) this.seen.damages++
     if (!this.#isDamaged) expect(report?.damages ?? [], 'crashes are never taken for damage').toEqual([])
@@ -399,7 +402,7 @@ export class RaftLike {
     const state: State = { ...this.#foundation, log: [...this.#foundation.log] }
     for (const record of this.#records.slice(0, this.#resolved)) apply(state, record)
     let last = lastOf(state)
-    // Entries that an append under way replaces do not count.
+    // Entries that an append in progress replaces do not count.
     for (const record of this.#records.slice(this.#resolved)) {
       if (record.type === 'entry') last = Math.min(last, record.entry.index - 1)
     }
@@ -421,7 +424,7 @@ export class RaftLike {
     return truth !== undefined && text(truth) === text(entry)
   }
 
-  #mint(index: number, term: number, size: number): Entry {
+  #generate(index: number, term: number, size: number): Entry {
     this.#written++
     this.#termMax = Math.max(this.#termMax, term)
     return { index, term, type: EntryType.command, data: Buffer.alloc(size, `${this.#written};`) }

@@ -19,7 +19,7 @@ const PIECE_BYTES = 128 * 1024
 /** Attempts that fail before the shortage ends. */
 const ATTEMPTS = 3
 
-export interface Told {
+export interface Result {
   readonly failedAttempts: number
   /** How many entries and values are there in the end, as they were written. */
   readonly entries: number
@@ -83,5 +83,5 @@ export async function writeStarved(folder: string): Promise<void> {
   }
   await wal.close()
   await store.close()
-  console.log(JSON.stringify({ failedAttempts, entries, values } satisfies Told))
+  console.log(JSON.stringify({ failedAttempts, entries, values } satisfies Result))
 }

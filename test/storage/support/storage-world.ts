@@ -31,7 +31,7 @@ export class StorageWorld {
   readonly store: SimulatedStore
   wall = 1_000
   #voters = 3
-  #minted = 0
+  #generated = 0
 
   constructor(seed = 1) {
     this.world = new World(seed)
@@ -50,7 +50,7 @@ export class StorageWorld {
       openStore: () => this.store.open(),
       group,
       alone: false,
-      mintIncarnation: () => `life-${++this.#minted}`,
+      mintIncarnation: () => `life-${++this.#generated}`,
       wallNow: () => this.wall,
       segmentBytes: 5_120,
       ...overrides,
@@ -102,7 +102,7 @@ export class StorageWorld {
     })
   }
 
-  /** Removes a value of the store without an error, as rot may do it. */
+  /** Removes a value of the store without an error, as corruption may. */
   vanish(key: string): void {
     if (!this.store.has(key)) throw new Error(`there is no '${key}'`)
     this.store.restore(new Map([...this.store.image()].filter(([other]) => other !== key)))
@@ -152,10 +152,10 @@ export class StorageWorld {
     return new Map(paths.map((path) => [path, Buffer.from(this.world.files.contents(path))]))
   }
 
-  /** Opens the storage, and lets the power go after that time, perhaps before the storage is open. */
+  /** Opens the storage, and cuts the power after that time, perhaps before the storage is open. */
   async openAndCrash(ms: number): Promise<void> {
     openStorage(this.options()).catch(() => {})
-    // By now the first operation is on its way.
+    // By now the first operation is in progress.
     await new Promise((resolve) => process.nextTick(resolve))
     await this.world.pass(ms)
     this.world.files.crash()
