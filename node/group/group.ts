@@ -406,7 +406,7 @@ export class Group implements StateMachine {
     const { config, identity } = this.#options
     if (identity.founded) return
     const what = isFounder
-      ? 'bootstrapped a new, empty cluster'
+      ? 'bootstrapped a new cluster, which is empty'
       : 'joined a cluster with an empty data directory, and gets its data from the other members'
     // Several nodes on one host are a trial setup, which needs no warning.
     const level = config.loopbackOnly && voters.length > 1 ? 'info' : 'warn'

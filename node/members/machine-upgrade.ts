@@ -117,7 +117,7 @@ export class MachineUpgrade implements VersionRegister {
       const theirs = this.#allowedBy(id)
       if (theirs === undefined) reasons.push(`${id} cannot be reached`)
       else if (theirs < known)
-        reasons.push(`${id} supports machine versions only up to ${theirs}: its release is older, or held back`)
+        reasons.push(`${id} supports up to machine version ${theirs} only: its release is older, or held back`)
     }
     return reasons
   }

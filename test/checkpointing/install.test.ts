@@ -354,9 +354,9 @@ describe('the source of an install', () => {
     expect(first.entries.map(({ index }) => index)).toEqual(indexes.slice(0, first.covered))
     expect(first.covered).toBe(13)
     const rest = await receiver.client.request('leader', { what: 'entries', indexes: indexes.slice(26) }, signal)
-    expect(rest).toMatchObject({ dealt: 14, entries: [{ index: 27 }, { index: 28 }, { index: 29 }, { index: 30 }] })
+    expect(rest).toMatchObject({ covered: 14, entries: [{ index: 27 }, { index: 28 }, { index: 29 }, { index: 30 }] })
     const sparse = await receiver.client.request('leader', { what: 'entries', indexes: [2, 9, 17, 35, 50] }, signal)
-    expect(sparse).toMatchObject({ dealt: 5, entries: [{ index: 2 }, { index: 9 }, { index: 17 }] })
+    expect(sparse).toMatchObject({ covered: 5, entries: [{ index: 2 }, { index: 9 }, { index: 17 }] })
   })
 
   it('answers only a few queries of a peer at a time', async () => {

@@ -181,7 +181,7 @@ describe('operations on the members', () => {
 
   it.each([
     ['notCaughtUp', 'it lacks 77 entries'],
-    ['changePending', 'another change'],
+    ['changePending', 'another membership change'],
   ] as const)('end at their deadline while Raft reports %s', async (refusal, message) => {
     world.refusals = Array.from({ length: 1_000 }, () => refusal)
     const seen = outcomeOf(world.operations.run({ what: 'promote', id: 'n4', timeoutMs: 100 }))
