@@ -108,15 +108,15 @@ function appendHeader({ term, prevIndex, prevTerm, commit, entries }: AppendRequ
  * Throws RangeError or a MessagePack error when the payload does not match its kind. Returns undefined for kinds that
  * are not Raft's.
  */
-export function readRaftMessage(parcel: Envelope, ends: LinkEnds): Message | undefined {
-  const { payload } = parcel
+export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | undefined {
+  const { payload } = envelope
   const view = viewOf(payload)
-  const toIncarnation = (parcel.flags & KNOWS_RECEIVER) === 0 ? '' : ends.toIncarnation
+  const toIncarnation = (envelope.flags & KNOWS_RECEIVER) === 0 ? '' : ends.toIncarnation
   const index = (i: number) => integer(view.getFloat64(8 * i, true))
   const { from, fromIncarnation, to } = ends
   const addressing = { from, fromIncarnation, to, toIncarnation }
   // Every publish causes the first two kinds. They are built field by field, since a spread is several times slower.
-  switch (parcel.kind) {
+  switch (envelope.kind) {
     case ParcelKind.appendRequest:
       return {
         type: 'appendRequest',
