@@ -4,7 +4,7 @@
  */
 export function errorText(error: unknown): string {
   try {
-    // If a host name has several addresses and all of them fail, the error holds one error for each, and has no text itself.
+    // If all addresses of a host name fail, the error holds one error for each, and has no message of its own.
     if (error instanceof AggregateError && error.message === '') return error.errors.map(errorText).join(', ')
     const message = error instanceof Error ? error.message : error
     return typeof message === 'object' && message !== null ? (JSON.stringify(message) ?? 'an object') : String(message)

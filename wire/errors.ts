@@ -1,6 +1,6 @@
 /**
- * The registry of error codes: what each code means, whether trying again can help, and whether the operation took
- * effect. docs/PROTOCOL.md has the same table, and a test compares the two.
+ * The registry of error codes: what each code means, whether a retry can help, and whether the operation took effect.
+ * docs/PROTOCOL.md has the same table, and a test compares the two.
  *
  * A code never changes its meaning, but a text may change. Never match an error by its text.
  */
@@ -11,7 +11,7 @@ export type Outcome = 'not-applied' | 'applied' | 'unknown'
 interface ErrorKind {
   readonly meaning: string
   readonly retryable: boolean
-  /** The outcome, unless the place that raises the error knows better. */
+  /** The default outcome. The code that throws the error may override it. */
   readonly outcome: Outcome
 }
 
@@ -19,26 +19,30 @@ export const errorKinds = {
   Validation: { meaning: 'an argument or a name is not allowed', retryable: false, outcome: 'not-applied' },
   PayloadTooLarge: { meaning: 'a message is above the size limit', retryable: false, outcome: 'not-applied' },
   Protocol: { meaning: 'a frame could not be decoded', retryable: false, outcome: 'not-applied' },
-  UnsupportedVersion: { meaning: 'the other side speaks no common version', retryable: false, outcome: 'not-applied' },
+  UnsupportedVersion: {
+    meaning: 'the other side supports no common protocol version',
+    retryable: false,
+    outcome: 'not-applied',
+  },
   Unauthorized: {
     meaning: 'the token, password, secret or origin is not accepted',
     retryable: false,
     outcome: 'not-applied',
   },
   Forbidden: {
-    meaning: 'the user lacks a right, or nobody may do it; the text says which',
+    meaning: 'the user lacks a right, or no user may do it; the message says which',
     retryable: false,
     outcome: 'not-applied',
   },
   NotFound: { meaning: 'no such queue, exchange, consumer or listener', retryable: false, outcome: 'not-applied' },
-  Unroutable: { meaning: 'no queue takes the message', retryable: false, outcome: 'not-applied' },
+  Unroutable: { meaning: 'the message is routed to no queue', retryable: false, outcome: 'not-applied' },
   HeadersNeeded: {
-    meaning: 'the message reaches a headers exchange, and its destination does not tell its headers',
+    meaning: 'the message reaches a headers exchange, and its destination does not include its headers',
     retryable: false,
     outcome: 'not-applied',
   },
   Precondition: {
-    meaning: 'it exists with other settings, or belongs to another session',
+    meaning: 'the queue or exchange exists with other settings, or belongs to another session',
     retryable: false,
     outcome: 'not-applied',
   },
@@ -48,21 +52,21 @@ export const errorKinds = {
     outcome: 'not-applied',
   },
   LimitExceeded: { meaning: 'a named limit of the cluster is reached', retryable: false, outcome: 'not-applied' },
-  QueueFull: { meaning: 'a queue holds as many messages as it may', retryable: true, outcome: 'not-applied' },
-  DiskFull: { meaning: 'the cluster has no room on its disks', retryable: true, outcome: 'not-applied' },
+  QueueFull: { meaning: 'a queue has reached its length limit', retryable: true, outcome: 'not-applied' },
+  DiskFull: { meaning: 'the cluster is out of disk space', retryable: true, outcome: 'not-applied' },
   Overloaded: { meaning: 'a bounded buffer is full', retryable: true, outcome: 'not-applied' },
-  NoQuorum: { meaning: 'no majority answered before the deadline', retryable: true, outcome: 'unknown' },
-  NoResponders: { meaning: 'nobody responds to this topic', retryable: true, outcome: 'not-applied' },
-  Timeout: { meaning: 'no answer before the deadline', retryable: true, outcome: 'unknown' },
+  NoQuorum: { meaning: 'no majority responded before the deadline', retryable: true, outcome: 'unknown' },
+  NoResponders: { meaning: 'this topic has no responders', retryable: true, outcome: 'not-applied' },
+  Timeout: { meaning: 'no response before the deadline', retryable: true, outcome: 'unknown' },
   Connection: { meaning: 'no node could be reached, or the connection was lost', retryable: true, outcome: 'unknown' },
   Draining: {
-    meaning: 'the node is about to stop and takes no new clients; another one serves',
+    meaning: 'the node is about to stop and accepts no new clients; use another node',
     retryable: true,
     outcome: 'not-applied',
   },
   SessionLost: { meaning: 'the session expired or never existed here', retryable: false, outcome: 'unknown' },
-  LeaseLost: { meaning: 'the delivery is no longer open for this consumer', retryable: false, outcome: 'unknown' },
-  Cancelled: { meaning: 'the consumer was ended by the cluster', retryable: false, outcome: 'not-applied' },
+  LeaseLost: { meaning: 'the message is no longer in flight to this consumer', retryable: false, outcome: 'unknown' },
+  Cancelled: { meaning: 'the cluster has cancelled the consumer', retryable: false, outcome: 'not-applied' },
   Aborted: { meaning: 'the caller aborted the call', retryable: false, outcome: 'unknown' },
   Closed: { meaning: 'the client is closed', retryable: false, outcome: 'not-applied' },
   Remote: { meaning: 'the responder failed; its message is in `cause`', retryable: false, outcome: 'applied' },
@@ -81,7 +85,7 @@ export class MeshError extends Error {
   /** Whether the same call may succeed later. */
   readonly retryable: boolean
   readonly outcome: Outcome
-  /** Of a move or redrive that stopped early: the number of messages that it has moved. */
+  /** For a move or redrive that stopped early: the number of messages that it has moved. */
   declare readonly moved?: number
 
   constructor(code: ErrorCode, message: string, options: { outcome?: Outcome; cause?: unknown; moved?: number } = {}) {

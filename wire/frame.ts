@@ -2,8 +2,8 @@
  * The kinds of frames between a client and a node, and the header that every log frame starts with. docs/PROTOCOL.md has the
  * same layouts as pictures. All numbers are little-endian; f64 holds integers below 2^53.
  *
- * A *log frame* (publish, settle, control) becomes part of a log entry as it is: gateway and leader pass its bytes on
- * undecoded (docs/ARCHITECTURE.md, idea 1). All other frames go no further than the node at the other end of the socket.
+ * A *log frame* (publish, settle, control) becomes part of a log entry unchanged: gateway and leader forward its bytes
+ * without decoding them (docs/ARCHITECTURE.md). All other frames end at the node at the other end of the socket.
  */
 
 /** Version of the client protocol. It comes first in hello and welcome. */
@@ -57,11 +57,11 @@ export const LOG_FRAME_VERSION = 1
  *
  *      0 u8  kind        1 u8  version      2 u16 group       4 u32 length of the frame, header included
  *      8 f64 session    16 f64 epoch of the attachment       24 f64 first sequence (publish, control) or tag (settle)
- *     32 f64 seen: the client knows all outcomes up to it    40 u32 count    44 u32 bytes of the table behind the header
+ *     32 f64 seen: the client knows all outcomes up to it    40 u32 count    44 u32 bytes of the table after the header
  */
 export const LOG_HEADER_BYTES = 48
 
-/** The fields of the header at their offsets. They are read in place, so that no object is made for a frame on its way. */
+/** Readers for the fields of the header. They read in place, so that forwarding a frame allocates no object. */
 export const logHeader = {
   kind: (view: DataView, at: number) => view.getUint8(at),
   version: (view: DataView, at: number) => view.getUint8(at + 1),

@@ -6,16 +6,16 @@
  * (node/config/config.ts).
  */
 export const limits = {
-  /** Body and properties of one message, bytes: a body of 16 MiB, and room for its properties. */
+  /** Body and properties of one message, bytes: a body of 16 MiB, and 64 KiB for its properties. */
   messageBytesMax: 16 * 1024 * 1024 + 64 * 1024,
   /** The same before machine version 4. Requests and replies have this limit in every version, since they stay in memory. */
   smallMessageBytesMax: 1024 * 1024,
   /**
-   * The SDK closes a publish frame when it holds this many bytes of messages. A single message that is larger travels
+   * The SDK finishes a publish frame when it holds this many bytes of messages. A single message that is larger is sent
    * alone.
    */
   frameBytesTarget: 256 * 1024,
-  /** A larger publish frame is refused. One message of full size fits, with its header and topic. */
+  /** A larger publish frame is rejected. One message of full size fits, with its header and topic. */
   frameBytesMax: 16 * 1024 * 1024 + 256 * 1024,
   /** The same for all other log frames, and for publish frames before machine version 4. */
   smallFrameBytesMax: 1024 * 1024 + 64 * 1024,
@@ -31,23 +31,23 @@ export const limits = {
   nameBytesMax: 255,
   /** Words of a topic or pattern. */
   topicWordsMax: 32,
-  /** Open deliveries that one consumer may hold. */
+  /** Unsettled deliveries of one consumer. */
   prefetchMax: 10_000,
-  /** Open deliveries that the consumers of one channel may hold together. */
+  /** Unsettled deliveries of all consumers of one channel. */
   channelPrefetchMax: 65_535,
   /** Channels of one session that have consumers or a limit. */
   channelsPerSessionMax: 2047,
-  /** Messages that one receive may take. */
+  /** Messages that one receive may return. */
   receiveMessagesMax: 1_000,
   /** Consumers of one session, and its receives that wait or hold messages. Before machine version 4 there are fewer. */
   consumersPerSessionMax: 4096,
   /** Consumers of all sessions. */
   consumersMax: 200_000,
-  /** Volatile listeners of one session. */
+  /** Request-reply listeners of one session. */
   listenersPerSessionMax: 1024,
-  /** Volatile listeners of all sessions. */
+  /** Request-reply listeners of all sessions. */
   listenersMax: 200_000,
-  /** Outcomes that a session keeps until the client says that it has seen them. */
+  /** Outcomes that a session keeps until the client reports that it has seen them. */
   outcomesPerSessionMax: 4096,
   /** Outcomes that all sessions keep together. Beyond it each session may still keep a few. */
   outcomesMax: 500_000,
@@ -55,7 +55,7 @@ export const limits = {
   queuesMax: 100_000,
   /** Queues that are exclusive to one session. */
   exclusiveQueuesPerSessionMax: 1024,
-  /** Names and patterns of queues for which an operator has set settings. */
+  /** Names and patterns of queues for which an operator has overridden settings. */
   overridesMax: 1_000,
   usersMax: 10_000,
   tokensPerUserMax: 100,
@@ -66,13 +66,13 @@ export const limits = {
   bindingsPerQueueMax: 1024,
   /** Bindings of all queues and exchanges. */
   bindingsMax: 200_000,
-  /** Exchanges, without those that always exist. */
+  /** Exchanges, without the built-in ones. */
   exchangesMax: 10_000,
   /** Characters of the arguments of a binding, as text. */
   bindingArgumentCharsMax: 4096,
   /** Routing keys of one message. */
   routingKeysMax: 1024,
-  /** Messages in one queue: ready, delayed, or delivered and not settled. */
+  /** Messages in one queue: ready, delayed or in flight. */
   queueMessagesMax: 20_000_000,
   /**
    * Messages in all queues. A message in several queues counts in each. While it is ready it takes at most 16 bytes of
@@ -87,9 +87,9 @@ export const limits = {
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
-  /** Longest time for which the id of a message is remembered, milliseconds. */
+  /** Longest deduplication window of a message, milliseconds. */
   dedupMsMax: 7 * 24 * 60 * 60 * 1000,
-  /** Ids of messages that are remembered. */
+  /** Stored deduplication ids. */
   dedupIdsMax: 1_000_000,
   /** Characters of these ids and of the destinations of their messages. */
   dedupCharactersMax: 64 * 1024 * 1024,
@@ -99,7 +99,7 @@ export const limits = {
 export const outcomeFlow = {
   /** A client reports what it has seen once the cluster keeps this many outcomes for it. */
   reportedFrom: limits.outcomesPerSessionMax / 4,
-  /** After many outcomes, this many further messages are sent with no more in flight than the cluster keeps outcomes. */
+  /** After many outcomes, this many further messages are sent with a window no larger than the limit of outcomes. */
   limitedMessages: 8 * limits.outcomesPerSessionMax,
 } as const
 

@@ -1,6 +1,6 @@
 /**
- * Lets the client and the node write to a pino logger. They call `warn(message, fields)`, as with `console`. Pino wants
- * the fields first, and drops a second argument without notice.
+ * Lets the client and the node write to a pino logger. They call `warn(message, fields)`, as with `console`. Pino
+ * expects the fields first, and silently drops a second argument.
  */
 
 type Fields = Readonly<Record<string, unknown>>

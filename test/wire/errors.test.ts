@@ -49,7 +49,7 @@ describe('a MeshError', () => {
     expect('cause' in error).toBe(false)
   })
 
-  it('takes another outcome and a cause from the place that raises it', () => {
+  it('takes another outcome and a cause from the code that throws it', () => {
     const cause = new Error('reset')
     expect(new MeshError('NoQuorum', 'x', { outcome: 'not-applied', cause })).toMatchObject({
       outcome: 'not-applied',

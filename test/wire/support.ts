@@ -13,9 +13,9 @@ export function* prefixes(bytes: Uint8Array): IterableIterator<Uint8Array> {
 export function* flips(bytes: Uint8Array): IterableIterator<Uint8Array> {
   for (let at = 0; at < bytes.length; at++) {
     for (const flip of [0x01, 0x80, 0xff]) {
-      const spoiled = bytes.slice()
-      spoiled[at] = spoiled[at]! ^ flip
-      yield spoiled
+      const corrupted = bytes.slice()
+      corrupted[at] = corrupted[at]! ^ flip
+      yield corrupted
     }
   }
 }

@@ -1,4 +1,4 @@
-/** A queue that is cheap at both ends: an array whose used-up front is cut off now and then. */
+/** A FIFO queue on an array. `shift` only advances an index, and the consumed front is dropped from time to time. */
 
 const CUT_AT = 1024
 

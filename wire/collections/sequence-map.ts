@@ -1,19 +1,19 @@
 /**
- * A table for things that are numbered in turn and soon leave again, such as requests that wait for their replies.
+ * A map for short-lived entries with sequential numbers as keys, such as requests that wait for their replies.
  *
- * A Map is slow for them. It leaves its old storage behind each time that it is rebuilt, and the old storage points to
- * the new one. So the garbage collector copies thousands of entries that left long ago, until its next full run.
+ * A Map is slow for them. Each rehash leaves the old backing store behind, with a pointer to the new one. So the garbage
+ * collector copies thousands of long-deleted entries, until its next full collection.
  */
 
 const PLACES_MIN = 256
-/** An empty table gives its memory back if it has more places than this. */
+/** An empty map shrinks if it has more slots than this. */
 const PLACES_KEPT_MAX = 4_096
 
 export class NumberTable<T extends object> {
-  /** The number that each place was last given to. A place is found by the last bits of the number. */
+  /** The key that each slot last held. The low bits of a key select its slot. */
   #numbers: number[] = []
   #values: (T | undefined)[] = []
-  /** Entries whose place was taken by an older entry that still stays. */
+  /** Entries whose slot is still occupied by an older entry. */
   readonly #others = new Map<number, T>()
   #size = 0
   #newest = 0
@@ -40,7 +40,7 @@ export class NumberTable<T extends object> {
     this.#put(number, value)
   }
 
-  /** Returns the entry that has left, if there was one. */
+  /** Returns the deleted entry, if there was one. */
   delete(number: number): T | undefined {
     const value = this.get(number)
     if (value === undefined) return undefined
@@ -52,7 +52,7 @@ export class NumberTable<T extends object> {
     return value
   }
 
-  /** All entries of this moment, in the order of their numbers. */
+  /** A copy of all entries, in the order of their numbers. */
   entries(): [number: number, value: T][] {
     const all = [...this.#others]
     let isSorted = all.length === 0
@@ -72,7 +72,7 @@ export class NumberTable<T extends object> {
     return this.entries().map(([, value]) => value)
   }
 
-  /** Whether an entry fits. The newest entries are asked first, since the oldest are the first to leave. */
+  /** Whether any entry matches. The newest entries are tested first, since the oldest are the first to be deleted. */
   some(fits: (number: number, value: T) => boolean): boolean {
     for (const [number, value] of this.#others) if (fits(number, value)) return true
     const places = this.#values.length

@@ -1,5 +1,5 @@
 /**
- * Control frames: one sequenced command each, as a MessagePack map behind the header. Node commands have the same
+ * Control frames: one sequenced command each, as a MessagePack map after the header. Node commands have the same
  * layout.
  */
 
@@ -19,14 +19,14 @@ import type { DeniedPatterns, UserRights } from '../model/rights.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import type { DeathReason } from './deliver.ts'
 
-/** A binding that leads from an exchange to a queue, or to another exchange. One of the two is named. */
+/** A binding from an exchange to a queue or to another exchange. Exactly one of `queue` and `toExchange` is set. */
 export interface ExchangeBinding {
   readonly exchange: string
   readonly queue?: string
   readonly toExchange?: string
-  /** Any text without the character NUL. Topic exchanges take it as a pattern. */
+  /** Any string without the character NUL. Topic exchanges treat it as a pattern. */
   readonly key: string
-  /** A text from `headersText`. Default: no arguments. Headers exchanges compare them, and others only remember them. */
+  /** A string from `headersText`. Default: no arguments. Headers exchanges match them, and others only store them. */
   readonly arguments?: string
 }
 
@@ -44,8 +44,8 @@ export type ControlCommand =
       readonly exclusive?: boolean
     }
   /**
-   * Creates the queue, or changes the settings that are named. With `mustMatch`, a queue that exists stays as it is, and
-   * the command is refused with Precondition unless it has exactly these settings. Since machine version 4.
+   * Creates the queue, or changes the given settings. With `mustMatch`, an existing queue is not changed, and the
+   * command fails with Precondition unless the queue has exactly these settings. Since machine version 4.
    */
   | {
       readonly type: 'configureQueue'
@@ -54,9 +54,9 @@ export type ControlCommand =
       readonly mustMatch?: boolean
     }
   /**
-   * Sets settings of all queues whose names match the pattern `queues`. They win over those of `configureQueue`. A
-   * setting that is null is taken back, and null in place of the settings takes all of them back. Since machine version
-   * 4.
+   * Overrides settings of all queues whose names match the pattern `queues`. Overrides take precedence over
+   * `configureQueue`. A setting that is null is unset, and null in place of the settings unsets all of them. Since
+   * machine version 4.
    */
   | {
       readonly type: 'overrideSettings'
@@ -64,19 +64,19 @@ export type ControlCommand =
       readonly settings: SettingChanges | null
     }
   /**
-   * With `ifUnused` the command is refused while the queue has consumers, and with `ifEmpty` while messages wait there.
-   * Both exist since machine version 4.
+   * With `ifUnused` the command fails while the queue has consumers, and with `ifEmpty` while messages wait in it. Both
+   * exist since machine version 4.
    */
   | { readonly type: 'deleteQueue'; readonly queue: string; readonly ifUnused?: boolean; readonly ifEmpty?: boolean }
   /**
-   * Tells how many messages wait in the queue and how many consumers it has, after everything that the session has sent
-   * before. Result: { ready, consumers }. Since machine version 4.
+   * Counts the ready messages and the consumers of the queue, after everything that the session has sent before.
+   * Result: { ready, consumers }. Since machine version 4.
    */
   | { readonly type: 'countQueue'; readonly queue: string }
   /**
-   * Makes the user, or changes what is named. `password` is a hash, and `tokens` are digests by their names; null takes
-   * either away. `rights` replaces those that it names. Since machine version 4. `denied` and `quotas` do likewise, since
-   * machine version 5.
+   * Creates the user, or changes the given fields. `password` is a hash, and `tokens` maps names to digests; null
+   * removes the password or a token. `rights` replaces the rights that it lists. Since machine version 4. `denied` and
+   * `quotas` work the same way, since machine version 5.
    */
   | {
       readonly type: 'setUser'
@@ -87,21 +87,19 @@ export type ControlCommand =
       readonly denied?: DeniedPatterns
       readonly quotas?: QuotaChanges
     }
-  /** Removes the user, whose connections end. Since machine version 4. */
+  /** Removes the user and closes its connections. Since machine version 4. */
   | { readonly type: 'removeUser'; readonly user: string }
   /**
-   * Deletes the messages of a queue that no consumer holds. Result: { ready, delayed }, how many of each there were. Since
-   * machine version 4.
+   * Deletes the ready and delayed messages of a queue. Result: { ready, delayed }, the number of each. Since machine
+   * version 4.
    */
   | { readonly type: 'purgeQueue'; readonly queue: string }
-  /**
-   * Nobody gets a message from the queue until it is resumed: after `forMs`, or by `resumeQueue`. Since machine version 4.
-   */
+  /** Stops all deliveries from the queue until `forMs` have passed or `resumeQueue` is applied. Since machine version 4. */
   | { readonly type: 'pauseQueue'; readonly queue: string; readonly forMs?: number }
   | { readonly type: 'resumeQueue'; readonly queue: string }
   /**
-   * Moves the dead letters that are in the queue now, to the queue `to` or to those that they came from. `origin` and
-   * `reason` choose some of them. Result: { redrive }, its number. Since machine version 4.
+   * Moves the dead letters that are in the queue now to the queue `to`, or back to their queues of origin. `origin` and
+   * `reason` filter them. Result: { redrive }, its number. Since machine version 4.
    */
   | {
       readonly type: 'redrive'
@@ -124,28 +122,28 @@ export type ControlCommand =
       readonly perSecond?: number
       readonly max?: number
       /**
-       * True: it stops at a full target, and leaves the messages of busy keys. Since machine version 5. Older clients would
-       * take such an end for a success.
+       * True: the move stops at a full target, and skips the messages of busy keys. Since machine version 5. Older
+       * clients would mistake such an end for a success.
        */
       readonly mayStop?: boolean
     }
-  /** Ends a redrive or a move before it is done. Since machine version 4. */
+  /** Cancels a redrive or a move. Since machine version 4. */
   | { readonly type: 'endRedrive'; readonly queue: string; readonly redrive: number }
   | { readonly type: 'bind'; readonly queue: string; readonly pattern: string }
   | { readonly type: 'unbind'; readonly queue: string; readonly pattern: string }
   /**
-   * Makes the exchange. Has no effect if it exists with the same settings, and is refused if it has others. Since machine
+   * Creates the exchange. Has no effect if it exists with the same settings, and fails if it has others. Since machine
    * version 4, like all commands about exchanges.
    */
   | ({ readonly type: 'declareExchange'; readonly exchange: string } & ExchangeSettings)
-  /** `ifUnused`: is refused while bindings lead from the exchange. */
+  /** With `ifUnused` the command fails while the exchange is the source of any binding. */
   | { readonly type: 'deleteExchange'; readonly exchange: string; readonly ifUnused?: boolean }
   | ({ readonly type: 'bindExchange' } & ExchangeBinding)
   /** Has no effect if there is no such binding. */
   | ({ readonly type: 'unbindExchange' } & ExchangeBinding)
   /**
-   * Result: { consumer }, the consumer's incarnation. `isDefaultTimeout` says that the user gave no timeout. Since
-   * machine version 4 the queue's own timeout then applies, if it has one, and is in the result.
+   * Result: { consumer }, the consumer's incarnation. `isDefaultTimeout` means that the application set no timeout.
+   * Since machine version 4 the queue's own timeout then applies, if it has one, and is in the result.
    */
   | {
       readonly type: 'consume'
@@ -153,30 +151,29 @@ export type ControlCommand =
       readonly prefetch: number
       readonly visibilityTimeoutMs: number
       readonly isDefaultTimeout?: boolean
-      /** The consumer shares the limit of this channel of its session. Since machine version 4. */
+      /** The consumer shares the prefetch limit of this channel of its session. Since machine version 4. */
       readonly channel?: number
       /**
-       * True: the queue has no other consumer, and takes none beside this one. The command is refused if it has one. Since
-       * machine version 4.
+       * True: this is the only consumer of the queue. The command fails if the queue has one already, and later
+       * consumers are rejected. Since machine version 4.
        */
       readonly exclusive?: boolean
-      /** Consumers with a higher one get messages first, as long as they take them. Default 0. Since machine version 4. */
+      /** Consumers of higher priority get messages first, while they have capacity. Default 0. Since machine version 4. */
       readonly priority?: number
       /**
        * True: the client reports which deliveries its handlers have started, and resumes the consumer after a suspension.
-       * Since machine version 5, which answers with `reportsStarts: 1` in the result.
+       * Since machine version 5, which confirms it with `reportsStarts: 1` in the result.
        */
       readonly reportsStarts?: boolean
     }
   /**
-   * Sets how many deliveries the consumers of a channel may have open together, beside the prefetch of each. 0: no limit.
-   * Channels are numbers that the client chooses. Since machine version 4.
+   * Sets the prefetch that the consumers of a channel share, in addition to the prefetch of each. 0: no limit. Channels
+   * are numbers that the client chooses. Since machine version 4.
    */
   | { readonly type: 'limitChannel'; readonly channel: number; readonly prefetch: number }
   /**
-   * Makes a consumer for one use. It takes the messages that are there, `max` at most, or the first ones that come
-   * within `waitMs`. It ends when these are settled. The `received` frame says how many it got. Result: { consumer },
-   * its incarnation.
+   * Creates a one-time consumer. It gets up to `max` ready messages, or the first ones that arrive within `waitMs`. It
+   * ends when these are settled. The `received` frame reports how many it got. Result: { consumer }, its incarnation.
    */
   | {
       readonly type: 'receive'
@@ -187,12 +184,12 @@ export type ControlCommand =
       readonly isDefaultTimeout?: boolean
     }
   /**
-   * Ends a consumer. Its open deliveries go back to their places at once. `touched` are those that somebody had in hand,
-   * as runs [first, count]. Since machine version 4 the others do not count as attempts. Without `touched` all of them
-   * count.
+   * Cancels a consumer. Its unsettled deliveries are requeued at once, at their old positions. `touched` lists those
+   * that were handed to a handler, as ranges [first, count]. Since machine version 4 the others do not count as
+   * attempts. Without `touched` all of them count.
    *
-   * With `keeps` the open deliveries stay with their session. The consumer gets nothing more, and ends when they are
-   * settled. Since machine version 4.
+   * With `keeps` the unsettled deliveries stay with their session. The consumer gets no more messages, and ends when
+   * they are settled. Since machine version 4.
    */
   | {
       readonly type: 'cancel'
@@ -200,7 +197,7 @@ export type ControlCommand =
       readonly keeps?: boolean
       readonly touched?: readonly (readonly [first: number, count: number])[]
     }
-  /** Requests on matching topics come to this session. Result: { listener }. */
+  /** Routes requests on matching topics to this session. Result: { listener }. */
   | { readonly type: 'listen'; readonly pattern: string }
   | { readonly type: 'unlisten'; readonly listener: number }
   /** Ends the session: its exclusive queues are deleted, and its consumers are cancelled. No frame may follow. */

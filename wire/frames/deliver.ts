@@ -7,17 +7,17 @@
  *
  * Delivery numbers are consecutive, from the first on. The publisher's session and sequence identify the message.
  *
- * Extras are facts that most messages do not have, in a MessagePack map. They are only there if the frame has such a
- * fact. `fence` belongs to all messages of the frame. Each other extra is an array with a value for each row, which is
- * null for messages without the fact. Clients ignore extras that they do not know, and clients of release dd7a707 do not
- * read beyond the last message.
+ * Extras are optional fields that most messages do not have, in a MessagePack map. The map is present only if the frame
+ * has such a field. `fence` applies to all messages of the frame. Each other extra is an array with a value for each
+ * row, which is null for messages without the field. Clients ignore unknown extras, and clients of release dd7a707 do
+ * not read beyond the last message.
  */
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
 import { decode, encode } from '../values/msgpack.ts'
 
 const HEADER_BYTES = 28
 const ROW_BYTES = 32
-/** The place of a message's end in its row. */
+/** The offset of the `end` field within a row. */
 const END_AT = 24
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -27,7 +27,7 @@ const nothing = new Uint8Array(0)
 export const deathReasons = ['rejected', 'failed', 'expired', 'length'] as const
 export type DeathReason = (typeof deathReasons)[number]
 
-/** The times that a message became a dead letter in one queue for one reason. */
+/** A dead-letter record: the times that a message was dead-lettered from one queue for one reason. */
 export interface Death {
   /** The queue that the message was in. */
   readonly queue: string
@@ -35,15 +35,15 @@ export interface Death {
   /** How often the message was delivered from that queue. */
   readonly attempts: number
   readonly wallMs: number
-  /** How often the message has died in this queue for this reason. All else is about the last time, but for the next fields. */
+  /** How often this has happened. The other fields describe the last time, except `firstWallMs` and `isFirst`. */
   readonly count: number
-  /** When it died so for the first time, if that was not the last one. */
+  /** When it happened for the first time, if that was not the last time. */
   readonly firstWallMs?: number
-  /** True: no other death came before. */
+  /** True: this record includes the first time that the message was dead-lettered at all. */
   readonly isFirst?: boolean
-  /** The topic or routing key with which the message had come to the queue then. */
+  /** The topic or routing key with which the message had reached that queue. */
   readonly topic?: string
-  /** The exchange from which it had come, if it was one. */
+  /** The exchange that had routed the message there, if any. */
   readonly exchange?: string
   /** The error of the handler that failed last or rejected the message, if there was one. */
   readonly error?: string
@@ -57,23 +57,23 @@ export interface OutgoingDelivery {
   readonly topic: string
   readonly attempt: number
   readonly message: Uint8Array
-  /** The exchange that the message was published to. Undefined for messages on topics and for one queue. */
+  /** The exchange that the message was published to. Undefined for messages to a topic or directly to a queue. */
   readonly exchange?: string | undefined
-  /** The newest one first. Undefined for most messages. */
+  /** The dead-letter records, newest first. Undefined for most messages. */
   readonly deaths?: readonly Death[] | undefined
   /** As published. */
   readonly key?: string | undefined
   readonly priority?: number | undefined
   /**
-   * Of a message that came from another queue, if no binding of this queue matches its topic: the topic by which a client
-   * chooses the subscription. It is the one that the message had in this queue before, or else the name of the queue.
+   * The topic by which a client chooses the subscription, for a message from another queue whose topic matches no
+   * binding of this queue. It is the topic that the message had in this queue before, or else the name of the queue.
    */
   readonly dispatchTopic?: string | undefined
 }
 
 export interface IncomingDelivery extends OutgoingDelivery {
   readonly delivery: number
-  /** Rises with each new consumer of a queue that has one at a time. Undefined for other queues. */
+  /** The fencing token: it increases with each new active consumer of a `singleActive` queue. Else undefined. */
   readonly fence?: number | undefined
 }
 
@@ -141,7 +141,7 @@ export function encodeDeliverFrame(
   return frame
 }
 
-/** The facts that most messages do not have. Each but the fence has a value for each row. */
+/** The optional fields of a frame. Each but the fence has a value for each row. */
 type Extras = { fence?: number } & { [name in RowExtra]?: unknown[] }
 
 function encodeExtras(deliveries: readonly OutgoingDelivery[], fence: number | undefined): Uint8Array {
@@ -159,7 +159,7 @@ function encodeExtras(deliveries: readonly OutgoingDelivery[], fence: number | u
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
 
-/** Puts the fact into its column. The first fact makes the column. */
+/** Stores the value in its column. The first value creates the column. */
 function withFact(known: unknown[] | undefined, rows: number, row: number, fact: unknown): unknown[] {
   const column = known ?? new Array(rows).fill(null)
   column[row] = fact
@@ -233,17 +233,17 @@ function readExtras(bytes: Uint8Array): Extras {
     extras = undefined
   }
   if (typeof extras !== 'object' || extras === null) {
-    throw new RangeError('the deliver frame has something behind its messages that is no map')
+    throw new RangeError('the deliver frame has data after its messages that is not a map')
   }
   const { fence } = extras
   if (fence !== undefined && !Number.isSafeInteger(fence))
-    throw new RangeError('the fence of a deliver frame is no number')
+    throw new RangeError('the fence of a deliver frame is not a number')
   for (const name of rowExtraNames) {
     const column = extras[name]
     if (column === undefined) continue
     const isRight = rowExtras[name]
     if (!Array.isArray(column) || !column.every((value) => value === null || value === undefined || isRight(value))) {
-      throw new RangeError(`the extra '${name}' of a delivery makes no sense`)
+      throw new RangeError(`the extra '${name}' of a delivery is invalid`)
     }
   }
   return extras as Extras

@@ -4,11 +4,11 @@
  *     header | topics: (u16 length, UTF-8)*  | u16[count] topic of each message | u32[count] end of each message
  *            | attributes (wire/message/attributes.ts) | acknowledged deliveries (transaction-acks.ts) | messages
  *
- * A message for one queue alone has the queue as its topic (wire/model/destination.ts).
+ * A message that is sent directly to a queue has the queue as its topic (wire/model/destination.ts).
  *
- * `tableBytes` in the header is the size of the topics in its lower 21 bits. The other bits say which attributes the
- * messages have, and the highest one marks a transaction. Ends are counted from the first byte of the first message. Only
- * the two SDKs read the bytes of a message (wire/message/message.ts).
+ * The lower 21 bits of `tableBytes` in the header are the size of the topics. The other bits flag the attributes that
+ * the messages have, and the highest one marks a transaction. Ends are offsets from the first byte of the first message.
+ * Only the two SDKs read the bytes of a message (wire/message/message.ts).
  *
  * Only a transaction has acknowledged deliveries. If it publishes nothing, it has one empty message with an empty topic,
  * because its outcome needs a sequence.
@@ -30,13 +30,13 @@ import { acksEnd, acksSize, type DeliveryAck, readAcks, TRANSACTION_MARK, writeA
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
-/** What a frame says of each message besides its bytes: the columns in their order, with the size of one value. */
+/** The fixed columns of a frame, in their order, with the size of one value in bytes. */
 const columns = { topic: 2, end: 4 } as const
 const ROW_BYTES = columns.topic + columns.end
 
 /** The topics of a frame take fewer bytes than this. */
 const TABLE_BYTES_END = 2 ** 21
-/** `tableBytes` is below this in frames that have no other attributes than those of today. */
+/** `tableBytes` is below this in frames that have only attributes which this release knows. */
 const TABLE_BYTES_KNOWN = TABLE_BYTES_END * (ATTRIBUTE_BITS + 1)
 /** The table of a frame whose only topic is the empty one. */
 const EMPTY_TOPIC_BYTES = 2
@@ -50,7 +50,7 @@ function placesOf(at: number, count: number, tableBytes: number): Places {
   return { topic, end, columnsEnd: end + columns.end * count }
 }
 
-/** Gathers messages into one frame. `finish` writes the header, since the sequence is known only then. */
+/** Batches messages into one frame. `finish` writes the header, since the sequence is known only then. */
 export class PublishFrameBuilder {
   readonly #topics = new Map<string, number>()
   readonly #topicBytes: Uint8Array[] = []
@@ -58,12 +58,12 @@ export class PublishFrameBuilder {
   readonly #topicOf: number[] = []
   readonly #messages: Uint8Array[] = []
   #bytes = 0
-  /** The topic that was added last, and its number. The next message mostly has the same topic. */
+  /** The topic that was added last, and its number. The next message usually has the same topic. */
   #lastTopic: string | undefined
   #lastNumber = 0
   /** Undefined while no message has attributes. */
   #attributes: AttributeWriter | undefined
-  /** Undefined: the frame is no transaction. */
+  /** Undefined: the frame is not a transaction. */
   readonly #acks: readonly DeliveryAck[] | undefined
 
   /** `acks` makes the frame a transaction. */
@@ -75,12 +75,12 @@ export class PublishFrameBuilder {
     return this.#messages.length
   }
 
-  /** The bytes of the messages gathered so far. */
+  /** The bytes of the messages added so far. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Whether one more message of this size still fits. An empty frame takes any message. Topics and columns count too. */
+  /** Whether one more message of this size fits. Any message fits an empty frame. Topics and columns count too. */
   fits(topic: string, size: number): boolean {
     if (this.count === 0) return true
     return (
@@ -162,15 +162,15 @@ function attributesAt(bytes: Uint8Array, view: DataView, at: number, count: numb
   return bits === 0 ? undefined : new AttributeReader(bytes, view, at, count, bits)
 }
 
-/** Whether a publish frame with a whole header is a transaction that publishes nothing, so that it takes no space. */
+/** Whether a publish frame with a complete header is a transaction without messages, which needs no disk space. */
 export function onlyAcknowledges(view: DataView, at: number): boolean {
   return logHeader.count(view, at) === 1 && logHeader.tableBytes(view, at) === TRANSACTION_MARK + EMPTY_TOPIC_BYTES
 }
 
 /**
- * A publish frame, read in place. The machine, the delivery of messages and the client look into such frames through
- * this class alone. `readPublishFrame` makes it for a frame that may be damaged. Call the constructor only for a frame
- * that the machine has accepted.
+ * A publish frame, read in place. The machine, the delivery of messages and the client read such frames only through
+ * this class. Use `readPublishFrame` for a frame that may be malformed. Call the constructor only for a frame that the
+ * machine has accepted.
  */
 export class PublishFrame {
   /** Number of messages. */
@@ -181,10 +181,10 @@ export class PublishFrame {
   readonly #endColumn: number
   readonly #columnsEnd: number
   readonly #attributes: AttributeReader | undefined
-  /** Offset of the acknowledged deliveries. Undefined: the frame is no transaction. */
+  /** Offset of the acknowledged deliveries. Undefined: the frame is not a transaction. */
   readonly #acks: number | undefined
   readonly #messages: number
-  /** The first topics of the table, as far as they were needed. */
+  /** The topics that were decoded so far, from the start of the table. */
   readonly #topics: string[] = []
   /** Offset of the next topic in the table. */
   #topicAt: number
@@ -206,7 +206,7 @@ export class PublishFrame {
     this.#topicAt = at + LOG_HEADER_BYTES
   }
 
-  /** The deliveries that the frame acknowledges. Undefined: it is no transaction. */
+  /** The deliveries that the frame acknowledges. Undefined: it is not a transaction. */
   get acks(): DeliveryAck[] | undefined {
     return this.#acks === undefined ? undefined : readAcks(this.#view, this.#acks)
   }
@@ -217,8 +217,8 @@ export class PublishFrame {
   }
 
   /**
-   * Number of the first message behind message `i` that has another topic or other attributes, or `count`. Key, priority and
-   * `dedupId` do not matter, since they mostly differ from message to message.
+   * Number of the first message after message `i` that has another topic or other attributes, or `count`. Key, priority
+   * and `dedupId` are ignored, since they usually differ from message to message.
    */
   runEnd(i: number): number {
     const view = this.#view
@@ -237,8 +237,8 @@ export class PublishFrame {
   }
 
   /**
-   * Number of the first message behind message `i` that has another key or another priority, or `end`. A message with a
-   * `dedupId` is always alone.
+   * Number of the first message after message `i` that has another key or another priority, or `end`. A message with a
+   * `dedupId` is always a run of its own.
    */
   orderedEnd(i: number, end: number): number {
     const attributes = this.#attributes
@@ -253,7 +253,7 @@ export class PublishFrame {
     return this.#attributes?.of(i)
   }
 
-  /** The same without those that `runEnd` leaves out. */
+  /** The attributes of message `i` without key, priority and `dedupId`. */
   commonAttributesOf(i: number): CommonAttributes | undefined {
     return this.#attributes?.commonOf(i)
   }
@@ -284,7 +284,7 @@ export class PublishFrame {
     return this.#attributes?.hasDedupId(i) ?? false
   }
 
-  /** Copies the `dedupId` of message `i`, which must have one, in UTF-8 to `at`. Returns the offset behind it. */
+  /** Copies the `dedupId` of message `i`, which must have one, as UTF-8 to `at`. Returns the offset after it. */
   copyDedupId(i: number, to: Uint8Array, at: number): number {
     return this.#attributes!.copyDedupId(i, to, at)
   }
@@ -301,7 +301,7 @@ export class PublishFrame {
     return this.#bytes.subarray(this.#messages + start, this.#messages + this.#end(i))
   }
 
-  /** The number of bytes in message `i`. */
+  /** The number of bytes in `count` messages, from message `i` on. */
   size(i: number, count = 1): number {
     return this.#end(i + count - 1) - (i === 0 ? 0 : this.#end(i - 1))
   }
@@ -316,7 +316,7 @@ export class PublishFrame {
     this.#countedSizeOf = countedSizeInVersion4
   }
 
-  /** Whether the frame ends at `end` and each number and offset in it is right. Never throws, whatever the bytes are. */
+  /** Whether the frame ends at `end` and each number and offset in it is valid. Never throws, for any bytes. */
   isWhole(end: number, topicBytesMax: number, messageBytesMax: number, ttlMsMax: number): boolean {
     if (this.#messages > end || !this.#hasTopics(topicBytesMax)) return false
     // Most of the machine's time is spent here, so the loop reads the columns itself.
@@ -362,9 +362,9 @@ export class PublishFrame {
 }
 
 /**
- * Reads the frame of `length` bytes at `at`, and checks every count and offset. Returns undefined if the frame is not
- * whole. Never throws, whatever the bytes are. Whether the topics are allowed is checked elsewhere. Machine version 3
- * knows no attributes, and only shorter topics and messages. Version 4 has a lower `ttlMsMax`.
+ * Reads the frame of `length` bytes at `at`, and validates every count and offset. Returns undefined if the frame is
+ * malformed. Never throws, for any bytes. The names of the topics are validated elsewhere. Machine version 3 has no
+ * attributes, and lower limits for topics and messages. Version 4 has a lower `ttlMsMax`.
  */
 export function readPublishFrame(
   bytes: Uint8Array,

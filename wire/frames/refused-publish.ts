@@ -5,8 +5,8 @@
  *
  *     header | u8 code
  *
- * The header is that of the publish frame, except for kind, length and `tableBytes`, which only says whether the frame
- * is a transaction. Only a leader makes such frames.
+ * The header is that of the publish frame, except for kind, length and `tableBytes`, which only marks a transaction.
+ * Only a leader creates such frames.
  */
 import {
   FrameKind,
@@ -29,7 +29,7 @@ const codes: ReadonlyMap<number, RefusedPublishCode> = new Map(
   Object.entries(codeNumbers).map(([code, number]) => [number, code as RefusedPublishCode]),
 )
 
-/** Makes the frame to propose in place of a publish frame. That frame's header must be whole. Its content is not read. */
+/** Creates the frame to propose in place of a publish frame, whose header must be complete. Its content is not read. */
 export function refusePublishFrame(frame: Uint8Array, code: RefusedPublishCode): Uint8Array {
   const view = viewOf(frame)
   const header: LogHeader = {
@@ -56,8 +56,8 @@ export interface RefusedPublish {
 }
 
 /**
- * Returns how many messages are refused, and why. Undefined if the frame of `length` bytes at `at` is not whole. Never
- * throws. Machine version 3 knows no transactions.
+ * Returns how many messages are refused, and why. Undefined if the frame of `length` bytes at `at` is malformed. Never
+ * throws. Machine version 3 has no transactions.
  */
 export function readRefusedPublishFrame(
   view: DataView,

@@ -1,6 +1,6 @@
 /**
- * Frames between a client and the node at the other end of its socket, which go no further. Each is `u8 kind` and one
- * MessagePack value, except confirm, parted and heartbeat, which have a fixed layout. Publish, settle, control and
+ * Frames between a client and the node at the other end of its socket, which are not forwarded. Each is `u8 kind` and
+ * one MessagePack value, except confirm, parted and heartbeat, which have a fixed layout. Publish, settle, control and
  * deliver frames have files of their own.
  */
 
@@ -14,38 +14,38 @@ import { decode, encode } from '../values/msgpack.ts'
 import { boundedText } from '../values/truncate.ts'
 import type { Death, DeathReason } from './deliver.ts'
 
-/** The longest name or code of an error that travels, characters. */
+/** The longest name or code of a responder's error that is sent, characters. */
 const FACT_CHARS_MAX = 128
 
-/** The largest frame that clients take: a full message with its envelope, or a part of a backup with one. */
+/** The largest frame that clients accept: a message of full size or a part of a backup, with its envelope. */
 export const CLIENT_FRAME_BYTES_MAX = 20 * 1024 * 1024
-/** The same for clients of release dd7a707, which do not say what they take. */
+/** The same for clients of release dd7a707, which do not send their limit. */
 export const FIRST_CLIENT_FRAME_BYTES_MAX = 4 * 1024 * 1024
 
-/** Deliveries of one consumer, as runs [first, count]. */
+/** Deliveries of one consumer, as ranges [first, count]. */
 export interface HeldDeliveries {
   readonly consumer: number
   readonly runs: readonly (readonly [first: number, count: number])[]
 }
 
-/** The first frame of a client. The node answers with welcome or fault. */
+/** The first frame of a client. The node responds with welcome or fault. */
 export interface Hello {
   readonly version: number
   /** Name of the client for listings and logs. */
   readonly name?: string
   readonly token?: string
-  /** In place of a token. */
+  /** User and password are the alternative to a token. */
   readonly user?: string
   readonly password?: string
-  /** From the last welcome. While it is valid, the node need not check the password again, which takes long. */
+  /** From the last welcome. While it is valid, the node skips the slow check of the password. */
   readonly ticket?: string
   /** The session to continue. Absent: a new one. */
   readonly session?: number
-  /** Rises with each connection that the client opens for the session, whichever node it goes to. */
+  /** Increases with each connection that the client opens for the session, to any node. */
   readonly connection: number
-  /** Deliveries without a confirmed settle. They stay open, and all others go back to their queues. */
+  /** Deliveries without a confirmed settle. They stay in flight, and all others are requeued. */
   readonly held?: readonly HeldDeliveries[]
-  /** The largest frame that the client takes, bytes. Absent if the client is of release dd7a707. */
+  /** The largest frame that the client accepts, bytes. Absent if the client is of release dd7a707. */
   readonly frameBytesMax?: number
 }
 
@@ -56,7 +56,7 @@ export interface Welcome {
   readonly session: number
   /** Every log frame names this epoch until the next attachment. */
   readonly epoch: number
-  /** The last sequence that the machine has judged. The client sends later ones again. */
+  /** The last sequence that the machine has applied or rejected. The client resends later ones. */
   readonly lastSequence: number
   /**
    * The outcomes that the session keeps, for sequences up to lastSequence. All other sequences up to there were plain
@@ -68,11 +68,11 @@ export interface Welcome {
   /** The node sends something at least this often, and the client must do the same. Milliseconds. */
   readonly heartbeatMs: number
   /**
-   * The prefix of the cluster's message ids. Absent if release dd7a707 founded the cluster, whose ids have no prefix,
-   * or if the node is of that release.
+   * The prefix of the cluster's message ids. Absent if release dd7a707 bootstrapped the cluster, whose ids then have no
+   * prefix, or if the node is of that release.
    */
   readonly cluster?: string
-  /** The machine version that is in force, as far as the node knows. Absent if the node is of release dd7a707. */
+  /** The machine version in effect, as far as the node knows. Absent if the node is of release dd7a707. */
   readonly machineVersion?: number
   /** For the next hello, if the client has logged in with a password. */
   readonly ticket?: string
@@ -87,25 +87,25 @@ export interface OutcomeNotice {
   readonly result?: Readonly<Record<string, unknown>>
 }
 
-/** The answer to a settle frame, once the frame is applied. */
+/** The response to a settle frame, once the frame is applied. */
 export interface SettledNotice {
   readonly tag: number
-  /** Runs of deliveries that were no longer open. Their settles fail with LeaseLost. */
+  /** Ranges of deliveries that were no longer in flight. Their settles fail with LeaseLost. */
   readonly stale: readonly (readonly [consumer: number, first: number, count: number])[]
 }
 
-/** A request from a client to its node. The requests of one turn travel together. */
+/** A request from a client to its node. The requests of one event-loop turn share a frame. */
 export type RequestItem = readonly [request: number, topic: string, timeoutMs: number, message: Uint8Array]
-/** The same request on its way to a responder. `token` is opaque, and the reply repeats it. */
+/** The same request as it is sent to a responder. `token` is opaque, and the reply echoes it. */
 export type RequestedItem = readonly [token: string, topic: string, message: Uint8Array]
-/** What a requester may learn about the error that its responder threw, beside the text. */
+/** The details of a responder's error that the requester gets, in addition to the message. */
 export interface ThrownFacts {
   /** The name of the error's class, such as `TypeError`. Absent for a plain Error. */
   readonly name?: string
-  /** The error's `code` in the responder's program, such as `ENOENT` or 404. */
+  /** The error's `code` in the responder's application, such as `ENOENT` or 404. */
   readonly code?: string | number
 }
-/** Reads these facts from any value, and cuts each at its bound. */
+/** Reads these details from any value, and truncates each to its limit. */
 export function readThrownFacts(value: unknown): ThrownFacts {
   const { name, code } = (typeof value === 'object' && value !== null ? value : {}) as Readonly<Record<string, unknown>>
   return {
@@ -115,12 +115,12 @@ export function readThrownFacts(value: unknown): ThrownFacts {
   }
 }
 
-/** A responder's answer: a message, or the text of the error that it threw. */
+/** A responder's reply: a message, or the text of the error that it threw. */
 export type ReplyItem = readonly [
   token: string,
   message: Uint8Array | null,
   error?: string,
-  /** `unseen`: no handler has seen the request, so another responder may be asked. */
+  /** `unseen`: no handler has received the request, so it may be sent to another responder. */
   about?: ThrownFacts & { readonly unseen?: boolean },
 ]
 /** What the requester gets: a message, or a code. */
@@ -158,25 +158,28 @@ export interface Query {
     | 'digestToken'
     | 'definitions'
     | 'dryRun'
-  /** The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`, the exchange, the topic for `route`, and the destination for `isRouted`. `queuePage` may have it, too. */
+  /**
+   * The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`; the exchange for `exchange`; the topic for
+   * `route`; the destination for `isRouted`. Optional for `queuePage`.
+   */
   readonly name?: string
-  /** Only for `route`: the exchange that gets the message. Then `name` is the routing key, and `headers` is a text from `headersText`. */
+  /** Only for `route`: the target exchange. `name` is then the routing key, and `headers` comes from `headersText`. */
   readonly exchange?: string
   readonly headers?: string
   /** The most messages for `peek` and `inFlight`, and the most rows for `consumers`, `queuePage` and `connections`. */
   readonly max?: number
-  /** The others are only for `queuePage` and `connections`. A part of the names that are wanted. */
+  /** A substring of the wanted names. This and the next three fields are for `queuePage` and `connections`. */
   readonly search?: string
   readonly sort?: string
   readonly descending?: boolean
-  /** How many rows to leave out at the beginning. */
+  /** The number of rows to skip. */
   readonly offset?: number
-  /** Only for `peek`: which of the dead letters. */
+  /** Only for `peek`: `origin` and `reason` filter the dead letters. */
   readonly origin?: string
   readonly reason?: DeathReason
   /** Only for `find`. */
   readonly message?: SoughtMessage
-  /** Only for `backup`: the place that the last answer named. Absent in the first question. */
+  /** Only for `backup`: the cursor from the last response. Absent in the first query. */
   readonly place?: BackupPlace
   /**
    * Only for `dryRun`: the next commands, each in MessagePack. `offset` is the number of commands before them. A query
@@ -185,7 +188,7 @@ export interface Query {
   readonly commands?: readonly Uint8Array[]
   /** The password or token for `hashPassword` and `digestToken`. */
   readonly secret?: string
-  /** True: a majority confirms the answer first (ReadIndex). Otherwise the node answers from what it has applied. */
+  /** True: a linearizable read (ReadIndex). Otherwise the node responds from its applied state, which may be stale. */
   readonly consistent?: boolean
 }
 
@@ -200,15 +203,15 @@ export interface UserInfo {
   readonly denied?: DeniedPatterns
   /** Absent: none. */
   readonly quotas?: UserQuotas
-  /** How much the user has now. Only users with quotas have this field. */
+  /** The user's current usage. Only users with quotas have this field. */
   readonly usage?: QuotaUsage
 }
 
-/** The answer to `dryRun`. */
+/** The result of `dryRun`. */
 export interface DryRunResult {
   /** The name of the client's user; empty if it has none. */
   readonly user: string
-  /** The first command that the cluster would refuse, by its position in the query. */
+  /** The first command that the cluster would reject, by its position in the query. */
   readonly refused?: { readonly position: number; readonly code: ErrorCode; readonly message: string }
 }
 
@@ -216,18 +219,15 @@ export interface DryRunResult {
 export interface QueueRates {
   readonly published: number
   readonly delivered: number
-  /** Messages that were accepted or rejected. */
+  /** Messages that were acked or rejected. */
   readonly settled: number
 }
 
-/** What `queuePage` adds to the figures of a queue. */
+/** The fields that `queuePage` adds to the stats of a queue. */
 export interface QueueActivity {
   /** Over the last seconds. Absent shortly after the start of the node, and for new queues. */
   readonly rates?: QueueRates
-  /**
-   * For how long the oldest message has waited, milliseconds. Messages that consumers hold do not count. Absent if no
-   * message waits.
-   */
+  /** The age of the oldest waiting message, milliseconds. Messages in flight do not count. Absent if none waits. */
   readonly oldestAgeMs?: number
 }
 
@@ -236,32 +236,32 @@ export interface ConnectionRow {
   /** Number of its session. */
   readonly session: number
   /**
-   * The name that the client has given itself; empty if it has none. For a program that speaks AMQP it ends with the
-   * program's library and `AMQP`.
+   * The name that the client has set; empty if it has none. For an AMQP client it ends with the client's library and
+   * `AMQP`.
    */
   readonly client: string
-  /** Empty if the client logged in with a token of the configuration, or without one. Nodes of dd7a707 leave it out. */
+  /** Empty if the client logged in with a token of the configuration, or without one. Nodes of dd7a707 omit it. */
   readonly user?: string
   readonly node: string
   /** Number of its subscriptions, and of its calls of `receive` that wait or hold messages. */
   readonly consumers: number
-  /** Number of patterns that it answers requests for. */
+  /** Number of patterns on which it responds to requests. */
   readonly listeners: number
-  /** Messages that it holds. */
+  /** Number of messages in flight to it. */
   readonly unsettled: number
 }
 
-/** What went through the whole cluster in a few seconds, and what was there at their end. */
+/** The message rates of the whole cluster over an interval of a few seconds, and the counts at its end. */
 export interface HistoryRow extends QueueRates {
-  /** The end of the seconds, by the wall clock, milliseconds. */
+  /** The end of the interval, by the wall clock, milliseconds. */
   readonly atMs: number
   /** Messages per second that became dead letters. */
   readonly deadLettered: number
-  /** Messages in all queues that wait for a consumer. */
+  /** Ready messages in all queues. */
   readonly ready: number
   readonly unsettled: number
   readonly delayed: number
-  /** Clients of the node that was asked. */
+  /** Clients of the node that served the query. */
   readonly connections: number
 }
 
@@ -271,40 +271,40 @@ export interface ExchangeInfo extends Required<Omit<ExchangeSettings, 'alternate
   readonly alternate?: string
 }
 
-/** The answer to `exchange`. */
+/** The result of `exchange`. */
 export interface ExchangeState extends ExchangeInfo {
-  /** Whether its messages may reach a headers exchange. Then their destinations must tell their headers. */
+  /** Whether its messages may reach a headers exchange. Their destinations must then include their headers. */
   readonly reachesHeaders: boolean
 }
 
-/** A row of the answer to `exchanges`. */
+/** A row of the result of `exchanges`. */
 export interface ExchangeRow extends ExchangeInfo {
-  /** The bindings that lead from it. Those of topics are with their queues. */
+  /** The bindings whose source is this exchange. Bindings to topics are listed with their queues. */
   readonly bindings: readonly ExchangeTarget[]
 }
 
-/** An exchange, with the bindings that lead to it from others. */
+/** An exchange, with its bindings from other exchanges. */
 export interface DefinedExchange extends ExchangeInfo {
   readonly boundTo: readonly ExchangeSource[]
 }
 
-/** A queue as programs have declared it. */
+/** A queue as applications have declared it. */
 export interface DefinedQueue {
   readonly queue: string
   readonly durable: boolean
   readonly settings: ChangeableSettings
   /** Patterns, sorted. */
   readonly bindings: readonly string[]
-  /** Bindings that lead from exchanges to it. Absent: none. */
+  /** Its bindings from exchanges. Absent: none. */
   readonly boundTo?: readonly ExchangeSource[]
 }
 
-/** The answer to `definitions`. */
+/** The result of `definitions`: one page of queues. */
 export interface Definitions {
   readonly queues: readonly DefinedQueue[]
-  /** Only with the first queues. Of those that always exist, the ones that others lead to. */
+  /** Only on the first page. Built-in exchanges are included only if other exchanges are bound to them. */
   readonly exchanges?: readonly DefinedExchange[]
-  /** What operators have set. Only with the first queues, like the users. */
+  /** The overrides that operators have set. Only on the first page, like the users. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   readonly users?: readonly {
     readonly user: string
@@ -316,49 +316,49 @@ export interface Definitions {
     readonly denied?: DeniedPatterns
     readonly quotas?: UserQuotas
   }[]
-  /** More queues come after the one of this name. */
+  /** The next page begins after the queue of this name. Absent on the last page. */
   readonly after?: string
 }
 
-/** Where a backup goes on. The client gives it back as it is. */
+/** The cursor of a backup. The client sends it back unchanged. */
 export interface BackupPlace {
-  /** The log index of the checkpoint, or the one that it must reach while it is being made. */
+  /** The log index of the checkpoint, or the index that it must reach while it is being created. */
   readonly index: number
-  /** The number of the next record in the file. Absent while the checkpoint is being made. */
+  /** The number of the next record in the file. Absent while the checkpoint is being created. */
   readonly record?: number
-  /** The next chunk of the checkpoint. Absent behind the last one. */
+  /** The next chunk of the checkpoint. Absent after the last one. */
   readonly chunk?: number
   /** The next log entry. */
   readonly entry?: number
 }
 
-/** The answer to `backup`: the next bytes of the file. */
+/** The result of `backup`: the next bytes of the file. */
 export interface BackupPart {
   readonly bytes: Uint8Array
-  /** Absent: the file is whole. */
+  /** Absent: the file is complete. */
   readonly next?: BackupPlace
 }
 
-/** The message that `find` looks for, and where in the log. */
+/** The message that `find` searches for, and the range of the log to search. */
 export interface SoughtMessage {
   readonly session: number
   readonly sequence: number
-  /** The first log index to look at. Absent in the first question. */
+  /** The first log index to search. Absent in the first query. */
   readonly from?: number
-  /** The last one. */
+  /** The last log index to search. */
   readonly to?: number
 }
 
-/** The answer to `find`. */
+/** The result of `find`. */
 export interface FoundMessage {
-  /** The rest of the log, for the next question. Absent: the search is over. */
+  /** The remaining range of the log, for the next query. Absent: the search is over. */
   readonly rest?: { readonly from: number; readonly to: number }
   /** The message as it was published. Absent if this part of the log does not have it. */
   readonly published?: { readonly topic: string; readonly wallMs: number }
   readonly copies: readonly FoundCopy[]
   /**
-   * Whether the cluster has ever got a message with this number. Absent if it no longer knows, since the publisher's
-   * session is over.
+   * Whether the cluster has ever received a message with this sequence. Absent if that is no longer known, since the
+   * publisher's session has ended.
    */
   readonly isKnown?: boolean
 }
@@ -371,13 +371,13 @@ export interface FoundCopy {
   /** The message is a dead letter in this queue. */
   readonly isDead: boolean
   readonly deaths: readonly Death[]
-  /** Wall clock, milliseconds: when the delay is over, or when the message comes back from its holder. */
+  /** Wall clock, milliseconds: the end of the delay, or of the visibility timeout of a message in flight. */
   readonly untilMs?: number
-  /** The holder, as in `HeldMessage`. */
+  /** The consumer of a message in flight, as in `HeldMessage`. */
   readonly consumer?: number
   readonly client?: string
   readonly node?: string
-  /** Absent if machine version 3 handed the message out. */
+  /** Absent if the message was delivered under machine version 3. */
   readonly sinceMs?: number
 }
 
@@ -389,15 +389,15 @@ export interface QueueConsumer {
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** The most messages that it may hold. */
+  /** The most messages that may be in flight to it. */
   readonly prefetch: number
-  /** Messages that it holds. */
+  /** Number of messages in flight to it. */
   readonly unsettled: number
   /** True: a call of `receive`. False: a subscription. */
   readonly isReceive: boolean
 }
 
-/** A row of the answer to `inFlight`: a message and who holds it. */
+/** A row of the result of `inFlight`: a message in flight and its consumer. */
 export interface HeldMessage {
   readonly session: number
   readonly sequence: number
@@ -408,7 +408,7 @@ export interface HeldMessage {
   readonly client: string
   /** Absent while the client has no connection. */
   readonly node?: string
-  /** Wall clock, milliseconds. Absent if the message was handed out before machine version 4. */
+  /** Wall clock, milliseconds. Absent if the message was delivered before machine version 4. */
   readonly sinceMs?: number
   readonly untilMs: number
 }
@@ -420,7 +420,7 @@ export interface Answer {
   readonly value?: unknown
 }
 
-/** The cluster has ended a consumer, because its queue was deleted. */
+/** The cluster has cancelled a consumer, because its queue was deleted. */
 export interface CancelledNotice {
   readonly consumer: number
   readonly reason: string
@@ -447,18 +447,15 @@ export interface Goodbye {
 }
 
 /**
- * Asks the node to send `parted` once it has taken in everything that came before. A client that moves sends nothing
+ * Requests a `parted` frame once the node has processed all earlier frames. A client that changes nodes sends nothing
  * more on this socket after that. Frames for the client still arrive here until it is attached elsewhere.
  */
 export interface Leave {
-  /** The client has nowhere to go and will be away for a while, so the node must hand it no more requests. */
+  /** True: the client has no other node and will be offline for a while, so the node must send it no more requests. */
   readonly ends: boolean
 }
 
-/**
- * The present state of the attachment. The node sends it after its replica has jumped, because a checkpoint was
- * installed.
- */
+/** The current state of the attachment. The node sends it after it has installed a checkpoint and so skipped entries. */
 export type Resumed = Pick<Welcome, 'lastSequence' | 'outcomes' | 'consumers'>
 
 /** The last frame before the node closes the socket. */
@@ -496,7 +493,7 @@ export function encodeSessionFrame<K extends keyof SessionFrames>(kind: K, value
   return frame
 }
 
-/** Returns the value behind the kind byte, without checking it. Throws if the bytes are not MessagePack. */
+/** Returns the value after the kind byte, without validating it. Throws if the bytes are not MessagePack. */
 export function decodeSessionFrame(frame: Uint8Array): unknown {
   return decode(frame.subarray(1))
 }
@@ -514,12 +511,12 @@ export function encodeConfirmFrame(group: number, upTo: number): Uint8Array {
   return frame
 }
 
-/** Throws RangeError if the frame is cut short. */
+/** Throws RangeError if the frame is truncated. */
 export function decodeConfirmFrame(frame: Uint8Array): number {
   return viewOf(frame).getFloat64(8, true)
 }
 
 export const heartbeatFrame: Uint8Array = Uint8Array.of(FrameKind.heartbeat)
 
-/** The answer to `leave`: the node has taken in everything that the client sent before. */
+/** The response to `leave`: the node has processed everything that the client sent before. */
 export const partedFrame: Uint8Array = Uint8Array.of(FrameKind.parted)

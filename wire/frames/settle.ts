@@ -1,13 +1,13 @@
 /**
- * Settle frames: what became of deliveries, in runs of delivery numbers. They are not sequenced. An item names the
- * consumer's incarnation and the deliveries, so applying it twice changes nothing (trap 40). `sequence` in the header
- * is a tag that the answer repeats.
+ * Settle frames: the outcomes of deliveries, in ranges of delivery numbers. They are not sequenced. An item names the
+ * consumer's incarnation and the deliveries, so applying it is idempotent (trap 40). `sequence` in the header is a tag
+ * that the response echoes.
  *
  *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32 error)
  *            | errors: (u16 length, UTF-8)*
  *
- * An item names its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the size of
- * the table. Errors exist since machine version 4. The machine does not read their texts, but says where they are.
+ * An item refers to its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the
+ * size of the table. Errors exist since machine version 4. The machine does not read them, but records their location.
  */
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'
 import { limits } from '../limits.ts'
@@ -20,34 +20,31 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 export const SettleOutcome = {
   /** The message is done (ack). */
   accepted: 1,
-  /** The message goes back to its place in the queue, after `ms` (nack). This is a failure. */
+  /** The message is requeued at its old position, after `ms` (nack). This counts as a failure. */
   released: 2,
   /** The message is never delivered again, and becomes a dead letter (reject). */
   rejected: 3,
-  /** The delivery is not settled. It stays open for `ms` more, counted from this entry's time. */
+  /** The delivery is not settled. Its lease is extended to `ms` after this entry's time. */
   extended: 4,
-  /** As `released`, but no failure: the handler cannot work on the message now. Since machine version 4. */
+  /** As `released`, but not a failure: the handler cannot process the message now. Since machine version 4. */
   postponed: 5,
-  /**
-   * As `released`, but the queue's rule for retries says how long the pause is. Without a rule it is `ms`. Since machine
-   * version 4.
-   */
+  /** As `released`, but the queue's retry rule sets the backoff. Without a rule it is `ms`. Since machine version 4. */
   failed: 6,
-  /** As `extended`, and the delivery stays open even if its client is away. Since machine version 4. */
+  /** As `extended`, and the delivery stays in flight even if its client disconnects. Since machine version 4. */
   kept: 7,
   /**
-   * The delivery is not settled. A handler has started it, so it is a failure if its time runs out. This outcome and the
-   * next ones are only for consumers with `reportsStarts`.
+   * The delivery is not settled. A handler has started it, so the expiry of its lease counts as a failure. This outcome
+   * and the next ones are only for consumers with `reportsStarts`.
    */
   started: 8,
-  /** No handler had the message, and none is free. It goes back as if never delivered, and the consumer is suspended. */
+  /** No handler got the message, and none is free. It is requeued as if never delivered; the consumer is suspended. */
   returned: 9,
-  /** The suspended consumer takes messages again. The item names no delivery: its `count` is 0. */
+  /** The suspended consumer accepts messages again. The item names no delivery: its `count` is 0. */
   resumed: 10,
 } as const
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome]
 
-/** Whether an item with this outcome leaves its deliveries open. */
+/** Whether an item with this outcome leaves its deliveries in flight. */
 export function staysOpen(outcome: SettleOutcome): boolean {
   return outcome === SettleOutcome.extended || outcome === SettleOutcome.kept || outcome === SettleOutcome.started
 }
@@ -56,7 +53,7 @@ export interface SettleItem {
   /** The consumer's incarnation: the number that the cluster gave it. */
   readonly consumer: number
   readonly firstDelivery: number
-  /** Deliveries in the run: firstDelivery … firstDelivery + count - 1. */
+  /** Deliveries in the range: firstDelivery … firstDelivery + count - 1. */
   readonly count: number
   readonly outcome: SettleOutcome
   /** The delay of a release, or the length of an extension; 0 otherwise. */
@@ -124,8 +121,8 @@ class ErrorTable {
 }
 
 /**
- * Returns the number of items in the frame at `at`. Undefined if the frame is not whole. Never throws. Before machine
- * version 4 a frame with errors is not whole.
+ * Returns the number of items in the frame at `at`. Undefined if the frame is malformed. Never throws. Before machine
+ * version 4 a frame with errors is malformed.
  */
 export function settleItemCount(
   view: DataView,

@@ -1,10 +1,10 @@
 /**
- * Splits rows into frames of about the size that the protocol aims at. One turn may gather any amount, but a receiver
- * takes only frames of limited size.
+ * Splits rows into frames of about the protocol's target size. One event-loop turn may batch any amount, but a receiver
+ * accepts only frames of limited size.
  */
 import { limits } from '../limits.ts'
 
-/** The most bytes that a row takes beside its message and its texts: numbers, and MessagePack's own tokens. */
+/** The most bytes that a row takes in addition to its message and its strings: numbers, and MessagePack's tokens. */
 const ROW_BYTES = 64
 /** One character of a string takes at most this many bytes in UTF-8. */
 const CHARACTER_BYTES_MAX = 3

@@ -1,6 +1,6 @@
 /**
- * The deliveries that a transaction acknowledges. A publish frame with this part is a transaction: all of it is applied, or
- * nothing (publish.ts). Transactions exist since machine version 4.
+ * The deliveries that a transaction acknowledges. A publish frame with this section is a transaction, and is applied
+ * atomically (publish.ts). Transactions exist since machine version 4.
  *
  *     u32 count | count × (f64 consumer, f64 delivery)
  */
@@ -30,13 +30,13 @@ export function writeAcks(view: DataView, start: number, acks: readonly Delivery
   }
 }
 
-/** Returns the offset behind the part at `start`, which may lie behind the bytes if they are damaged. Never throws. */
+/** Returns the offset after the section at `start`. In a malformed frame it may be out of bounds. Never throws. */
 export function acksEnd(view: DataView, start: number): number {
   if (start + COUNT_BYTES > view.byteLength) return Number.POSITIVE_INFINITY
   return start + acksSize(view.getUint32(start, true))
 }
 
-/** Reads a part whose end was checked. */
+/** Reads a section whose end was validated. */
 export function readAcks(view: DataView, start: number): DeliveryAck[] {
   return Array.from({ length: view.getUint32(start, true) }, (_, i) => {
     const at = start + acksSize(i)

@@ -1,12 +1,12 @@
 /**
- * Attributes: what a publisher may say about a message besides its topic, such as a delay. A publish frame has a column
- * for an attribute only if one of its messages uses the attribute, so other messages cost nothing more. Attributes exist
- * since machine version 4.
+ * Attributes: the options of a message that the cluster reads, such as a delay. A publish frame has a column for an
+ * attribute only if one of its messages uses the attribute, so other frames cost nothing more. Attributes exist since
+ * machine version 4.
  *
- *     f64[count] for each attribute that the frame has | u32 bytes of the texts | texts: (u16 length, UTF-8)*
+ *     f64[count] for each attribute that the frame has | u32 bytes of the strings | strings: (u16 length, UTF-8)*
  *
- * The texts are only there if an attribute is a text. A column has 0 for messages without the attribute. Otherwise it has
- * the value plus 1, or the number of the text, from 1 on.
+ * The strings are present only if an attribute is a string. A column has 0 for messages without the attribute.
+ * Otherwise it has the value plus 1, or the number of the string, from 1 on.
  */
 import { limits } from '../limits.ts'
 import {
@@ -23,30 +23,30 @@ import {
 export interface MessageAttributes {
   /** How long the message may stay in a queue, milliseconds. */
   readonly ttlMs?: number | undefined
-  /** How long after its publication the message joins its queues, milliseconds. */
+  /** How long after its publication the message is enqueued, milliseconds. */
   readonly delayMs?: number | undefined
-  /** The wall-clock time at which the message joins its queues, milliseconds. */
+  /** The wall-clock time at which the message is enqueued, milliseconds. */
   readonly deliverAtMs?: number | undefined
-  /** Messages with a higher one are handed out first. */
+  /** Messages with a higher priority are delivered first. */
   readonly priority?: number | undefined
-  /** 1: the message is refused if no queue takes it. */
+  /** 1: the message is rejected if it is routed to no queue. */
   readonly requireQueue?: number | undefined
-  /** Messages with the same key are handed out one after the other. */
+  /** Messages with the same key are delivered one at a time, in order. */
   readonly key?: string | undefined
-  /** A message whose id the cluster remembers is not stored again. */
+  /** The deduplication id: a message whose id was seen within the window is not stored again. */
   readonly dedupId?: string | undefined
-  /** How long the cluster remembers the id, milliseconds. */
+  /** The deduplication window, milliseconds. */
   readonly dedupMs?: number | undefined
 }
 
-/** Messages that follow each other mostly differ in these, and have the other attributes in common. */
+/** The attributes in which consecutive messages usually differ. They usually share the others. */
 type OwnAttribute = 'key' | 'priority' | 'dedupId'
 export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 
 type AttributeName = keyof MessageAttributes
 
 interface AttributeType {
-  /** A text has at most so many bytes, and a number is at most as high. */
+  /** The most bytes of a string, or the highest value of a number. */
   readonly max: number
   readonly isText?: true
 }
@@ -74,14 +74,14 @@ export const ATTRIBUTE_BITS = 2 ** names.length - 1
 /** The number of each attribute. */
 const places = Object.fromEntries(names.map((name, place) => [name, place])) as Record<AttributeName, number>
 
-/** Gathers the attributes of the messages of one frame. */
+/** Collects the attributes of the messages of one frame. */
 export class AttributeWriter {
   /** In the order of `types`. Undefined for attributes that no message has. 0 for messages without the attribute. */
   readonly #columns: (number[] | undefined)[] = []
   #bits = 0
   /** The number of columns. */
   #width = 0
-  /** The numbers of the keys, which come again and again. */
+  /** The string number of each key, since keys repeat often. */
   readonly #keys = new Map<string, number>()
   readonly #textBytes: ReadyText[] = []
   #textsSize = 0
@@ -121,7 +121,7 @@ export class AttributeWriter {
     return number
   }
 
-  /** Returns the number of the text. */
+  /** Returns the number of the string. */
   #addText(text: string): number {
     const bytes = readyText(text)
     this.#textsSize += 2 + bytes.length
@@ -156,9 +156,9 @@ export class AttributeWriter {
   }
 }
 
-/** The attributes in a frame, read in place. Only `isWhole` may be called for a frame that was not checked. */
+/** The attributes of a frame, read in place. Only `isValid` may be called for a frame that was not validated. */
 export class AttributeReader {
-  /** Offset behind the attributes. */
+  /** Offset after the attributes. */
   readonly end: number
   readonly #bytes: Uint8Array
   readonly #view: DataView
@@ -166,10 +166,10 @@ export class AttributeReader {
   readonly #names: readonly AttributeName[]
   /** Offset of the column of each attribute. 0: the frame has none. */
   readonly #columns: Record<AttributeName, number> = { ...noColumns }
-  /** The columns of the attributes that messages mostly have in common. */
+  /** The columns of the attributes that messages usually share. */
   readonly #common: readonly number[]
   readonly #textsAt: number
-  /** Offsets of the first texts, as far as they were needed, and of the one behind them. */
+  /** Offsets of the strings that were located so far, and of the next one. */
   #textStarts: number[]
   /** Whether keys and ids are read without a leading byte-order mark. */
   dropsByteOrderMarks = false
@@ -222,7 +222,7 @@ export class AttributeReader {
     } satisfies Record<AttributeName, unknown>
   }
 
-  /** Saves the time for the others. */
+  /** Like `of`, but faster, since it skips key, priority and `dedupId`. */
   commonOf(message: number) {
     const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs } = this.#columns
     return {
@@ -256,7 +256,7 @@ export class AttributeReader {
     return this.#numberIn(this.#columns.priority, message)
   }
 
-  /** Copies the `dedupId` of a message that has one, in UTF-8 to `at`. Returns the offset behind it. */
+  /** Copies the `dedupId` of a message that has one, as UTF-8 to `at`. Returns the offset after it. */
   copyDedupId(message: number, to: Uint8Array, at: number): number {
     const number = this.#numberIn(this.#columns.dedupId, message)!
     return copyText(this.#bytes, this.#startOf(number), this.#endOf(number), to, at)
@@ -272,7 +272,7 @@ export class AttributeReader {
     return number === undefined ? undefined : readText(this.#bytes, this.#startOf(number), this.#endOf(number))
   }
 
-  /** Whether each value is allowed. The bytes up to `end` must be there. Never throws. */
+  /** Whether each value is within its limit. The bytes up to `end` must exist. Never throws. */
   isWhole(ttlMsMax: number): boolean {
     let texts: number
     try {
@@ -301,7 +301,7 @@ export class AttributeReader {
     return this.#textStarts[text + 1]!
   }
 
-  /** Finds one text without decoding the others, since a frame may have thousands and be read for one message. */
+  /** Locates a string without decoding the others, since a frame may have thousands and be read for one message. */
   #findTexts(last: number): void {
     const starts = this.#textStarts
     while (starts.length <= last + 1) {
@@ -310,14 +310,14 @@ export class AttributeReader {
     }
   }
 
-  /** Returns the number of the texts. Throws if the bytes are not a list of texts. */
+  /** Returns the number of strings. Throws if the bytes are not a list of strings. */
   #checkTexts(): number {
     const starts = [this.#textsAt]
     for (let at = this.#textsAt; at < this.end; starts.push(at)) {
       const start = at + 2
-      if (start > this.end) throw new RangeError('a text is cut short')
+      if (start > this.end) throw new RangeError('a string is truncated')
       at = start + this.#view.getUint16(at, true)
-      if (at > this.end || at - start > limits.nameBytesMax) throw new RangeError('a text is cut short, or too long')
+      if (at > this.end || at - start > limits.nameBytesMax) throw new RangeError('a string is truncated, or too long')
       checkText(this.#bytes, start, at)
     }
     this.#textStarts = starts

@@ -1,6 +1,6 @@
 /**
  * Bodies in the formats of other languages. Their publisher sent bytes, and named the format by its MIME type. The SDK
- * decodes JSON, text and MessagePack, and hands out the bytes of all other types.
+ * decodes JSON, text and MessagePack, and returns the bytes of all other types.
  */
 import { readForeignValue } from '../values/value-reader.ts'
 
@@ -14,10 +14,10 @@ interface Reading {
   readonly charset: string
 }
 
-/** Most messages in a row have the same type. */
+/** The last parsed content type, since consecutive messages usually have the same one. */
 let latest: Reading = { contentType: '', format: 'bytes', charset: '' }
 
-/** Throws if the bytes are not what the type says, or if the platform does not know its charset. */
+/** Throws if the bytes do not match the type, or if the platform does not support its charset. */
 export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
   if (latest.contentType !== contentType) latest = readingOf(contentType)
   const { format, charset } = latest

@@ -1,8 +1,8 @@
 /**
- * Reads the headers of an encoded message (message.ts) as the text that headers exchanges compare (header-text.ts).
+ * Reads the headers of an encoded message (message.ts) as the string that headers exchanges compare (header-text.ts).
  *
- * All replicas must read the same, whatever their platforms are. So only texts, bytes, numbers, booleans and dates are
- * compared. Lists, tables and other objects count as values that are too long for it.
+ * All replicas must get the same result on any platform. So only strings, bytes, numbers, booleans and dates are
+ * compared. Lists, tables and other objects are treated like values that are too long to compare.
  */
 
 import { readValue } from '../values/value-reader.ts'
@@ -10,12 +10,12 @@ import { Extension } from '../values/value-types.ts'
 import { fieldsText, INCOMPARABLE, NO_HEADERS, valueText } from './header-text.ts'
 import { HAS_PROPERTIES, PROPERTIES_AT } from './layout.ts'
 
-/** The text of a longer value is too long to be compared. */
+/** A value with more bytes than this is not compared. */
 const VALUE_BYTES_MAX = 4096
 /** More values than this are not read, since the machine reads headers while it applies an entry. */
 const VALUES_MAX = 10_000
 
-/** Extensions that a value follows. */
+/** The extension types that are followed by a value. */
 const containers: readonly number[] = [Extension.error, Extension.map, Extension.set, Extension.regExp]
 const comparable: readonly number[] = [Extension.undefined, Extension.bigint, Extension.date]
 
@@ -30,7 +30,7 @@ export function headersTextIn(message: Uint8Array): string | undefined {
   }
 }
 
-/** A walk over values of MessagePack. It needs no stack, so nested values cannot overflow one. */
+/** Scans MessagePack values without recursion, so that nested values cannot overflow the stack. */
 class Walk {
   readonly #bytes: Uint8Array
   #at: number
@@ -61,11 +61,11 @@ class Walk {
 
   #name(): string {
     const name = this.#next()
-    if (!isComparable(name)) throw new RangeError('a name is no text')
+    if (!isComparable(name)) throw new RangeError('a name is not a string')
     return String(readValue(name))
   }
 
-  /** Returns the number of entries, and moves on to the first one. Undefined if the next value is no map. */
+  /** Returns the number of entries, and advances to the first one. Undefined if the next value is not a map. */
   #enterMap(): number | undefined {
     const token = this.#number(1)
     if (token >= 0x80 && token < 0x90) return token & 0x0f
@@ -73,14 +73,14 @@ class Walk {
     return token === 0xdf ? this.#number(4) : undefined
   }
 
-  /** Returns the bytes of the next value, with everything in it, and moves on behind it. */
+  /** Returns the bytes of the next value, nested values included, and advances past it. */
   #next(): Uint8Array {
     const start = this.#at
     for (let left = 1; left > 0; left--) left += this.#step()
     return this.#bytes.subarray(start, this.#at)
   }
 
-  /** Moves on behind the next token and its own bytes. Returns how many values belong to it. */
+  /** Advances past the next token and its payload. Returns the number of nested values that follow. */
   #step(): number {
     if (++this.#values > VALUES_MAX) throw new RangeError('there are too many values')
     const token = this.#number(1)
@@ -92,7 +92,7 @@ class Walk {
     if (token < 0xc4) return 0
     if (token < 0xc7) return this.#pass(this.#number(2 ** (token - 0xc4)))
     if (token < 0xca) return this.#extension(this.#number(2 ** (token - 0xc7)))
-    // Floats, and then integers without a sign and with one.
+    // Floats, and then unsigned and signed integers.
     if (token < 0xcc) return this.#pass(token === 0xca ? 4 : 8)
     if (token < 0xd4) return this.#pass(2 ** (token % 4))
     if (token < 0xd9) return this.#extension(2 ** (token - 0xd4))

@@ -1,18 +1,18 @@
 /**
- * The headers of a message, or the arguments of a binding, as one text. Headers exchanges compare these texts. Values are
- * equal if they would be equal for RabbitMQ, whatever their types are: 1, 1n and 1.0 are the same, and so are a text and its
- * bytes.
+ * The headers of a message, or the arguments of a binding, as one canonical string. Headers exchanges compare these
+ * strings. Values are equal if they would be equal for RabbitMQ, regardless of their types: 1, 1n and 1.0 are the same,
+ * and so are a string and its bytes.
  *
- * The text is JSON: an object with the names in their order. Values that JSON lacks, and lists and tables, are arrays
- * with one text, such as `["list 1,2"]`. An empty array stands for a value that is too long to be compared.
+ * The string is JSON: an object with sorted names. Values that JSON lacks, and lists and tables, are arrays with one
+ * string, such as `["list 1,2"]`. An empty array stands for a value that is too long to be compared.
  */
 
-/** Longer values are not compared. A binding with such a value is refused, so no message can match it. */
+/** Longer values are not compared. A binding with such a value is rejected, so no message can match it. */
 const HEADER_CHARS_MAX = 1024
 
-/** The text of no headers at all. */
+/** The canonical form of no headers at all. */
 export const NO_HEADERS = '{}'
-/** The text of a value that is too long to be compared. */
+/** The canonical form of a value that is too long to be compared. */
 export const INCOMPARABLE = '[]'
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -21,7 +21,7 @@ export function headersText(headers: Readonly<Record<string, unknown>>): string 
   return fieldsText(new Map(Object.keys(headers).map((name) => [name, valueText(headers[name])])))
 }
 
-/** The same from the texts of the values by their names. */
+/** Like `headersText`, for values that are in their canonical form already. */
 export function fieldsText(texts: ReadonlyMap<string, string>): string {
   const names = [...texts.keys()].sort()
   return `{${names.map((name) => `${JSON.stringify(name)}:${texts.get(name)}`).join(',')}}`
@@ -37,7 +37,7 @@ function plainText(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value)
   if (typeof value === 'boolean') return String(value)
   if (typeof value === 'number') return Number.isFinite(value) ? String(value) : other(`number ${value}`)
-  // An integer that a float cannot hold equals no float, so it stands apart.
+  // An integer that a float cannot hold equals no float, so it gets a form of its own.
   if (typeof value === 'bigint') return BigInt(Number(value)) === value ? String(Number(value)) : other(`${value}`)
   if (value instanceof Uint8Array) return bytesText(value)
   if (value instanceof Date) return String(Math.floor(value.getTime() / 1000))

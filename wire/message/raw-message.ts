@@ -16,7 +16,7 @@ const MAP_HEADER_BYTES = 3
 /** The first byte of a MessagePack string below 32 bytes is this plus its length. */
 const SHORT_STRING = 0xa0
 
-/** `properties` come from `encodeProperties` of message.ts. `allocate` returns new bytes, whatever is in them. */
+/** `properties` come from `encodeProperties` of message.ts. `allocate` may return uninitialized bytes. */
 export function encodeBytes<B extends Uint8Array>(
   properties: Uint8Array,
   body: Uint8Array,
@@ -64,7 +64,7 @@ function bodyOffsetOf(message: Uint8Array): number {
   return PROPERTIES_AT + message[1]! + message[2]! * 2 ** 8 + message[3]! * 2 ** 16 + message[4]! * 2 ** 24
 }
 
-/** Returns the bytes at this place if a value of bytes begins there and ends before `end`. */
+/** Returns the bytes of the MessagePack binary value at `at`, if there is one that ends by `end`. */
 function binaryAt(message: Uint8Array, at: number, end: number): Uint8Array | undefined {
   const sizeBytes = [1, 2, 4][message[at]! - 0xc4]
   if (sizeBytes === undefined) return undefined

@@ -1,14 +1,14 @@
 /**
- * The destination of a published message: a topic, one queue alone, or an exchange. Each is one text in a publish frame.
- * No topic begins with `#` or `*`, so these marks tell the three apart. Queues and exchanges as destinations exist since
- * machine version 4.
+ * The destination of a published message: a topic, a single queue, or an exchange. Each is one string in a publish
+ * frame. No topic begins with `#` or `*`, so these prefixes distinguish the three. Queues and exchanges as destinations
+ * exist since machine version 4.
  *
  *     orders.created                  a topic
  *     #jobs                           the queue `jobs`
  *     *EXCHANGE␀KEY                   an exchange, with the routing key of the message
  *     *EXCHANGE␀KEY␀HEADERS␀KEY…      the same with the message's headers (wire/message/header-text.ts) and further keys
  *
- * ␀ is the character NUL, which neither names nor keys may have. HEADERS is empty if the publisher does not tell them.
+ * ␀ is the character NUL, which neither names nor keys may have. HEADERS is empty if the publisher omits them.
  */
 const QUEUE_MARK = '#'
 const EXCHANGE_MARK = '*'
@@ -19,9 +19,9 @@ export const DESTINATION_BYTES_MAX = 2 ** 16 - 1
 
 export interface ExchangeDestination {
   readonly exchange: string
-  /** The routing keys. The message has one, unless its publisher adds others. A queue gets one copy, whatever they match. */
+  /** The routing keys: one, unless the publisher adds others. A queue gets one copy, however many of them match. */
   readonly keys: readonly string[]
-  /** A text from `headersText`. Undefined: the publisher does not tell the headers. Only headers exchanges need them. */
+  /** A string from `headersText`. Undefined: the publisher omits the headers. Only headers exchanges need them. */
   readonly headers?: string | undefined
 }
 
@@ -29,7 +29,7 @@ export function queueDestination(queue: string): string {
   return QUEUE_MARK + queue
 }
 
-/** Returns the name of the queue, or undefined if the destination is none. */
+/** Returns the name of the queue, or undefined if the destination is a topic or an exchange. */
 export function destinedQueue(destination: string): string | undefined {
   return destination.startsWith(QUEUE_MARK) ? destination.slice(QUEUE_MARK.length) : undefined
 }
@@ -47,10 +47,10 @@ export function destinedExchange(destination: string): ExchangeDestination | und
   return { exchange, keys: [key, ...others], headers: headers === '' ? undefined : headers }
 }
 
-/** What a consumer is told of the destination: the topic, or the first routing key with its exchange. */
+/** The destination as a consumer sees it: the topic, or the first routing key with its exchange. */
 export function toldDestination(destination: string): { readonly topic: string; readonly exchange?: string } {
   const way = destinedExchange(destination)
-  // A message for one queue alone has the queue's name as its topic.
+  // A message that is sent directly to a queue has the queue's name as its topic.
   if (way === undefined) return { topic: destinedQueue(destination) ?? destination }
   return { topic: way.keys[0]!, exchange: way.exchange }
 }

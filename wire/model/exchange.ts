@@ -1,25 +1,25 @@
 /**
- * Exchanges: they pass the messages that are published to them on to queues and to other exchanges, by bindings. They
- * do what RabbitMQ's exchanges do. They exist since machine version 4.
+ * Exchanges route the messages that are published to them to queues and to other exchanges, by bindings. They behave
+ * like RabbitMQ's exchanges, and exist since machine version 4.
  */
 
 export const exchangeKinds = ['direct', 'fanout', 'topic', 'headers'] as const
 /**
  * Which bindings a message matches. `direct`: those with its routing key. `fanout`: all. `topic`: those whose key is a
- * pattern that matches its routing key. `headers`: those whose arguments fit its headers.
+ * pattern that matches its routing key. `headers`: those whose arguments match its headers.
  */
 export type ExchangeKind = (typeof exchangeKinds)[number]
 
-/** The exchange without a name, which is in no table: a routing key is the name of the queue that gets the message. */
+/** The default exchange, which is not stored: the routing key is the name of the queue that gets the message. */
 export const DEFAULT_EXCHANGE = ''
 
-/** The exchange through which topics and exchanges meet: a message to it with a key is a message on the topic of that name. */
+/** The exchange that bridges exchanges and topics: publishing to it with a key is publishing on the topic of that name. */
 export const TOPICS_EXCHANGE = 'amq.topic'
 
-/** Exchanges with such names belong to the cluster. */
+/** The prefix of exchange names that are reserved for the cluster. */
 export const RESERVED_EXCHANGES = 'amq.'
 
-/** The exchanges that always exist. */
+/** The built-in exchanges, which always exist. */
 export const standingExchanges: Readonly<Record<string, ExchangeKind>> = {
   'amq.direct': 'direct',
   'amq.fanout': 'fanout',
@@ -28,30 +28,30 @@ export const standingExchanges: Readonly<Record<string, ExchangeKind>> = {
   'amq.match': 'headers',
 }
 
-/** A binding, as the exchange that it leads from lists it. One of `queue` and `toExchange` is there. */
+/** A binding, as its source exchange lists it. Exactly one of `queue` and `toExchange` is set. */
 export interface ExchangeTarget {
   readonly queue?: string
   readonly toExchange?: string
   readonly key: string
-  /** A text from `headersText`. Absent: none. */
+  /** A string from `headersText`. Absent: none. */
   readonly arguments?: string
 }
 
-/** A binding, as the queue or exchange that it leads to lists it. */
+/** A binding, as its destination queue or exchange lists it. */
 export interface ExchangeSource {
   readonly exchange: string
   readonly key: string
   readonly arguments?: string
 }
 
-/** What an exchange is declared with. It never changes. */
+/** The settings with which an exchange is declared. They never change. */
 export interface ExchangeSettings {
   readonly kind: ExchangeKind
-  /** Remembered for clients that compare it. An exchange survives whatever its queues survive. Default true. */
+  /** Only stored, for clients that compare it. Every exchange is as durable as queues are. Default true. */
   readonly durable?: boolean
-  /** The exchange is deleted with the last binding that leads from it. Default false. */
+  /** The exchange is deleted with the last binding of which it is the source. Default false. */
   readonly autoDelete?: boolean
-  /** Messages come from other exchanges alone, and nobody can publish to it. Default false. */
+  /** The exchange gets messages only from other exchanges; clients cannot publish to it. Default false. */
   readonly internal?: boolean
   /** The exchange that gets the messages which match no binding. */
   readonly alternate?: string

@@ -1,9 +1,9 @@
 /**
- * The SDK's check of names, before anything is sent. It applies the rules of names.ts, as every replica does, and two
- * more: a name must survive the way to the cluster, and a pattern must not contain a wildcard of another system. The
- * errors say what is wrong and what is allowed.
+ * The SDK's validation of names, before anything is sent. It applies the rules of names.ts, as every replica does, and
+ * two more: a name must be encodable as UTF-8, and a pattern must not contain a wildcard of another system. The errors
+ * say what is wrong and what is allowed.
  *
- * The replicated machine must not use this file, since the texts of its refusals are part of the replicated state.
+ * The replicated machine must not use this file, since its error texts would become part of the replicated state.
  */
 
 import { MeshError } from '../errors.ts'
@@ -12,7 +12,7 @@ import { DESTINATION_BYTES_MAX, destinedExchange, destinedQueue } from './destin
 import { exchangeNameProblem, patternProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
 
 const encoder = new TextEncoder()
-/** Half of a character that takes two units in a string. UTF-8 cannot encode it. */
+/** Half of a surrogate pair. UTF-8 cannot encode it. */
 const loneSurrogate = /\p{Surrogate}/u
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what it looks for
 const forbidden = /[\s\u0000-\u001f\u007f*#]/u
@@ -36,7 +36,7 @@ export function checkExchangeName(name: unknown): void {
   check('exchange name', name, exchangeNameProblem)
 }
 
-/** Throws MeshError Validation unless this is a destination: a topic, or what destination.ts makes of queues and exchanges. */
+/** Throws MeshError Validation unless this is a destination: a topic, a queue or an exchange (destination.ts). */
 export function checkDestination(destination: string): void {
   const queue = destinedQueue(destination)
   if (queue !== undefined) return checkQueueName(queue)
@@ -58,8 +58,8 @@ export function checkDestination(destination: string): void {
 
 /**
  * Throws MeshError Validation unless this is a pattern: a topic whose words may be `*` (one word) or `#` (any number of
- * words). The words `>` and `+` are wildcards of NATS and MQTT, and are refused. As plain words they match next to
- * nothing, and their user would wait for ever.
+ * words). The words `>` and `+` are wildcards of NATS and MQTT, and are rejected. As plain words they would match
+ * almost nothing, and the subscriber would wait forever.
  */
 export function checkPattern(pattern: unknown): void {
   checkOldPattern(pattern)
@@ -71,14 +71,14 @@ export function checkPattern(pattern: unknown): void {
   }
 }
 
-/** The same check for a pattern that may have been bound long ago, when `>` and `+` were accepted as plain words. */
+/** Like `checkPattern`, but accepts `>` and `+`, which older releases bound as plain words. */
 export function checkOldPattern(pattern: unknown): void {
   check('pattern', pattern, patternProblem)
 }
 
 /**
- * Throws MeshError Validation unless this is a text that can be an attribute of a message, such as a key. All characters
- * are allowed. Returns the text.
+ * Throws MeshError Validation unless this is a string that can be an attribute of a message, such as a key. All
+ * characters are allowed. Returns the string.
  */
 export function checkText(noun: string, text: unknown): string {
   if (typeof text !== 'string') refuse(`${noun} must be a string, not ${text === null ? 'null' : typeof text}`)
@@ -93,9 +93,9 @@ export function checkText(noun: string, text: unknown): string {
   return text
 }
 
-/** Whether the text contains half of a character. Such a text does not survive the way to the cluster. */
+/** Whether the string contains a lone surrogate, which UTF-8 cannot encode. */
 export function hasHalfCharacter(text: string): boolean {
-  // Most texts have no character that takes two units. For short ones the loop takes less time than the expression.
+  // Most strings have no surrogates. For short ones the loop is faster than the regular expression.
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0xd800) return loneSurrogate.test(text)
   return false
 }
@@ -109,7 +109,7 @@ function check(noun: string, name: unknown, problemOf: (name: string) => string 
   if (problem !== undefined) refuse(explain(noun, name) ?? problem)
 }
 
-/** Explains why the name is refused, in more detail than the cluster does. Undefined if this check knows no more. */
+/** Explains why the name is invalid, in more detail than the cluster does. Undefined if there is no more detail. */
 function explain(noun: string, name: string): string | undefined {
   if (name === '') return `the ${noun} is empty`
   const bytes = encoder.encode(name).length

@@ -1,6 +1,6 @@
 /**
  * The rules for topics, patterns and queue names. The replicated machine applies them, so they never throw and do not
- * depend on a locale. Their texts are part of the replicated state.
+ * depend on a locale. Their error texts are part of the replicated state.
  */
 import { limits } from '../limits.ts'
 
@@ -13,30 +13,30 @@ const words = new RegExp(`^${word.source.slice(1, -1)}(?:\\.${word.source.slice(
 const SHORT_CHARS_MAX = Math.min(Math.floor(limits.nameBytesMax / 3), 2 * limits.topicWordsMax)
 const encoder = new TextEncoder()
 
-/** Says why this is not a topic: dot-separated words, none empty, no wildcard. Undefined if it is one. */
+/** Returns why this is not a topic (dot-separated words, none empty, no wildcard), or undefined if it is one. */
 export function topicProblem(topic: string): string | undefined {
   return wordsProblem(topic, 'topic', (part) => word.test(part))
 }
 
 /**
- * Says why this is not a pattern: a topic whose words may be `*` (one word) or `#` (zero or more). Undefined if it is
- * one.
+ * Returns why this is not a pattern, or undefined if it is one. A pattern is a topic whose words may be `*` (one word)
+ * or `#` (zero or more).
  */
 export function patternProblem(pattern: string): string | undefined {
   return wordsProblem(pattern, 'pattern', (part) => part === '*' || part === '#' || word.test(part))
 }
 
-/** Says why this is not a queue name. It has the same form as a topic. Undefined if it is one. */
+/** Returns why this is not a queue name, or undefined if it is one. It has the same form as a topic. */
 export function queueNameProblem(name: string): string | undefined {
   return wordsProblem(name, 'queue name', (part) => word.test(part))
 }
 
-/** Says why no exchange can have this name. It has the same form as a topic. Undefined if one can. */
+/** Returns why this is not an exchange name, or undefined if it is one. It has the same form as a topic. */
 export function exchangeNameProblem(name: string): string | undefined {
   return wordsProblem(name, 'exchange name', (part) => word.test(part))
 }
 
-/** Says why no message or binding of an exchange can have this key. All characters but NUL are allowed. */
+/** Returns why this is not a routing key, or undefined if it is one. All characters but NUL are allowed. */
 export function routingKeyProblem(key: string): string | undefined {
   if (isTooLong(key)) {
     return `the routing key is longer than ${limits.nameBytesMax} bytes`

@@ -1,9 +1,9 @@
 /**
- * The settings of queues. Each is described once: its type, whether it can change, and the machine version that brought
- * it. The SDK's type, the checks and the rows of checkpoints follow from this. Tests compare it with docs/GUIDE.md.
+ * The settings of queues. Each is described once: its type, whether it can change, and the machine version that added
+ * it. The SDK's type, the validation and the rows of checkpoints follow from this. Tests compare it with the docs.
  *
- * The replicated machine reads this file, and the texts of its refusals are part of the replicated state. So the
- * meaning of a setting and these texts never change once their version is released.
+ * The replicated machine reads this file, and its error texts are part of the replicated state. So the meaning of a
+ * setting and these texts never change once their version is released.
  */
 import { limits } from '../limits.ts'
 import { MACHINE_VERSION } from '../machine-version.ts'
@@ -12,66 +12,66 @@ import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem 
 export interface QueueSettings {
   /** False: the queue is deleted with its last consumer. Default true. */
   readonly durable?: boolean
-  /** True: the queue is for this session alone, and is deleted with the session. Default false. */
+  /** True: only this session may use the queue, and it is deleted with the session. Default false. */
   readonly exclusive?: boolean
   /**
-   * A message whose holder is silent for this long is delivered again, unless its consumer names another time.
-   * Milliseconds; default 30 000.
+   * A message in flight that is neither settled nor extended for this long is redelivered, unless its consumer sets
+   * another timeout. Milliseconds; default 30 000.
    */
   readonly visibilityTimeoutMs?: number
   /**
-   * A message that has failed this often becomes a dead letter. Default: it is tried again without end. A failure is a
-   * handler that throws, a `nack`, or a holder that stays silent.
+   * A message that has failed this often is dead-lettered. Default: it is retried without limit. A failure is a handler
+   * that throws, a `nack`, or an expired visibility timeout.
    */
   readonly maxAttempts?: number
   /**
-   * The pause before a failed message comes again. Default: the client's own pauses, and with `maxAttempts` 1 s,
+   * The backoff before a failed message is redelivered. Default: the client's own backoff, and with `maxAttempts` 1 s,
    * doubling up to 1 hour.
    */
   readonly retry?: RetryRule
   /**
-   * Where messages go that were rejected, have failed too often, are too old or are too many. The name of a queue, which
-   * must exist; default: `meshmq.dead-letters`. With false, these messages are deleted,
-   * but for failed ones where an operator has set `maxAttempts`. A `DeadLetterRoute` publishes them again, or deletes all
-   * of them.
+   * The destination of messages that were rejected, have failed too often, have expired or exceed a length limit. A
+   * string names a queue, which must exist; default: `meshmq.dead-letters`. With false these messages are deleted,
+   * except for failed ones if an operator has set `maxAttempts`. A `DeadLetterRoute` republishes them, or deletes all of
+   * them.
    */
   readonly deadLetter?: string | false | DeadLetterRoute
   /**
-   * A message that has been in the queue for this long becomes a dead letter. One that a consumer holds is judged when it
-   * comes back. A change also applies to the messages that wait. Milliseconds, up to ten years; default: messages stay. With
-   * 0, a message becomes a dead letter unless a consumer can have it at once.
+   * A message that has been in the queue for this long expires and is dead-lettered. A message in flight expires only
+   * when it is requeued. A change also applies to queued messages. Milliseconds, up to ten years; default: no expiry.
+   * With 0, a message is dead-lettered unless it can be delivered at once.
    */
   readonly ttlMs?: number
-  /** The most messages that may wait in the queue. Those that a consumer holds do not count, nor do delayed ones. */
+  /** The most ready messages in the queue. Messages in flight and delayed ones do not count. */
   readonly maxLength?: number
-  /** The most bytes of messages that may wait in the queue. Messages count that were published while any queue had this setting. */
+  /** The most bytes of ready messages. Only messages that were published while any queue had this setting count. */
   readonly maxBytes?: number
   /**
    * What happens above `maxLength` or `maxBytes`, which need this setting. `reject`: publishes fail with `QueueFull`.
-   * `drop-oldest`: the oldest messages that wait become dead letters. `reject-dead-letter`: publishes fail as with
+   * `drop-oldest`: the oldest ready messages become dead letters. `reject-dead-letter`: publishes fail as with
    * `reject`, and their messages become dead letters.
    */
   readonly overflow?: 'reject' | 'drop-oldest' | 'reject-dead-letter'
   /**
-   * What applies to each key by itself. By default the messages with the same key are handed out one after the other, in
-   * their order, and keys take turns.
+   * The limits for each message key. By default the messages with the same key are delivered one at a time and in order,
+   * and keys are served round robin.
    */
   readonly perKey?: PerKeyRule
-  /** The queue hands out no more messages than this. Default: no limit. */
+  /** The rate limit for deliveries from the queue. Default: no limit. */
   readonly rate?: Rate
   /**
-   * True: one consumer gets all messages. Another one follows when the first is gone and the messages that it held are
-   * back. Default false.
+   * True: a single active consumer gets all messages. Another one takes over when the first is gone and its unsettled
+   * messages are requeued. Default false.
    */
   readonly singleActive?: boolean
   /**
-   * The highest priority in this queue. Messages with a higher one count as having this one, and messages without a
-   * priority have the lowest, 0. So with 0 all messages are equal. Default: the priorities of the messages as they are.
+   * The highest priority in this queue. Higher priorities are capped at it, and messages without a priority have the
+   * lowest, 0. So with 0 all messages are equal. Default: priorities are not capped.
    */
   readonly maxPriority?: number
   /**
-   * The queue is deleted, with its messages, when it was not used for this long: it had no consumer, nobody received from
-   * it, and nobody declared it. Milliseconds, up to ten years; default: it stays.
+   * The queue is deleted, with its messages, when it was unused for this long: no consumer, no receive and no
+   * declaration. Milliseconds, up to ten years; default: it never expires.
    */
   readonly expiresMs?: number
   /**
@@ -87,9 +87,9 @@ export interface QueueSettings {
 }
 
 /**
- * What happens to dead letters instead of moving to one queue. `exchange`: they are published there again, with `key` or
- * with the key that they have; the exchange '' leads to the queue whose name is the key. `topic`: they are published on
- * the topic. Either way, a message that reaches no queue is deleted. `drop`: all of them are deleted.
+ * The alternatives to a dead-letter queue. `exchange`: dead letters are republished to it, with `key` or with their own
+ * routing key; the exchange '' routes to the queue whose name is the key. `topic`: they are published on the topic.
+ * Either way, a message that reaches no queue is deleted. `drop`: all of them are deleted.
  */
 export type DeadLetterRoute =
   | { readonly exchange: string; readonly key?: string }
@@ -105,14 +105,14 @@ export interface ProtocolSettings {
   readonly values: Readonly<Record<string, string | number | boolean>>
 }
 
-/** At most `count` messages are handed out in any span of `perMs` milliseconds. */
+/** At most `count` messages are delivered in any window of `perMs` milliseconds. */
 export interface Rate {
   readonly count: number
   readonly perMs: number
 }
 
 export interface PerKeyRule {
-  /** How many messages of a key may be in work or wait for their retry at the same time. Default 1. */
+  /** How many messages of a key may be in flight or wait for their retry at the same time. Default 1. */
   readonly concurrency?: number
   readonly rate?: Rate
 }
@@ -120,11 +120,11 @@ export interface PerKeyRule {
 export type Overflow = NonNullable<QueueSettings['overflow']>
 const overflows: readonly unknown[] = ['reject', 'drop-oldest', 'reject-dead-letter'] satisfies Overflow[]
 
-/** The pause after the first failure is `initialMs`, and each further one is `factor` times as long, up to `maxMs`. */
+/** Exponential backoff: `initialMs` after the first failure, then `factor` times as long each time, up to `maxMs`. */
 export interface RetryRule {
-  /** Milliseconds; default 1 000. Each pause is between half and the whole of this time. */
+  /** Milliseconds; default 1 000. Jitter makes each backoff between half and all of its nominal time. */
   readonly initialMs?: number
-  /** A whole number; default 2. */
+  /** An integer; default 2. */
   readonly factor?: number
   /** Milliseconds; default 1 hour. */
   readonly maxMs?: number
@@ -186,16 +186,16 @@ export type FixedSettings = Pick<QueueSettings, FixedSettingName>
 /** The settings that can change while the queue exists. */
 export type ChangeableSettings = Omit<QueueSettings, FixedSettingName>
 
-/** The settings that a queue keeps as they were given. The others are facts of their own. */
+/** The settings that a queue stores as they were given. `durable` and `exclusive` are fields of the queue itself. */
 export type KeptSettings = Omit<QueueSettings, 'durable' | 'exclusive'>
 
-/** Changes of settings. Null takes a setting back, so that its default applies again. */
+/** Changes of settings. Null unsets a setting, so that its default applies again. */
 export type SettingChanges = { readonly [K in keyof ChangeableSettings]?: ChangeableSettings[K] | null }
 
 const COUNT_MAX = 10_000
 const FACTOR_MAX = 100
 const BYTES_MAX = limits.queueMessagesMax * limits.smallMessageBytesMax
-/** Messages that come back are put in their places one by one, so this is not high. */
+/** Requeued messages are inserted at their positions one by one, so this limit is low. */
 const CONCURRENCY_MAX = 1000
 const RATE_COUNT_MAX = 1_000_000
 const OPAQUE_CHARACTERS_MAX = 1000
@@ -205,7 +205,7 @@ export function isQueueSetting(name: string, machineVersion: number = MACHINE_VE
   return Object.hasOwn(queueSettings, name) && queueSettings[name as QueueSettingName].machineVersion <= machineVersion
 }
 
-/** Says why the setting cannot have this value. Undefined if it can. Older machine versions have a lower `ttlMsMax`. */
+/** Returns why this value is invalid for the setting, or undefined. Older machine versions have a lower `ttlMsMax`. */
 export function queueSettingProblem(
   name: QueueSettingName,
   value: unknown,

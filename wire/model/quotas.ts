@@ -1,10 +1,10 @@
-/** Quotas: how much a user may have of what all users share. The texts are part of the replicated state. */
+/** Quotas: the limits of a user on shared resources. The error texts are part of the replicated state. */
 
 /** What each quota counts. Checkpoints hold the quotas in this order. */
 export const quotaNouns = {
-  /** Queues that the user has made, those of its subscriptions included. */
+  /** Queues that the user has created, those of its subscriptions included. */
   queues: 'queues',
-  /** Ids of the user's messages that the cluster remembers. */
+  /** Stored deduplication ids of the user's messages. */
   dedupIds: 'dedup ids',
   /** Connections to all nodes together. */
   connections: 'connections',
@@ -17,17 +17,17 @@ export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
 export type UserQuotas = { readonly [Q in Quota]?: number }
 /** Null removes a quota. */
 export type QuotaChanges = { readonly [Q in Quota]?: number | null }
-/** How much a user has now. */
+/** The current usage of a user. */
 export type QuotaUsage = { readonly [Q in Quota]: number }
 
-/** Says why a quota cannot be changed to this value. Undefined if it can. */
+/** Returns why this value is invalid for the quota, or undefined if it is valid. */
 export function quotaProblem(quota: string, value: unknown): string | undefined {
   if (!Object.hasOwn(quotaNouns, quota)) return `there is no such quota; there are ${QUOTAS.join(', ')}`
   if (value === null || (Number.isSafeInteger(value) && (value as number) >= 0)) return undefined
   return `the quota '${quota}' must be a whole number from 0 on, or null for no limit`
 }
 
-/** The text of the refusal. */
+/** The error text for an exceeded quota. */
 export function exceededQuota(user: string, quota: Quota, most: number): string {
   return `the user '${user}' would exceed its quota of ${most} for ${quotaNouns[quota]}`
 }

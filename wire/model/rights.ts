@@ -1,6 +1,7 @@
 /**
- * What a user may do. The replicated machine judges log frames by these rules, and the nodes judge everything else by
- * the same ones. So they never throw and do not depend on a locale, and their texts are part of the replicated state.
+ * The rights (permissions) of a user. The replicated machine authorizes log frames by these rules, and the nodes
+ * authorize everything else by the same ones. So they never throw and do not depend on a locale, and their error texts
+ * are part of the replicated state.
  */
 import { limits } from '../limits.ts'
 import { patternProblem } from './names.ts'
@@ -13,13 +14,13 @@ export const patternRights = {
   subscribe: 'topic',
   /** Respond to requests on matching topics. */
   respond: 'topic',
-  /** Declare, fill, consume and read queues with matching names. */
+  /** Declare, send to, consume and inspect queues with matching names. */
   queues: 'queue',
 } as const
 
-/** Rights that a user has or has not. */
+/** Boolean rights, each with the phrase that describes it in errors. */
 export const plainRights = {
-  /** Read the status, the metrics and the figures of all queues and connections. */
+  /** Read the status, the metrics and the stats of all queues and connections. */
   observe: 'to see the status and the figures of the cluster',
   /** Purge, delete and pause queues, and override their settings. Includes `observe`. */
   manage: 'to purge, delete, pause or override queues',
@@ -31,25 +32,25 @@ export type PatternRight = keyof typeof patternRights
 export type PlainRight = keyof typeof plainRights
 export type Right = PatternRight | PlainRight
 
-/** Lists of patterns, as in bindings: `*` stands for one word, `#` for any number. An absent right is not given. */
+/** Lists of patterns, as in bindings: `*` stands for one word, `#` for any number. An absent right is not granted. */
 export type UserRights = {
   readonly [R in PatternRight]?: readonly string[]
 } & {
   readonly [R in PlainRight]?: boolean
 }
 
-/** Exceptions from the rights with patterns: what one of these matches is refused, whatever the right says. */
+/** Exceptions from the rights with patterns: a name that matches one of these is denied, even if the right allows it. */
 export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] }
 
-/** All that decides what a user may do. */
+/** The rights of a user with their exceptions. */
 export interface Permissions {
   readonly rights: UserRights
   readonly denied?: DeniedPatterns
 }
 
-/** What the cluster stores of a password: `hashPassword` makes it. */
+/** The stored form of a password, as `hashPassword` returns it. */
 export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
-/** What the cluster stores of a token: `digestToken` makes it. */
+/** The stored form of a token, as `digestToken` returns it. */
 export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
 
 /** The most characters of the name of a user or a token. */
@@ -57,7 +58,7 @@ const NAME_CHARS_MAX = 63
 /** HTTP puts a colon between a user and the password. */
 const loginName = /^[^\s\p{Control}\p{Surrogate}:]+$/u
 
-/** Says why no user or token can have this name. Undefined if one can. */
+/** Returns why this is not a valid name of a user or token, or undefined if it is one. */
 export function loginNameProblem(noun: 'user' | 'token', name: string): string | undefined {
   if (name === '') return `the name of the ${noun} is empty`
   if (name.length > NAME_CHARS_MAX) return `the name of the ${noun} is longer than ${NAME_CHARS_MAX} characters`
@@ -75,7 +76,7 @@ export function isPlainRight(right: string): right is PlainRight {
 
 /**
  * Whether the rights include this one for the subject: a topic, the name of a queue, or a pattern of which every match
- * must be allowed. Without a subject: for any at all.
+ * must be allowed. Without a subject: whether they include it for at least one.
  */
 export function includesRight(rights: UserRights, right: Right, subject?: string): boolean {
   if (right === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
@@ -91,19 +92,19 @@ export function isAllowed(user: Permissions | undefined, right: Right, subject?:
   return !user.denied?.[right]?.some((pattern) => overlaps(pattern, subject))
 }
 
-/** The text of the refusal. It names the right that is missing. */
+/** The error text for a missing right. */
 export function missingRight(user: string, right: Right, subject?: string): string {
   if (isPlainRight(right)) return `the user '${user}' lacks the right '${right}', ${plainRights[right]}`
   const what = subject === undefined ? `any ${patternRights[right]}` : `'${subject}'`
   return `the user '${user}' lacks the right '${right}' for ${what}`
 }
 
-/** The text of the refusal for a user who has the right to the name of an exclusive queue. */
+/** The error text for a user whose rights match the name of another session's exclusive queue. */
 export function exclusiveMessagesText(queue: string): string {
   return `only the owner of the exclusive queue '${queue}' and admins may read its messages`
 }
 
-/** Says why a right cannot have this value. Undefined if it can. */
+/** Returns why this value is invalid for the right, or undefined if it is valid. */
 export function rightProblem(right: string, value: unknown): string | undefined {
   if (isPlainRight(right)) return typeof value === 'boolean' ? undefined : `the right '${right}' is not true or false`
   if (!isPatternRight(right)) {
@@ -121,7 +122,7 @@ export function rightProblem(right: string, value: unknown): string | undefined 
   return undefined
 }
 
-/** Says why these patterns cannot be denied. Undefined if they can. */
+/** Returns why these patterns cannot be denied, or undefined if they can. */
 export function deniedProblem(right: string, value: unknown): string | undefined {
   if (isPatternRight(right)) return rightProblem(right, value)
   return `only these rights have patterns to deny: ${Object.keys(patternRights).join(', ')}`
@@ -131,12 +132,12 @@ export function deniedProblem(right: string, value: unknown): string | undefined
 export function overlaps(first: string, second: string): boolean {
   const [a, b] = [first.split('.'), second.split('.')]
   const width = b.length + 1
-  // Pairs of positions that the same words can lead to. The loop comes to those that it adds.
+  // The pairs of positions that the same words can reach. The loop also visits the pairs that it adds.
   const reached = new Set([0])
   for (const at of reached) {
     const [x, y] = [a[Math.floor(at / width)], b[at % width]]
     if (x === '#' || y === '#') {
-      // A `#` ends here, or takes the next word of the other pattern.
+      // A `#` ends here, or consumes the next word of the other pattern.
       if (x !== undefined) reached.add(at + width)
       if (y !== undefined) reached.add(at + 1)
     } else if (x !== undefined && y !== undefined && (x === y || x === '*' || y === '*')) reached.add(at + width + 1)
@@ -146,8 +147,8 @@ export function overlaps(first: string, second: string): boolean {
 
 /**
  * Whether the pattern matches everything that `subject` stands for. A subject without wildcards stands for itself, so
- * this is a plain match. A subject with `#` may be covered in a way that this does not see, such as `#.*` by `*.#`. It
- * then counts as not covered.
+ * this is a plain match. Some subjects with `#` are covered in a way that is not detected, such as `#.*` by `*.#`. They
+ * count as not covered.
  */
 export function covers(pattern: string, subject: string): boolean {
   if (pattern === subject || pattern === '#') return true
@@ -165,7 +166,7 @@ export function covers(pattern: string, subject: string): boolean {
   return reached.has(words.length)
 }
 
-/** Adds the positions behind each `#` that is reached. Sets are walked in the order of insertion, new items included. */
+/** Adds the position after each `#` that is reached. Sets iterate in the order of insertion, new items included. */
 function skipping(words: readonly string[], reached: Set<number>): Set<number> {
   for (const at of reached) if (words[at] === '#') reached.add(at + 1)
   return reached

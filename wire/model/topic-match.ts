@@ -1,13 +1,13 @@
 /**
- * Whether a topic matches a pattern: `*` is one word, `#` zero or more. After a mismatch only the last `#` takes one more
- * word, since it can take whatever an earlier one could. So the cost is at most the product of the two lengths.
+ * Whether a topic matches a pattern: `*` is one word, `#` zero or more. After a mismatch only the last `#` consumes one
+ * more word, since it can match whatever an earlier one could. So the cost is at most the product of the two lengths.
  */
 export function topicMatches(pattern: string, topic: string): boolean {
   if (pattern === topic || pattern === '#') return true
   const parts = pattern.split('.')
   const words = topic.split('.')
   let part = 0
-  /** Where pattern and topic go on after the last `#`. */
+  /** The positions at which pattern and topic continue after the last `#`. */
   let resumePart = -1
   let resumeWord = 0
   for (let word = 0; word < words.length; ) {

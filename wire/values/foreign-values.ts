@@ -1,13 +1,13 @@
 /**
- * Maps and extensions in MessagePack that another program has written. The extension types of value-types.ts mean
- * something else there, so only the specification counts, and no data is dropped.
+ * Maps and extensions in MessagePack that another library has written. The extension types of value-types.ts have other
+ * meanings there, so only the specification applies, and no data is dropped.
  */
 
 /** The only extension type that the specification defines. */
 const TIMESTAMP = -1
 const NANOSECONDS_MAX = 999_999_999
 
-/** Returns a Date for a timestamp that a Date can hold, else the extension as it is. `type` has a sign. */
+/** Returns a Date for a timestamp that a Date can hold, else the extension as it is. `type` is signed. */
 export function foreignExtension(type: number, data: Uint8Array): Date | { type: number; data: Uint8Array } {
   return (type === TIMESTAMP ? dateOf(data) : undefined) ?? { type, data }
 }
@@ -31,7 +31,7 @@ function dateAt(seconds: number, nanoseconds: number): Date | undefined {
   return nanoseconds > NANOSECONDS_MAX || Number.isNaN(date.getTime()) ? undefined : date
 }
 
-/** Returns an object if each key makes a field name of its own, else a Map. */
+/** Returns an object if the keys convert to distinct field names, else a Map. */
 export function foreignMap(entries: readonly (readonly [unknown, unknown])[]): unknown {
   // Like JSON.parse, `fromEntries` makes `__proto__` an ordinary field.
   if (entries.every(([key]) => typeof key === 'string')) return Object.fromEntries(entries)

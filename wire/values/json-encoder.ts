@@ -1,5 +1,5 @@
 /**
- * Turns JSON into the MessagePack that value-writer.ts writes for the result of JSON.parse. It makes no objects on the way
+ * Converts JSON to the MessagePack that value-writer.ts writes for the result of JSON.parse. It builds no object tree
  * and works in steps, because JSON.parse takes seconds and hundreds of megabytes for a message full of `{}`.
  */
 import { MeshError } from '../errors.ts'
@@ -11,7 +11,7 @@ const STEP_CHARS = 16 * 1024
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
-/** The words of JSON with their tokens, by their first letter. */
+/** The literals of JSON with their MessagePack tokens, by their first letter. */
 const words: Readonly<Record<string, readonly [string, number]>> = {
   n: ['null', 0xc0],
   f: ['false', 0xc2],
@@ -21,9 +21,9 @@ const words: Readonly<Record<string, readonly [string, number]>> = {
 /** An object or an array whose end has not been read yet. */
 interface Container {
   readonly end: '}' | ']'
-  /** For the token writer. */
+  /** The result of the token writer's `openMap` or `openArray`. */
   readonly opened: number
-  /** Where it begins in the JSON. */
+  /** The container's offset in the JSON. */
   readonly start: number
   size: number
 }
@@ -44,8 +44,8 @@ export class JsonEncoder {
   }
 
   /**
-   * Returns the value after the last step, and undefined before. Throws SyntaxError if the text is no JSON, and MeshError
-   * Validation or PayloadTooLarge for a value that value-writer.ts refuses too.
+   * Returns the value after the last step, and undefined before. Throws SyntaxError if the text is not JSON, and
+   * MeshError Validation or PayloadTooLarge for a value that value-writer.ts rejects too.
    */
   step(): EncodedValue | undefined {
     try {

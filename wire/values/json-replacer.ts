@@ -1,6 +1,6 @@
 /**
- * A replacer for JSON.stringify. It converts values that JSON lacks: wide integers become text, and a Map becomes an
- * object, or a list of pairs if some key is no string. JSON.stringify has turned a Buffer into
+ * A replacer for JSON.stringify. It converts values that JSON lacks: a BigInt becomes a string, and a Map becomes an
+ * object, or a list of pairs if some key is not a string. JSON.stringify has turned a Buffer into
  * `{"type":"Buffer","data":[…]}` before this function sees it.
  */
 export function jsonForm(_key: string, value: unknown): unknown {

@@ -1,10 +1,10 @@
 /**
  * The only file that imports msgpackr. It writes plain maps: no records, which are stateful and have had decoding bugs
- * of their own, and no extension types. So any MessagePack library can speak the protocol (trap 49). Bodies have a
+ * of their own, and no extension types. So any MessagePack library can implement the protocol (trap 49). Bodies have a
  * codec of their own, see value-writer.ts.
  *
- * msgpackr does not read them: its extension types cannot be turned off, and without its native helper it drops the
- * byte-order mark of a long string.
+ * msgpackr is not used for decoding: its extension types cannot be turned off, and without its native addon it drops
+ * the byte-order mark of a long string.
  *
  * `decode` copies nothing: byte strings in its result are views of the input.
  */

@@ -1,10 +1,10 @@
-/** Writes MessagePack tokens, one behind the other. value-writer.ts decides which tokens stand for a value. */
+/** Writes a sequence of MessagePack tokens. value-writer.ts decides which tokens represent a value. */
 
 /** Small messages share buffers of this size. A buffer for each message would cost more than the writing. */
 const BUFFER_BYTES = 16 * 1024
-/** A message begins only where the buffer has at least this much room left. */
+/** A new message begins in the current buffer only if at least this many bytes are free. */
 const FIRST_ROOM_BYTES = 512
-/** Room for any token without content of its own, and for the header of every other token. */
+/** Enough bytes for any token without a payload, and for the header of every other token. */
 const TOKEN_BYTES = 16
 /** From this length on the platform encodes a string faster than a loop does. */
 const LONG_STRING = 64
@@ -12,13 +12,13 @@ const LONG_STRING = 64
 const encoder = new TextEncoder()
 const loneSurrogate = /\p{Surrogate}/u
 
-/** The value takes more bytes than it may. */
+/** The value exceeds the size limit. */
 export class TooManyBytes extends Error {}
 
 export class TokenWriter {
   #bytes = new Uint8Array(BUFFER_BYTES)
   #view = new DataView(this.#bytes.buffer)
-  /** Where the next token goes. */
+  /** The offset of the next token. */
   #at = 0
   #start = 0
   /** A token that begins after this point may not fit. */
@@ -27,7 +27,7 @@ export class TokenWriter {
 
   /** The result begins with `reserved` bytes (at most 5), whose content is undefined. */
   begin(reserved: number, bytesMax: number): void {
-    // The small messages that follow would keep in memory a buffer that was made for one large message.
+    // A buffer that was allocated for one large message is not reused, since small messages would keep it alive.
     if (this.#bytes.length - this.#at < FIRST_ROOM_BYTES || this.#bytes.length > BUFFER_BYTES)
       this.#move(BUFFER_BYTES, 0)
     this.#start = this.#at
@@ -90,7 +90,7 @@ export class TokenWriter {
     if (this.#at + 3 * length > this.#safeEnd) this.#makeRoom(length, 3 * length)
     const first = this.#at + guess
     const bytes = length < LONG_STRING ? this.#characters(text, first) : this.#longText(text, first)
-    // The text has at least as many bytes as characters, so the header may be longer than the guess.
+    // The string has at least as many bytes as characters, so the header may be longer than the guess.
     const headerBytes = textHeaderBytes(bytes)
     if (headerBytes > guess) this.#bytes.copyWithin(this.#at + headerBytes, first, first + bytes)
     if (headerBytes === 1) this.#bytes[this.#at++] = 0xa0 | bytes
@@ -100,7 +100,7 @@ export class TokenWriter {
     this.#at += bytes
   }
 
-  /** Writes bytes as MessagePack's own type for them. */
+  /** Writes a MessagePack binary value. */
   binary(bytes: Uint8Array): void {
     const { length } = bytes
     if (this.#at + length > this.#safeEnd) this.#makeRoom(length, length)
@@ -202,14 +202,14 @@ export class TokenWriter {
     if (this.#at > this.#safeEnd) this.#makeRoom(0, 0)
   }
 
-  /** Makes room for a token whose content has at least `least` and at most `most` bytes. */
+  /** Grows the buffer for a token whose payload has at least `least` and at most `most` bytes. */
   #makeRoom(least: number, most: number): void {
     const written = this.#at - this.#start
     if (written + least > this.#bytesMax) throw new TooManyBytes(`at least ${written + least} bytes`)
     this.#move(Math.max(BUFFER_BYTES, 2 * written + most + 2 * TOKEN_BYTES), written)
   }
 
-  /** Goes on in a new buffer, which begins with the last `written` bytes. */
+  /** Continues in a new buffer, which begins with the last `written` bytes. */
   #move(size: number, written: number): void {
     const bytes = new Uint8Array(size)
     bytes.set(this.#bytes.subarray(this.#at - written, this.#at))

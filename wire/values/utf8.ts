@@ -1,21 +1,21 @@
 /**
- * Texts of messages in UTF-8, such as keys and ids. Frames have thousands of them, and most are short and ASCII. For these,
- * a loop takes less time than a call of TextEncoder or TextDecoder, which do the rest.
+ * UTF-8 for the strings in frames, such as keys and ids. Frames have thousands of them, and most are short and ASCII.
+ * For these a loop is faster than a call of TextEncoder or TextDecoder, which handle the rest.
  */
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-/** Longer texts are read by TextDecoder. */
+/** Longer strings are decoded by TextDecoder. */
 const SHORT_BYTES = 24
-/** The places for texts that were read lately, and the longest text that gets one. */
+/** The number of slots in the cache of recently read strings, and the longest string that is cached. */
 const KNOWN_TEXTS = 2 ** 13
 const KNOWN_BYTES = 64
-/** Only ASCII texts, so each of their characters is one byte. */
+/** The cache. It holds only ASCII strings, so each character is one byte. */
 const known: string[] = new Array(KNOWN_TEXTS).fill('')
 
-/** A list for each length of a short text, since a new one would cost more than the text. */
+/** A reusable array for each length of a short string, since allocating one would cost more than the decoding. */
 const characterLists = Array.from({ length: SHORT_BYTES + 1 }, (_, length) => new Array<number>(length).fill(0))
 
-/** A text that is ready to be written. Its `length` is the number of its bytes. A string has ASCII characters only. */
+/** A string that is ready to be written: itself if it is ASCII, else its bytes. `length` is the size in bytes. */
 export type ReadyText = string | Uint8Array
 
 export function readyText(text: string): ReadyText {
@@ -41,8 +41,8 @@ export function readText(bytes: Uint8Array, start: number, end: number): string 
 }
 
 /**
- * The same for texts that come again and again, such as keys. A text that was read lately is found by its bytes, so no
- * new string is made.
+ * Like `readText`, for strings that repeat often, such as keys. A recently read string is found in the cache by its
+ * bytes, so no new string is allocated.
  */
 export function readFrequentText(bytes: Uint8Array, start: number, end: number): string {
   const length = end - start
@@ -52,7 +52,7 @@ export function readFrequentText(bytes: Uint8Array, start: number, end: number):
   const place = (hash ^ (hash >>> 15)) & (KNOWN_TEXTS - 1)
   if (isText(bytes, start, end, known[place]!)) return known[place]!
   const text = readText(bytes, start, end)
-  // Other characters than those of ASCII take more bytes than places in a string.
+  // The lengths are equal only for ASCII.
   if (text.length === length) known[place] = text
   return text
 }
@@ -62,14 +62,14 @@ export function checkText(bytes: Uint8Array, start: number, end: number): void {
   if (!isAscii(bytes, start, end)) decoder.decode(bytes.subarray(start, end))
 }
 
-/** Copies a text to `at`. Returns the offset behind it. */
+/** Copies the bytes of a string to `at`. Returns the offset after them. */
 export function copyText(bytes: Uint8Array, start: number, end: number, to: Uint8Array, at: number): number {
   let next = at
   for (let from = start; from < end; from++) to[next++] = bytes[from]!
   return next
 }
 
-/** Returns where the text begins without its leading byte-order mark, if it has one. */
+/** Returns the offset at which the string begins without its leading byte-order mark, if it has one. */
 export function afterByteOrderMark(bytes: Uint8Array, start: number, end: number): number {
   const hasMark = end - start >= 3 && bytes[start] === 0xef && bytes[start + 1] === 0xbb && bytes[start + 2] === 0xbf
   return hasMark ? start + 3 : start

@@ -1,9 +1,9 @@
 /**
  * Reads values that value-writer.ts wrote, and those that clients of the first release wrote with msgpackr. The bytes
- * may come from anybody. So only the extension types of value-types.ts are read, no field reaches a prototype, and
- * memory grows only with the number of bytes.
+ * are untrusted. So only the extension types of value-types.ts are read, no field reaches a prototype, and memory grows
+ * only with the number of bytes.
  *
- * Also reads the MessagePack of other programs, which differs in maps, extensions and malformed strings, and the plain
+ * Also reads the MessagePack of other libraries, which differs in maps, extensions and malformed strings, and the plain
  * MessagePack of frames.
  */
 import { foreignExtension, foreignMap } from './foreign-values.ts'
@@ -22,20 +22,20 @@ const errorTypes: Readonly<Record<string, ErrorConstructor>> = {
   ...{ Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError },
 }
 const scratch = new DataView(new ArrayBuffer(8))
-/** Names of fields that were read lately, found by some of their bytes. Most messages have the same names. */
+/** A cache of recently read field names, indexed by a hash of some of their bytes. Most messages have the same names. */
 const keys: (string | undefined)[] = new Array(KEYS_CACHED).fill(undefined)
 
 const nothing = new Uint8Array(0)
 
-/** The input that is being read. Reading calls none of the user's code, so two values are never read at the same time. */
+/** The input that is being read. Reading calls no application code, so two values are never read at the same time. */
 let bytes: Uint8Array = nothing
 let at = 0
 /**
- * The number of elements that arrays may still have. Each element has at least one byte of its own, so arrays in arrays
- * cannot claim more memory than that.
+ * The number of array elements that may still be allocated. Each element has at least one byte of its own, so nested
+ * arrays cannot allocate more than the input's size.
  */
 let elementsLeft = 0
-/** Whether another program has written the input. */
+/** Whether another library has written the input. */
 let isForeign = false
 /** Whether the input is a frame. */
 let isPlain = false
@@ -55,7 +55,7 @@ export function readValue(input: Uint8Array, start = 0): unknown {
   }
 }
 
-/** The same for MessagePack of other programs (foreign-values.ts). A string that is not UTF-8 is returned as bytes. */
+/** Like `readValue`, for other libraries (foreign-values.ts). A string that is not UTF-8 is returned as bytes. */
 export function readForeignValue(input: Uint8Array): unknown {
   isForeign = true
   try {
@@ -66,8 +66,8 @@ export function readForeignValue(input: Uint8Array): unknown {
 }
 
 /**
- * The same for frames, which have no extension types but those that msgpackr writes for `undefined` and dates. Nodes read
- * frames of strangers, and a megabyte of other extensions, such as errors, would take seconds.
+ * Like `readValue`, for frames, which have only the extension types that msgpackr writes for `undefined` and dates.
+ * Nodes read untrusted frames, and a megabyte of other extensions, such as errors, would take seconds.
  */
 export function readPlainValue(input: Uint8Array, start = 0): unknown {
   isPlain = true
@@ -150,7 +150,7 @@ function read(): unknown {
   }
 }
 
-/** Moves on by `length` bytes, and returns where they begin. */
+/** Advances by `length` bytes, and returns the offset at which they begin. */
 function take(length: number): number {
   const first = at
   at += length
@@ -298,7 +298,7 @@ function characters(first: number, length: number): string | Uint8Array {
       read++
     }
     const isWhole = lead >= 0xc2 && lead < 0xf5 && read === more && point >= [0x80, 0x800, 0x10000][more - 1]!
-    // The machine refuses lone surrogates, so frames replace them.
+    // The machine rejects lone surrogates, so frames replace them.
     const isAllowed = point < 0x110000 && !(isPlain && point >= 0xd800 && point < 0xe000)
     if (isWhole && isAllowed) text += String.fromCodePoint(point)
     else if (isForeign) return bytes.subarray(first, end)
@@ -370,7 +370,7 @@ function bigint(first: number, length: number): bigint {
 
 function typed(first: number, length: number): unknown {
   const type = binaryTypes[bytes[first]!]
-  // This is a copy, since the elements of a typed array must lie at a multiple of their size.
+  // This is a copy, since the elements of a typed array must be aligned.
   const { buffer } = new Uint8Array(bytes.subarray(first + 1, first + length))
   if (type === 'ArrayBuffer') return buffer
   const Type = constructors[type ?? '']

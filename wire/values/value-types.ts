@@ -4,22 +4,22 @@
  * them.
  */
 export const Extension = {
-  /** One byte follows: 0 stands for undefined, 1 for an element that an array does not have. */
+  /** One byte follows: 0 stands for undefined, 1 for a hole in a sparse array. */
   undefined: 0x00,
-  /** A whole number that a number cannot hold exactly, in two's complement, the highest byte first. */
+  /** An integer that a number cannot hold exactly, in big-endian two's complement. */
   bigint: 0x42,
   /**
-   * One byte without a meaning, then an array: name, message, cause. If there are any, the other fields follow, and the
-   * errors of an AggregateError.
+   * One unused byte, then an array: name, message, cause. If there are any, the other fields follow, and the errors of
+   * an AggregateError.
    */
   error: 0x65,
   /** Four bytes, then the content of a Map: see `MapForm`. Clients of the first release read only the content. */
   map: 0x69,
-  /** One byte without a meaning, then an array with the elements of the Set. */
+  /** One unused byte, then an array with the elements of the Set. */
   set: 0x73,
   /** One byte that names the type (`binaryTypes`), then the bytes. */
   binary: 0x74,
-  /** One byte without a meaning, then an array: source and flags. */
+  /** One unused byte, then an array: source and flags. */
   regExp: 0x78,
   /** MessagePack's own timestamp in 4, 8 or 12 bytes; 1 byte stands for an invalid Date. */
   date: 0xff,

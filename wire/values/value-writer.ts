@@ -1,7 +1,8 @@
 /**
- * Writes a JavaScript value so that value-reader.ts reads the same value, or refuses it and names the place. msgpackr,
- * which encodes all other frames, promises neither. It silently changes -0, lone surrogates, functions and promises,
- * and the types that it reads cannot be limited for bodies alone. docs/BODIES.md has the rules for users.
+ * Writes a JavaScript value so that value-reader.ts reads the same value, or rejects it and names the path of the
+ * offending part. msgpackr, which encodes all other frames, guarantees neither. It silently changes -0, lone
+ * surrogates, functions and promises, and the types that it reads cannot be limited for bodies alone. docs/BODIES.md
+ * has the rules for users.
  */
 import { errorText } from '../error-text.ts'
 import { MeshError } from '../errors.ts'
@@ -10,17 +11,17 @@ import { binaryTypes, Extension, MapForm } from './value-types.ts'
 
 /** The deepest nesting of a value. Deeper ones could overflow the stack of the clients that read them. */
 export const DEPTH_MAX = 1000
-/** How many steps an error shows of a place that lies deep. */
+/** The most steps of a path that an error shows. */
 const SHOWN_STEPS = 12
 
 /**
- * One step on the way to a value: a field's name, an element's number or an entry of a Map. Undefined adds no step,
+ * One step of the path to a value: a field's name, an element's index or an entry of a Map. Undefined adds no step,
  * since the value replaces the one before.
  */
 type Step = string | number | { readonly key: string | undefined; readonly entry: number } | undefined
 type Fields = Readonly<Record<string, unknown>>
 
-/** Says why a value cannot be written. The text continues a sentence that begins with the place of the value. */
+/** The reason why a value cannot be written. The message continues a sentence that begins with the value's path. */
 class Refusal extends Error {}
 
 /** A value that is MessagePack already. Its bytes are written as they are. */
@@ -40,8 +41,8 @@ export class ValueWriter {
 
   /**
    * The result begins with `reserved` bytes (at most 5), whose content is undefined. It may share its buffer with other
-   * results. Errors call the value by `name`. Throws MeshError Validation, and PayloadTooLarge as soon as there are
-   * more than `bytesMax` bytes.
+   * results. `name` is the root of the paths in errors. Throws MeshError Validation, and PayloadTooLarge as soon as
+   * there are more than `bytesMax` bytes.
    */
   write(value: unknown, name: string, reserved: number, bytesMax: number): Uint8Array {
     this.#depth = 0
@@ -56,7 +57,7 @@ export class ValueWriter {
       }
       const place = placeOf(name, this.#path.slice(0, this.#depth))
       if (error instanceof Refusal) throw new MeshError('Validation', `${place} ${error.message}`)
-      // A getter or a toJSON of the user's has thrown an error.
+      // A getter or a toJSON of the application has thrown an error.
       throw new MeshError('Validation', `${place} cannot be read: ${errorText(error)}`, { cause: error })
     }
   }
@@ -152,7 +153,7 @@ export class ValueWriter {
   /** Writes what a toJSON has returned. If an object returned itself, its fields are written, as JSON.stringify does. */
   #converted(object: Fields, json: unknown): void {
     if (json === object) return Array.isArray(object) ? this.#array(object) : this.#fields(object)
-    // A toJSON may return an object with another toJSON, and so on without an end. So this counts as a level too.
+    // A toJSON may return an object with another toJSON, and so on forever. So this counts as a level too.
     this.#path[this.#descend()] = undefined
     this.#value(json)
     this.#depth--
@@ -179,7 +180,7 @@ export class ValueWriter {
     const errors = error instanceof AggregateError ? error.errors : undefined
     if (errors !== undefined) known.push('errors')
     const names = Object.keys(error).filter((name) => !known.includes(name))
-    // Clients of the first release read three elements. They would take the message of an AggregateError for its errors.
+    // Clients of the first release read three elements. They would mistake an AggregateError's message for its errors.
     const name = errors !== undefined && error.name === 'AggregateError' ? 'Error' : error.name
     const parts: [Step, unknown][] = [
       ['name', name],
@@ -220,7 +221,7 @@ export class ValueWriter {
 
   #view(view: ArrayBufferView): void {
     const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
-    // The type is read from the object itself. Its constructor may be a subclass, or belong to another page.
+    // The type is read from the object itself. Its constructor may be a subclass, or come from another global object.
     const type: string = viewType.call(view) ?? 'DataView'
     if (type === 'Uint8Array') this.#tokens.binary(bytes)
     else this.#binary(type, bytes)
@@ -252,7 +253,7 @@ const unboxed = {
   BigInt: BigInt.prototype.valueOf,
 }
 
-/** What the language calls this kind of object, wherever the object comes from: `Map`, `Date`, `Promise`. */
+/** The built-in tag of an object, which also works across global objects: `Map`, `Date`, `Promise`. */
 function kindOf(object: object): string {
   return Object.prototype.toString.call(object).slice(8, -1)
 }
@@ -263,8 +264,8 @@ function hasOwnFormat(date: Fields): boolean {
 }
 
 /**
- * Says why the content of an object cannot be seen. The content is the object's fields, unless only its methods can
- * reach it.
+ * Returns why the content of an object cannot be serialized, or undefined. Only its fields are written, so an object
+ * whose content is reachable only through methods is rejected.
  */
 function contentProblem(object: Fields): string | undefined {
   if (typeof object.then === 'function') return 'is a promise; wait for its result'
@@ -283,7 +284,7 @@ function nameOf(object: Fields): string {
   return kind === 'Object' && typeof type === 'function' && type.name !== '' ? type.name : kind
 }
 
-/** Two's complement in as few bytes as possible, the highest byte first. */
+/** Big-endian two's complement in as few bytes as possible. */
 function bytesOfBigint(value: bigint): Uint8Array {
   const isNegative = value < 0n
   let digits = (isNegative ? ~value : value).toString(16)
@@ -298,7 +299,7 @@ function bytesOfBigint(value: bigint): Uint8Array {
   return bytes
 }
 
-/** The place of a value, for errors: `body.items[3].done`. */
+/** The path of a value, for errors: `body.items[3].done`. */
 export function placeOf(name: string, path: readonly Step[]): string {
   const texts = path
     .filter((step) => step !== undefined)

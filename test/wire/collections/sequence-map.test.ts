@@ -4,12 +4,12 @@ import { fc } from '../../support/property.ts'
 
 const number = fc.oneof(
   fc.integer({ min: 0, max: 300 }),
-  // These share the last bits, so they want the same place.
+  // These share the last bits, so they map to the same slot.
   fc.integer({ min: 0, max: 40 }).map((n) => 2 ** 40 + 1024 * n),
 )
 const step = fc.record({ adds: fc.boolean(), number })
 
-it('holds what a Map holds, whatever comes and leaves', () => {
+it('behaves like a Map under random inserts and deletes', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const table = new NumberTable<{ i: number }>()

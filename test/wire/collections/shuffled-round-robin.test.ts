@@ -8,7 +8,7 @@ function draws(): () => number {
   return () => (state = (state * 48_271) % 2_147_483_647)
 }
 
-it('each taker gets one piece in each round', () => {
+it('each target is chosen once in each round', () => {
   const draw = draws()
   const rounds = new Rounds(['a', 'b', 'c'])
   for (let round = 0; round < 100; round++) {
@@ -16,14 +16,14 @@ it('each taker gets one piece in each round', () => {
   }
 })
 
-it.each([2, 3, 4])('heavy pieces at every %ith place are shared too', (period) => {
+it.each([2, 3, 4])('heavy items at every %ith position are spread evenly too', (period) => {
   const draw = draws()
-  const takers = Array.from({ length: period }, (_, i) => i)
-  const rounds = new Rounds(takers)
-  const heavy = takers.map(() => 0)
+  const targets = Array.from({ length: period }, (_, i) => i)
+  const rounds = new Rounds(targets)
+  const heavy = targets.map(() => 0)
   for (let i = 0; i < 3_000 * period; i++) {
-    const taker = rounds.next(draw())
-    if (i % period === 0) heavy[taker]!++
+    const target = rounds.next(draw())
+    if (i % period === 0) heavy[target]!++
   }
   for (const count of heavy) expect(count / (3_000 / period)).toBeCloseTo(1, 0)
 })
@@ -32,12 +32,12 @@ it.each([
   ['fits', 'x'.repeat(100), 'x'.repeat(100)],
   ['is too long', 'x'.repeat(101), `${'x'.repeat(70)}… (cut: 101 characters in all)`],
   [
-    'is cut within a character',
+    'is truncated within a surrogate pair',
     `${'x'.repeat(69)}${'😀'.repeat(50)}`,
     `${'x'.repeat(69)}… (cut: 169 characters in all)`,
   ],
-  ['holds half a character', 'a\ud83d', 'a\ufffd'],
-])('a text that %s', (_, text, expected) => {
+  ['holds a lone surrogate', 'a\ud83d', 'a\ufffd'],
+])('a string that %s', (_, text, expected) => {
   expect(boundedText(text, 100)).toBe(expected)
   expect(expected.length).toBeLessThanOrEqual(100)
 })

@@ -40,18 +40,18 @@ describe('a control frame', () => {
     expect(read(encodeControlFrame(stamp, command))).toEqual(command)
   })
 
-  it('is not read if it is cut anywhere, and never makes its reader throw, whichever byte is changed', () => {
+  it('is not read if it is truncated anywhere, and never makes its reader throw, whichever byte is changed', () => {
     for (const command of commands) {
       const frame = encodeControlFrame(stamp, command)
       for (const cut of prefixes(frame)) expect(read(cut)).toBeUndefined()
-      for (const spoiled of flips(frame)) {
-        const value = read(spoiled)
+      for (const corrupted of flips(frame)) {
+        const value = read(corrupted)
         expect(value === undefined || (typeof value === 'object' && !Array.isArray(value))).toBe(true)
       }
     }
   })
 
-  it('is not read if it holds no map: a number, a list, nil, more than one value, a tower of lists', () => {
+  it('is not read if it holds no map: a number, a list, nil, more than one value, deeply nested lists', () => {
     const bodies = [[7], [0x91, 7], [0xc0], [0x80, 0x80], Array(60_000).fill(0x91), [0xdd, 0xff, 0xff, 0xff, 0xff]]
     for (const body of bodies) {
       const frame = new Uint8Array([...encodeControlFrame(stamp, commands[0]!).subarray(0, LOG_HEADER_BYTES), ...body])

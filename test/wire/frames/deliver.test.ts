@@ -54,7 +54,7 @@ describe('a deliver frame', () => {
     )
   })
 
-  it('has its extras behind the messages, so that a client of the first release reads the same as without them', () => {
+  it('has its extras after the messages, so that a client of the first release reads the same as without them', () => {
     const frame = encodeDeliverFrame(0, 4098, 5, [{ ...rows[0]!, key: 'acme', priority: 9 }, rows[1]!], 77)
     const plain = encodeDeliverFrame(0, 4098, 5, rows)
     expect(hex(frame.subarray(0, plain.length))).toBe(hex(plain))
@@ -68,13 +68,13 @@ describe('a deliver frame', () => {
     expect(decodeDeliverFrame(frame).deliveries.map(({ key }) => key)).toEqual([undefined, 'acme'])
   })
 
-  it('throws only RangeError if it is cut or a byte is changed', () => {
+  it('throws only RangeError if it is truncated or a byte is changed', () => {
     const plain = encodeDeliverFrame(0, 4098, 5, rows)
     for (const cut of prefixes(plain)) expect(() => decodeDeliverFrame(cut)).toThrow(RangeError)
     const frame = encodeDeliverFrame(0, 4098, 5, [{ ...rows[0]!, key: 'acme', priority: 9, deaths }, rows[1]!], 77)
-    for (const spoiled of [...prefixes(frame), ...flips(frame)]) {
+    for (const corrupted of [...prefixes(frame), ...flips(frame)]) {
       try {
-        decodeDeliverFrame(spoiled)
+        decodeDeliverFrame(corrupted)
       } catch (error) {
         expect(error).toBeInstanceOf(RangeError)
       }

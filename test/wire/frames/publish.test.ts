@@ -68,7 +68,7 @@ describe('a publish frame', () => {
     )
   })
 
-  it('is not whole if it is cut anywhere, or if the given length is wrong', () => {
+  it('is malformed if it is truncated anywhere, or if the given length is wrong', () => {
     for (const cut of prefixes(small)) expect(read(cut)).toBeUndefined()
     const view = viewOf(small)
     expect(readPublishFrame(small, view, 0, small.length + 1)).toBeUndefined()
@@ -76,13 +76,13 @@ describe('a publish frame', () => {
   })
 
   it('never makes its reader throw or point outside the frame, whichever byte is changed', () => {
-    for (const spoiled of flips(small)) {
-      const whole = read(spoiled)
+    for (const corrupted of flips(small)) {
+      const whole = read(corrupted)
       if (whole === undefined) continue
       for (let i = 0; i < whole.count; i++) {
         const { byteOffset, length } = whole.message(i)
-        expect(byteOffset - spoiled.byteOffset).toBeGreaterThan(LOG_HEADER_BYTES)
-        expect(byteOffset - spoiled.byteOffset + length).toBeLessThanOrEqual(spoiled.length)
+        expect(byteOffset - corrupted.byteOffset).toBeGreaterThan(LOG_HEADER_BYTES)
+        expect(byteOffset - corrupted.byteOffset + length).toBeLessThanOrEqual(corrupted.length)
         expect(whole.topic(whole.topicNumber(i))).toBeTypeOf('string')
       }
     }
@@ -100,17 +100,17 @@ describe('a publish frame', () => {
     )
   })
 
-  it('is not whole with a byte after its last message, or with a topic that is not in its table', () => {
+  it('is malformed with a byte after its last message, or with a topic that is not in its table', () => {
     const longer = new Uint8Array([...small, 0])
     viewOf(longer).setUint32(4, longer.length, true)
     expect(read(longer)).toBeUndefined()
     const lost = small.slice()
-    // The topic of the second message, behind 8 bytes of topics.
+    // The topic of the second message, after 8 bytes of topics.
     viewOf(lost).setUint16(LOG_HEADER_BYTES + 8 + 2, 2, true)
     expect(read(lost)).toBeUndefined()
   })
 
-  it('is not whole without messages, with topics that are too long or not UTF-8, or with a message that is too large', () => {
+  it('is malformed without messages, with topics that are too long or not UTF-8, or with a message that is too large', () => {
     expect(read(new PublishFrameBuilder().finish(stamp))).toBeUndefined()
     const badTopic = small.slice()
     badTopic[50] = 0xff
@@ -182,8 +182,8 @@ describe('attributes of messages', () => {
   it('never make the reader throw, whichever byte is changed or missing', () => {
     const frame = frameWith([{ key: 'a', ttlMs: 5 }, { dedupId: 'ü' }])
     for (const cut of prefixes(frame)) expect(read(cut)).toBeUndefined()
-    for (const spoiled of flips(frame)) {
-      const whole = read(spoiled)
+    for (const corrupted of flips(frame)) {
+      const whole = read(corrupted)
       for (let i = 0; i < (whole?.count ?? 0); i++) expect(() => whole!.attributesOf(i)).not.toThrow()
     }
   })
@@ -192,7 +192,7 @@ describe('attributes of messages', () => {
     { priority: limits.priorityMax + 1 },
     { ttlMs: 1.5 },
     { key: 'x'.repeat(limits.nameBytesMax + 1) },
-  ])('are refused if they are out of bounds: %j', (each) => {
+  ])('are rejected if they are out of bounds: %j', (each) => {
     expect(read(frameWith([each]))).toBeUndefined()
   })
 })
@@ -220,7 +220,7 @@ describe('a transaction', () => {
   it('never makes the reader throw, whichever byte is changed or missing', () => {
     const frame = transaction()
     for (const cut of prefixes(frame)) expect(read(cut)).toBeUndefined()
-    for (const spoiled of flips(frame)) expect(() => read(spoiled)?.acks).not.toThrow()
+    for (const corrupted of flips(frame)) expect(() => read(corrupted)?.acks).not.toThrow()
   })
 
   it('is known by its header if it publishes nothing', () => {
@@ -243,13 +243,13 @@ describe('the builder', () => {
     ['large messages', () => 'a', 100_000],
     ['empty messages', () => 'a', 0],
     ['messages with a topic each', (i: number) => `${'x'.repeat(240)}.${i}`, 10],
-  ])('closes a frame of %s while a node still takes it', (_, topicOf, size) => {
+  ])('closes a frame of %s while a node still accepts it', (_, topicOf, size) => {
     const frame = fill(topicOf, size)
     expect(frame.length).toBeLessThanOrEqual(limits.frameBytesTarget + 64 * 1024)
     expect(read(frame)!.count).toBeLessThanOrEqual(limits.frameMessagesMax)
   })
 
-  it('takes one message of full size alone, and the frame is not too large', () => {
+  it('accepts one message of full size alone, and the frame is not too large', () => {
     const builder = new PublishFrameBuilder()
     const topic = 'x'.repeat(255)
     expect(builder.fits(topic, limits.messageBytesMax)).toBe(true)

@@ -30,7 +30,7 @@ describe('a refused publish frame', () => {
     )
   })
 
-  it('says how many messages are refused, and why, wherever it stands in an entry', () => {
+  it('says how many messages are refused, and why, at any offset in an entry', () => {
     const frame = refusePublishFrame(published(), 'DiskFull')
     const refused = { count: 3, code: 'DiskFull', isTransaction: false }
     expect(read(frame)).toEqual(refused)
@@ -45,7 +45,7 @@ describe('a refused publish frame', () => {
     expect(hex(frame)).toBe(hex(published()))
   })
 
-  it('is not read if it is cut or longer, or has another code, no messages or too many', () => {
+  it('is not read if it is truncated or longer, or has another code, no messages or too many', () => {
     const frame = refusePublishFrame(published(), 'DiskFull')
     for (const cut of prefixes(frame)) expect(read(cut)).toBeUndefined()
     expect(readRefusedPublishFrame(viewOf(frame), 1, frame.length)).toBeUndefined()
@@ -57,16 +57,16 @@ describe('a refused publish frame', () => {
       const found = read(flipped)
       if (found !== undefined) expect(found).toMatchObject({ count, code: 'DiskFull' })
     }
-    const spoiled = (change: (view: DataView) => void) => {
+    const corrupted = (change: (view: DataView) => void) => {
       const copy = frame.slice()
       change(viewOf(copy))
       return read(copy)
     }
-    expect(spoiled((view) => view.setUint8(48, 0))).toBeUndefined()
-    expect(spoiled((view) => view.setUint8(48, 2))).toBeUndefined()
-    expect(spoiled((view) => view.setUint8(1, 2))).toBeUndefined()
-    expect(spoiled((view) => view.setUint32(40, 0, true))).toBeUndefined()
-    expect(spoiled((view) => view.setUint32(40, limits.frameMessagesMax + 1, true))).toBeUndefined()
-    expect(spoiled((view) => view.setUint32(44, 1, true))).toBeUndefined()
+    expect(corrupted((view) => view.setUint8(48, 0))).toBeUndefined()
+    expect(corrupted((view) => view.setUint8(48, 2))).toBeUndefined()
+    expect(corrupted((view) => view.setUint8(1, 2))).toBeUndefined()
+    expect(corrupted((view) => view.setUint32(40, 0, true))).toBeUndefined()
+    expect(corrupted((view) => view.setUint32(40, limits.frameMessagesMax + 1, true))).toBeUndefined()
+    expect(corrupted((view) => view.setUint32(44, 1, true))).toBeUndefined()
   })
 })

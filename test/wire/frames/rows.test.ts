@@ -22,7 +22,7 @@ it('requests arrive as they were, whatever their topics, numbers and messages', 
   )
 })
 
-it('errors travel beside replies', () => {
+it('errors are sent in the same frame as replies', () => {
   const rows: RepliedItem[] = [
     [1, Uint8Array.of(0, 7)],
     [2, null, 'Remote', 'out of stock', { name: 'TypeError', code: 404 }],

@@ -76,19 +76,22 @@ describe('session frames', () => {
     expect(plain(decodeSessionFrame(frame))).toEqual(plain(frames[kind]))
   })
 
-  it.each(kinds)('of kind %i throw an Error if they are cut, and nothing but an Error if a byte is changed', (kind) => {
-    const frame = encodeSessionFrame(kind, frames[kind] as never)
-    for (const cut of prefixes(frame)) expect(() => decodeSessionFrame(cut)).toThrow(Error)
-    for (const spoiled of flips(frame)) {
-      try {
-        decodeSessionFrame(spoiled)
-      } catch (error) {
-        expect(error).toBeInstanceOf(Error)
+  it.each(kinds)(
+    'of kind %i throw an Error if they are truncated, and nothing but an Error if a byte is changed',
+    (kind) => {
+      const frame = encodeSessionFrame(kind, frames[kind] as never)
+      for (const cut of prefixes(frame)) expect(() => decodeSessionFrame(cut)).toThrow(Error)
+      for (const corrupted of flips(frame)) {
+        try {
+          decodeSessionFrame(corrupted)
+        } catch (error) {
+          expect(error).toBeInstanceOf(Error)
+        }
       }
-    }
-  })
+    },
+  )
 
-  it('can confirm any sequence, and a confirm that is cut throws RangeError', () => {
+  it('can confirm any sequence, and a confirm that is truncated throws RangeError', () => {
     fc.assert(fc.property(fc.maxSafeNat(), (upTo) => decodeConfirmFrame(encodeConfirmFrame(0, upTo)) === upTo))
     for (const cut of prefixes(encodeConfirmFrame(0, 7))) expect(() => decodeConfirmFrame(cut)).toThrow(RangeError)
   })

@@ -57,23 +57,23 @@ describe('a settle frame', () => {
     )
   })
 
-  it('is not whole if it is cut anywhere, and never makes its reader throw, whichever byte is changed', () => {
+  it('is malformed if it is truncated anywhere, and never makes its reader throw, whichever byte is changed', () => {
     const frame = encodeSettleFrame(stamp, [ack, nack])
     for (const cut of prefixes(frame)) expect(count(cut)).toBeUndefined()
-    for (const spoiled of flips(frame)) {
-      const items = count(spoiled) ?? 0
+    for (const corrupted of flips(frame)) {
+      const items = count(corrupted) ?? 0
       expect(items === 0 || items === 2).toBe(true)
-      for (let i = 0; i < items; i++) expect(() => readSettleItem(viewOf(spoiled), 0, i)).not.toThrow()
+      for (let i = 0; i < items; i++) expect(() => readSettleItem(viewOf(corrupted), 0, i)).not.toThrow()
     }
   })
 
-  it('is not whole with a byte after its last item', () => {
+  it('is malformed with a byte after its last item', () => {
     const longer = new Uint8Array([...encodeSettleFrame(stamp, [ack]), 0])
     viewOf(longer).setUint32(4, longer.length, true)
     expect(count(longer)).toBeUndefined()
   })
 
-  it('is not whole with more items than allowed', () => {
+  it('is malformed with more items than allowed', () => {
     const items = (n: number) => Array.from({ length: n }, () => ack)
     expect(count(encodeSettleFrame(stamp, items(limits.frameSettlesMax)))).toBe(limits.frameSettlesMax)
     expect(count(encodeSettleFrame(stamp, items(limits.frameSettlesMax + 1)))).toBeUndefined()

@@ -36,7 +36,7 @@ describe('The headers of an encoded message', () => {
     expect(headersTextIn(encodeMessage('hi', { replyTo: 'a' }))).toBe('{}')
   })
 
-  it('are found behind values of any kind, and those that are no plain values are only there', () => {
+  it('are found after values of any kind, and values that cannot be compared are marked as such', () => {
     const others = {
       list: [1, [2]],
       table: { a: new Map([[1, new Set(['x'])]]) },
@@ -44,8 +44,8 @@ describe('The headers of an encoded message', () => {
       long: 'x'.repeat(5000),
     }
     const headers = { ...others, pattern: /a/, bytes: new Uint16Array(3), last: 'here' }
-    const told = '{"bytes":[],"error":[],"last":"here","list":[],"long":[],"pattern":[],"table":[]}'
-    expect(headersTextIn(encodeMessage(0, { headers }))).toBe(told)
+    const expected = '{"bytes":[],"error":[],"last":"here","list":[],"long":[],"pattern":[],"table":[]}'
+    expect(headersTextIn(encodeMessage(0, { headers }))).toBe(expected)
   })
 
   it('are unknown if there are very many values', () => {

@@ -84,12 +84,12 @@ describe('a message', () => {
     }
   })
 
-  it('throws only an Error if it is cut or a byte is changed', () => {
+  it('throws only an Error if it is truncated or a byte is changed', () => {
     const message = encodeMessage({ a: 1 }, { correlationId: 'c', headers: { k: 'v' } })
     expect(() => decodeMessage(new Uint8Array(0))).toThrow(RangeError)
-    for (const spoiled of [...prefixes(message), ...flips(message)]) {
+    for (const corrupted of [...prefixes(message), ...flips(message)]) {
       try {
-        decodeBody(decodeMessage(spoiled).body)
+        decodeBody(decodeMessage(corrupted).body)
       } catch (error) {
         expect(error).toBeInstanceOf(Error)
       }

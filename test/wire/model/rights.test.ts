@@ -54,7 +54,7 @@ it('operators and admins may observe, and no other right includes another one', 
   expect(includesRight({ manage: true }, 'queues', 'jobs')).toBe(false)
 })
 
-it('refusals name the right and the subject', () => {
+it('errors name the right and the subject', () => {
   expect(missingRight('ann', 'publish', 'a.b')).toBe("the user 'ann' lacks the right 'publish' for 'a.b'")
   expect(missingRight('ann', 'admin')).toBe("the user 'ann' lacks the right 'admin', to change members and users")
 })

@@ -21,7 +21,7 @@ it('agrees with a regular expression for all short patterns and topics', () => {
 })
 
 // With backtracking into every `#`, each of these takes years.
-it.each(['#.', '#.a.', '#.*.'])('answers for thirty times %s', (part) => {
+it.each(['#.', '#.a.', '#.*.'])('does not backtrack for thirty times %s', (part) => {
   const topic = `${'a.'.repeat(120)}b`
   expect(topicMatches(`${part.repeat(30)}c`, topic)).toBe(false)
   expect(topicMatches(`${part.repeat(30)}b`, topic)).toBe(true)

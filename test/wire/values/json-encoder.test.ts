@@ -29,7 +29,7 @@ function expectSameAsParse(json: string): void {
   ).toEqual(expected)
 }
 
-it('gives the consumer what JSON.parse gives, and refuses the same', () => {
+it('gives the consumer what JSON.parse gives, and rejects the same', () => {
   const pieces = [
     ...'{}[],:"\\ \n\t\u00a0-+.019eEuü',
     '\ud83d',

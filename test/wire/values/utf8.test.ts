@@ -13,7 +13,7 @@ it('writes and reads the same bytes as TextEncoder and TextDecoder', () => {
     writeText(bytes, 1, ready)
     expect(bytes).toEqual(new Uint8Array([0, ...expected, 0]))
     const decoder = new TextDecoder('utf-8', { fatal: true })
-    // A frequent text comes from another place the second time.
+    // A frequent text comes from the cache the second time.
     for (const read of [readText, readFrequentText, readFrequentText]) {
       expect(read(bytes, 1, bytes.length - 1)).toBe(decoder.decode(expected))
     }
@@ -21,7 +21,7 @@ it('writes and reads the same bytes as TextEncoder and TextDecoder', () => {
   fc.assert(fc.property(text, check))
 })
 
-it('refuses bytes that are not UTF-8, in short and in long texts', () => {
+it('rejects bytes that are not UTF-8, in short and in long strings', () => {
   for (const length of [1, 10, 100]) {
     const bytes = new Uint8Array(length).fill(0x41)
     bytes[length - 1] = 0xff
@@ -31,7 +31,7 @@ it('refuses bytes that are not UTF-8, in short and in long texts', () => {
   }
 })
 
-it('tells texts apart that have the same place among the frequent ones', () => {
+it('distinguishes strings that share a slot of the cache', () => {
   const texts = Array.from({ length: 20_000 }, (_, i) => `key-${i}`)
   const read = (text: string) => {
     const bytes = new TextEncoder().encode(text)

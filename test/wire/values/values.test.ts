@@ -22,12 +22,12 @@ const inBrowsers = new (createRequire(import.meta.url)('msgpackr/index-no-eval')
 
 /** Reads a body as clients of the first release do. */
 function carriedToOldClient(body: unknown): unknown {
-  const came = decode(bytesOf(body))
-  expect(inBrowsers.unpack(bytesOf(body))).toEqual(came)
-  return came
+  const received = decode(bytesOf(body))
+  expect(inBrowsers.unpack(bytesOf(body))).toEqual(received)
+  return received
 }
 
-/** A small limit, so that the test takes no long time to reach it. */
+/** A small limit, so that the test reaches it quickly. */
 const BYTES_MAX = limits.smallMessageBytesMax
 
 function problemOf(body: unknown): string {
@@ -42,9 +42,9 @@ function problemOf(body: unknown): string {
 }
 
 /** Compares types too: bytes that arrive as another type are a change. A Buffer counts as the equal Uint8Array. */
-function expectSame(came: unknown, sent: unknown): void {
-  if (!isDeepStrictEqual(came, sent)) expect(came).toStrictEqual(sent)
-  expect(isDeepStrictEqual(came, sent)).toBe(true)
+function expectSame(received: unknown, sent: unknown): void {
+  if (!isDeepStrictEqual(received, sent)) expect(received).toStrictEqual(sent)
+  expect(isDeepStrictEqual(received, sent)).toBe(true)
 }
 
 /** The documented changes: small BigInts to numbers, boxed values to plain ones, objects without a prototype to plain objects. */
@@ -74,7 +74,7 @@ const anything = fc.anything({
 })
 
 describe('a body', () => {
-  it('arrives as the value that was sent, whatever it is, or is refused', () => {
+  it('arrives as the value that was sent, whatever it is, or is rejected', () => {
     let refused = 0
     fc.assert(
       fc.property(anything, (body) => {
@@ -193,11 +193,11 @@ describe('a body', () => {
   it('carries errors with their fields, and regular expressions', () => {
     const cause = new RangeError('no room')
     const error = Object.assign(new TypeError('no', { cause }), { code: 'ENO', details: { at: 3n ** 50n } })
-    const came = carried({ error }) as { error: typeof error }
-    expect(came.error).toBeInstanceOf(TypeError)
-    expect(came.error).toMatchObject({ name: 'TypeError', message: 'no', code: 'ENO', details: { at: 3n ** 50n } })
-    expect(came.error.cause).toEqual(cause)
-    expect(came.error.stack).toBe('TypeError: no')
+    const received = carried({ error }) as { error: typeof error }
+    expect(received.error).toBeInstanceOf(TypeError)
+    expect(received.error).toMatchObject({ name: 'TypeError', message: 'no', code: 'ENO', details: { at: 3n ** 50n } })
+    expect(received.error.cause).toEqual(cause)
+    expect(received.error.stack).toBe('TypeError: no')
     const all = carried(new AggregateError([cause, 1], 'all')) as AggregateError
     expect([all.name, all.message, all.errors]).toEqual(['AggregateError', 'all', [cause, 1]])
     class Refused extends Error {
@@ -249,7 +249,7 @@ describe('a body', () => {
     expect(problemOf([itself])).toBe('Validation: body[0].toJSON is a function')
   })
 
-  it('is refused with its place and the reason if it cannot arrive unchanged', () => {
+  it('is rejected with its path and the reason if it cannot arrive unchanged', () => {
     const cyclic: Record<string, unknown> = {}
     cyclic.self = cyclic
     const endless = { toJSON: () => ({ ...endless }) }
@@ -259,7 +259,7 @@ describe('a body', () => {
         return this.#value
       }
     }
-    const refusals: [unknown, string][] = [
+    const rejections: [unknown, string][] = [
       [() => 1, 'body is a function'],
       [{ items: [1, 2, 3, { done: () => 1 }] }, 'body.items[3].done is a function'],
       [{ 'a b': Symbol('s') }, 'body["a b"] is a symbol'],
@@ -299,10 +299,10 @@ describe('a body', () => {
       [cyclic, `body${'.self'.repeat(12)}… lies deeper than 1000 levels; does it contain itself?`],
       [endless, 'body lies deeper than 1000 levels; does it contain itself?'],
     ]
-    for (const [body, reason] of refusals) expect(problemOf(body)).toBe(`Validation: ${reason}`)
+    for (const [body, reason] of rejections) expect(problemOf(body)).toBe(`Validation: ${reason}`)
   })
 
-  it('is refused as soon as it is too large, however large it would become', () => {
+  it('is rejected as soon as it is too large, however large it would become', () => {
     const sparse: unknown[] = []
     sparse.length = 2 ** 32 - 1
     let shared: unknown = 'x'
@@ -335,8 +335,8 @@ describe('a body', () => {
   })
 })
 
-describe('bytes from anybody', () => {
-  it('give a value or an Error, even if they are cut or changed', () => {
+describe('untrusted bytes', () => {
+  it('give a value or an Error, even if they are truncated or changed', () => {
     const body = {
       a: [1, -0, 'ü', 2n ** 70n],
       m: new Map([[{}, new Set([1])]]),
@@ -345,9 +345,9 @@ describe('bytes from anybody', () => {
       r: /a/,
       f: Float32Array.of(1),
     }
-    for (const spoiled of [...prefixes(bytesOf(body)), ...flips(bytesOf(body))]) {
+    for (const corrupted of [...prefixes(bytesOf(body)), ...flips(bytesOf(body))]) {
       try {
-        decodeBody(spoiled)
+        decodeBody(corrupted)
       } catch (error) {
         expect(error).toBeInstanceOf(Error)
       }
