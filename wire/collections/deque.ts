@@ -1,6 +1,6 @@
 /** A FIFO queue on an array. `shift` only advances an index, and the consumed front is dropped from time to time. */
 
-const CUT_AT = 1024
+const COMPACT_AT = 1024
 
 export class Deque<T> {
   #items: (T | undefined)[] = []
@@ -40,7 +40,7 @@ export class Deque<T> {
     if (this.#head === this.#items.length) {
       this.#items = []
       this.#head = 0
-    } else if (this.#head >= CUT_AT && this.#head * 2 > this.#items.length) {
+    } else if (this.#head >= COMPACT_AT && this.#head * 2 > this.#items.length) {
       this.#items = this.#items.slice(this.#head)
       this.#head = 0
     }

@@ -5,21 +5,21 @@
  * collector copies thousands of long-deleted entries, until its next full collection.
  */
 
-const PLACES_MIN = 256
+const SLOTS_MIN = 256
 /** An empty map shrinks if it has more slots than this. */
-const PLACES_KEPT_MAX = 4_096
+const SLOTS_KEPT_MAX = 4_096
 
 export class NumberTable<T extends object> {
   /** The key that each slot last held. The low bits of a key select its slot. */
   #numbers: number[] = []
   #values: (T | undefined)[] = []
   /** Entries whose slot is still occupied by an older entry. */
-  readonly #others = new Map<number, T>()
+  readonly #collisions = new Map<number, T>()
   #size = 0
   #newest = 0
 
   constructor() {
-    this.#clear(PLACES_MIN)
+    this.#clear(SLOTS_MIN)
   }
 
   get size(): number {
@@ -30,7 +30,7 @@ export class NumberTable<T extends object> {
     const at = number & (this.#values.length - 1)
     const value = this.#values[at]
     if (value !== undefined && this.#numbers[at] === number) return value
-    return this.#others.size === 0 ? undefined : this.#others.get(number)
+    return this.#collisions.size === 0 ? undefined : this.#collisions.get(number)
   }
 
   /** `number` is a safe integer. */
@@ -46,19 +46,19 @@ export class NumberTable<T extends object> {
     if (value === undefined) return undefined
     const at = number & (this.#values.length - 1)
     if (this.#numbers[at] === number && this.#values[at] !== undefined) this.#values[at] = undefined
-    else this.#others.delete(number)
+    else this.#collisions.delete(number)
     // A burst must not keep its memory for ever.
-    if (--this.#size === 0 && this.#values.length > PLACES_KEPT_MAX) this.#clear(PLACES_MIN)
+    if (--this.#size === 0 && this.#values.length > SLOTS_KEPT_MAX) this.#clear(SLOTS_MIN)
     return value
   }
 
   /** A copy of all entries, in the order of their numbers. */
   entries(): [number: number, value: T][] {
-    const all = [...this.#others]
+    const all = [...this.#collisions]
     let isSorted = all.length === 0
-    const places = this.#values.length
-    for (let i = 1; i <= places; i++) {
-      const at = (this.#newest + i) & (places - 1)
+    const slots = this.#values.length
+    for (let i = 1; i <= slots; i++) {
+      const at = (this.#newest + i) & (slots - 1)
       const value = this.#values[at]
       if (value === undefined) continue
       const number = this.#numbers[at]!
@@ -73,13 +73,13 @@ export class NumberTable<T extends object> {
   }
 
   /** Whether any entry matches. The newest entries are tested first, since the oldest are the first to be deleted. */
-  some(fits: (number: number, value: T) => boolean): boolean {
-    for (const [number, value] of this.#others) if (fits(number, value)) return true
-    const places = this.#values.length
-    for (let i = places; i > 0; i--) {
-      const at = (this.#newest + i) & (places - 1)
+  some(matches: (number: number, value: T) => boolean): boolean {
+    for (const [number, value] of this.#collisions) if (matches(number, value)) return true
+    const slots = this.#values.length
+    for (let i = slots; i > 0; i--) {
+      const at = (this.#newest + i) & (slots - 1)
       const value = this.#values[at]
-      if (value !== undefined && fits(this.#numbers[at]!, value)) return true
+      if (value !== undefined && matches(this.#numbers[at]!, value)) return true
     }
     return false
   }
@@ -89,7 +89,7 @@ export class NumberTable<T extends object> {
     if (this.#values[at] === undefined) {
       this.#numbers[at] = number
       this.#values[at] = value
-    } else this.#others.set(number, value)
+    } else this.#collisions.set(number, value)
     this.#size++
     this.#newest = number
   }
@@ -100,10 +100,10 @@ export class NumberTable<T extends object> {
     for (const [number, value] of all) this.#put(number, value)
   }
 
-  #clear(places: number): void {
-    this.#numbers = new Array<number>(places).fill(0)
-    this.#values = new Array<T | undefined>(places).fill(undefined)
-    this.#others.clear()
+  #clear(slots: number): void {
+    this.#numbers = new Array<number>(slots).fill(0)
+    this.#values = new Array<T | undefined>(slots).fill(undefined)
+    this.#collisions.clear()
     this.#size = 0
   }
 }

@@ -5,26 +5,26 @@
  * share the same targets would all move from one target to the next at the same time.
  */
 export class Rounds<T> {
-  readonly #takers: readonly T[]
+  readonly #targets: readonly T[]
   /** All targets. The first `#left` of them were not chosen yet in this round. */
   readonly #order: T[]
   #left: number
 
   /** Needs at least one target. */
-  constructor(takers: readonly T[]) {
-    this.#takers = takers
-    this.#order = [...takers]
-    this.#left = takers.length
+  constructor(targets: readonly T[]) {
+    this.#targets = targets
+    this.#order = [...targets]
+    this.#left = targets.length
   }
 
   /** Returns the next target. `drawn` is a random non-negative integer. */
   next(drawn: number): T {
-    if (this.#takers.length === 1) return this.#takers[0]!
+    if (this.#targets.length === 1) return this.#targets[0]!
     if (this.#left === 0) this.#left = this.#order.length
     const at = drawn % this.#left--
-    const taker = this.#order[at]!
+    const target = this.#order[at]!
     this.#order[at] = this.#order[this.#left]!
-    this.#order[this.#left] = taker
-    return taker
+    this.#order[this.#left] = target
+    return target
   }
 }

@@ -150,19 +150,19 @@ function encodeExtras(deliveries: readonly OutgoingDelivery[], fence: number | u
   for (let row = 0; row < length; row++) {
     const { deaths, key, priority, exchange, dispatchTopic } = deliveries[row]!
     if ((deaths ?? key ?? priority ?? exchange ?? dispatchTopic) === undefined) continue
-    if (deaths !== undefined) extras.deaths = withFact(extras.deaths, length, row, deaths)
-    if (key !== undefined) extras.key = withFact(extras.key, length, row, key)
-    if (priority !== undefined) extras.priority = withFact(extras.priority, length, row, priority)
-    if (exchange !== undefined) extras.exchange = withFact(extras.exchange, length, row, exchange)
-    if (dispatchTopic !== undefined) extras.dispatchTopic = withFact(extras.dispatchTopic, length, row, dispatchTopic)
+    if (deaths !== undefined) extras.deaths = withValue(extras.deaths, length, row, deaths)
+    if (key !== undefined) extras.key = withValue(extras.key, length, row, key)
+    if (priority !== undefined) extras.priority = withValue(extras.priority, length, row, priority)
+    if (exchange !== undefined) extras.exchange = withValue(extras.exchange, length, row, exchange)
+    if (dispatchTopic !== undefined) extras.dispatchTopic = withValue(extras.dispatchTopic, length, row, dispatchTopic)
   }
   return Object.keys(extras).length === 0 ? nothing : encode(extras)
 }
 
 /** Stores the value in its column. The first value creates the column. */
-function withFact(known: unknown[] | undefined, rows: number, row: number, fact: unknown): unknown[] {
+function withValue(known: unknown[] | undefined, rows: number, row: number, value: unknown): unknown[] {
   const column = known ?? new Array(rows).fill(null)
-  column[row] = fact
+  column[row] = value
   return column
 }
 
@@ -208,11 +208,11 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             attempt,
             message,
             fence: extras.fence,
-            deaths: factOf(extras.deaths, i),
-            key: factOf(extras.key, i),
-            priority: factOf(extras.priority, i),
-            exchange: factOf(extras.exchange, i),
-            dispatchTopic: factOf(extras.dispatchTopic, i),
+            deaths: valueAt(extras.deaths, i),
+            key: valueAt(extras.key, i),
+            priority: valueAt(extras.priority, i),
+            exchange: valueAt(extras.exchange, i),
+            dispatchTopic: valueAt(extras.dispatchTopic, i),
           },
     )
     start = end
@@ -221,7 +221,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
 }
 
 /** The value for the row in a column that was checked. */
-function factOf<T>(column: readonly unknown[] | undefined, row: number): T | undefined {
+function valueAt<T>(column: readonly unknown[] | undefined, row: number): T | undefined {
   return (column?.[row] ?? undefined) as T | undefined
 }
 
@@ -241,8 +241,8 @@ function readExtras(bytes: Uint8Array): Extras {
   for (const name of rowExtraNames) {
     const column = extras[name]
     if (column === undefined) continue
-    const isRight = rowExtras[name]
-    if (!Array.isArray(column) || !column.every((value) => value === null || value === undefined || isRight(value))) {
+    const isValid = rowExtras[name]
+    if (!Array.isArray(column) || !column.every((value) => value === null || value === undefined || isValid(value))) {
       throw new RangeError(`the extra '${name}' of a delivery is invalid`)
     }
   }

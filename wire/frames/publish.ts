@@ -42,9 +42,9 @@ const TABLE_BYTES_KNOWN = TABLE_BYTES_END * (ATTRIBUTE_BITS + 1)
 const EMPTY_TOPIC_BYTES = 2
 
 /** Offsets of the columns, and of what follows them: the attributes, or else the messages. */
-type Places = { readonly [column in keyof typeof columns | 'columnsEnd']: number }
+type Offsets = { readonly [column in keyof typeof columns | 'columnsEnd']: number }
 
-function placesOf(at: number, count: number, tableBytes: number): Places {
+function offsetsOf(at: number, count: number, tableBytes: number): Offsets {
   const topic = at + LOG_HEADER_BYTES + (tableBytes % TABLE_BYTES_END)
   const end = topic + columns.topic * count
   return { topic, end, columnsEnd: end + columns.end * count }
@@ -131,7 +131,7 @@ export class PublishFrameBuilder {
     const count = this.count
     const mark = this.#acks === undefined ? 0 : TRANSACTION_MARK
     const tableBytes = mark + (this.#attributes?.bits ?? 0) * TABLE_BYTES_END + this.#topicsSize
-    const places = placesOf(0, count, tableBytes)
+    const offsets = offsetsOf(0, count, tableBytes)
     const messages = this.#messagesAt
     const length = this.length
     const frame = new Uint8Array(length)
@@ -143,15 +143,15 @@ export class PublishFrameBuilder {
       frame.set(bytes, at + 2)
       at += 2 + bytes.length
     }
-    this.#attributes?.write(frame, view, places.columnsEnd, count)
+    this.#attributes?.write(frame, view, offsets.columnsEnd, count)
     if (this.#acks !== undefined) writeAcks(view, messages - acksSize(this.#acks.length), this.#acks)
     let end = 0
     for (let i = 0; i < count; i++) {
       const message = this.#messages[i]!
-      view.setUint16(places.topic + columns.topic * i, this.#topicOf[i]!, true)
+      view.setUint16(offsets.topic + columns.topic * i, this.#topicOf[i]!, true)
       frame.set(message, messages + end)
       end += message.length
-      view.setUint32(places.end + columns.end * i, end, true)
+      view.setUint32(offsets.end + columns.end * i, end, true)
     }
     return frame
   }
@@ -195,7 +195,7 @@ export class PublishFrame {
     this.#bytes = bytes
     this.#view = view
     const tableBytes = logHeader.tableBytes(view, at)
-    const { topic, end, columnsEnd } = placesOf(at, this.count, tableBytes)
+    const { topic, end, columnsEnd } = offsetsOf(at, this.count, tableBytes)
     this.#topicColumn = topic
     this.#endColumn = end
     this.#columnsEnd = columnsEnd
@@ -317,7 +317,7 @@ export class PublishFrame {
   }
 
   /** Whether the frame ends at `end` and each number and offset in it is valid. Never throws, for any bytes. */
-  isWhole(end: number, topicBytesMax: number, messageBytesMax: number, ttlMsMax: number): boolean {
+  isValid(end: number, topicBytesMax: number, messageBytesMax: number, ttlMsMax: number): boolean {
     if (this.#messages > end || !this.#hasTopics(topicBytesMax)) return false
     // Most of the machine's time is spent here, so the loop reads the columns itself.
     const view = this.#view
@@ -331,7 +331,7 @@ export class PublishFrame {
       topicAt += columns.topic
       previous = next
     }
-    return this.#messages + previous === end && (this.#attributes?.isWhole(ttlMsMax) ?? true)
+    return this.#messages + previous === end && (this.#attributes?.isValid(ttlMsMax) ?? true)
   }
 
   #end(i: number): number {
@@ -382,8 +382,8 @@ export function readPublishFrame(
   }
   const frame = new PublishFrame(bytes, view, at)
   if (frame.count === 0 || frame.count > limits.frameMessagesMax) return undefined
-  const isWhole = isFirstVersion
-    ? frame.isWhole(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)
-    : frame.isWhole(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax, ttlMsMax)
-  return isWhole ? frame : undefined
+  const isValid = isFirstVersion
+    ? frame.isValid(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)
+    : frame.isValid(at + length, DESTINATION_BYTES_MAX, limits.messageBytesMax, ttlMsMax)
+  return isValid ? frame : undefined
 }

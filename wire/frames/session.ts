@@ -15,7 +15,7 @@ import { boundedText } from '../values/truncate.ts'
 import type { Death, DeathReason } from './deliver.ts'
 
 /** The longest name or code of a responder's error that is sent, characters. */
-const FACT_CHARS_MAX = 128
+const DETAIL_CHARS_MAX = 128
 
 /** The largest frame that clients accept: a message of full size or a part of a backup, with its envelope. */
 export const CLIENT_FRAME_BYTES_MAX = 20 * 1024 * 1024
@@ -109,8 +109,8 @@ export interface ThrownFacts {
 export function readThrownFacts(value: unknown): ThrownFacts {
   const { name, code } = (typeof value === 'object' && value !== null ? value : {}) as Readonly<Record<string, unknown>>
   return {
-    ...(typeof name === 'string' ? { name: boundedText(name, FACT_CHARS_MAX) } : {}),
-    ...(typeof code === 'string' ? { code: boundedText(code, FACT_CHARS_MAX) } : {}),
+    ...(typeof name === 'string' ? { name: boundedText(name, DETAIL_CHARS_MAX) } : {}),
+    ...(typeof code === 'string' ? { code: boundedText(code, DETAIL_CHARS_MAX) } : {}),
     ...(typeof code === 'number' ? { code } : {}),
   }
 }

@@ -134,8 +134,8 @@ export function settleItemCount(
   if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
   const count = logHeader.count(view, at)
   const tableBytes = mayHaveErrors ? logHeader.tableBytes(view, at) : 0
-  const isWhole = length === LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * count + tableBytes
-  return count > limits.frameSettlesMax || !isWhole ? undefined : count
+  const isComplete = length === LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * count + tableBytes
+  return count > limits.frameSettlesMax || !isComplete ? undefined : count
 }
 
 /** Returns item `i` of a frame whose count was read before. Its values are not checked. */

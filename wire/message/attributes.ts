@@ -72,7 +72,7 @@ const noColumns = Object.fromEntries(names.map((name) => [name, 0])) as Record<A
 export const ATTRIBUTE_BITS = 2 ** names.length - 1
 
 /** The number of each attribute. */
-const places = Object.fromEntries(names.map((name, place) => [name, place])) as Record<AttributeName, number>
+const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as Record<AttributeName, number>
 
 /** Collects the attributes of the messages of one frame. */
 export class AttributeWriter {
@@ -89,26 +89,26 @@ export class AttributeWriter {
   /** A loop over the names would take several times as long. */
   add(message: number, attributes: MessageAttributes): void {
     const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs } = attributes
-    if (ttlMs !== undefined) this.#put(message, places.ttlMs, ttlMs + 1)
-    if (delayMs !== undefined) this.#put(message, places.delayMs, delayMs + 1)
-    if (deliverAtMs !== undefined) this.#put(message, places.deliverAtMs, deliverAtMs + 1)
-    if (priority !== undefined) this.#put(message, places.priority, priority + 1)
-    if (requireQueue !== undefined) this.#put(message, places.requireQueue, requireQueue + 1)
-    if (key !== undefined) this.#put(message, places.key, this.#numberOf(key))
-    if (dedupId !== undefined) this.#put(message, places.dedupId, this.#addText(dedupId))
-    if (dedupMs !== undefined) this.#put(message, places.dedupMs, dedupMs + 1)
+    if (ttlMs !== undefined) this.#put(message, indexes.ttlMs, ttlMs + 1)
+    if (delayMs !== undefined) this.#put(message, indexes.delayMs, delayMs + 1)
+    if (deliverAtMs !== undefined) this.#put(message, indexes.deliverAtMs, deliverAtMs + 1)
+    if (priority !== undefined) this.#put(message, indexes.priority, priority + 1)
+    if (requireQueue !== undefined) this.#put(message, indexes.requireQueue, requireQueue + 1)
+    if (key !== undefined) this.#put(message, indexes.key, this.#numberOf(key))
+    if (dedupId !== undefined) this.#put(message, indexes.dedupId, this.#addText(dedupId))
+    if (dedupMs !== undefined) this.#put(message, indexes.dedupMs, dedupMs + 1)
   }
 
-  #put(message: number, place: number, value: number): void {
-    const column = this.#columns[place] ?? this.#addColumn(place)
+  #put(message: number, index: number, value: number): void {
+    const column = this.#columns[index] ?? this.#addColumn(index)
     while (column.length < message) column.push(0)
     column.push(value)
   }
 
-  #addColumn(place: number): number[] {
+  #addColumn(index: number): number[] {
     const column: number[] = []
-    this.#columns[place] = column
-    this.#bits += 2 ** place
+    this.#columns[index] = column
+    this.#bits += 2 ** index
     this.#width++
     return column
   }
@@ -190,8 +190,8 @@ export class AttributeReader {
     this.#common = Object.values(common).filter((column) => column > 0)
     this.#textsAt = columnsEnd + (hasTexts ? TEXTS_HEADER_BYTES : 0)
     this.#textStarts = [this.#textsAt]
-    const isCut = this.#textsAt > view.byteLength
-    this.end = this.#textsAt + (hasTexts && !isCut ? view.getUint32(columnsEnd, true) : 0)
+    const isTruncated = this.#textsAt > view.byteLength
+    this.end = this.#textsAt + (hasTexts && !isTruncated ? view.getUint32(columnsEnd, true) : 0)
   }
 
   /** Whether the two messages have the same attributes, apart from key, priority and `dedupId`. */
@@ -273,7 +273,7 @@ export class AttributeReader {
   }
 
   /** Whether each value is within its limit. The bytes up to `end` must exist. Never throws. */
-  isWhole(ttlMsMax: number): boolean {
+  isValid(ttlMsMax: number): boolean {
     let texts: number
     try {
       texts = this.#checkTexts()

@@ -7,7 +7,7 @@ import { readForeignValue } from '../values/value-reader.ts'
 type Format = 'json' | 'text' | 'messagePack' | 'bytes'
 
 /** How to read the bodies of one content type. */
-interface Reading {
+interface Decoding {
   readonly contentType: string
   readonly format: Format
   /** The `charset` of the type, or UTF-8. */
@@ -15,11 +15,11 @@ interface Reading {
 }
 
 /** The last parsed content type, since consecutive messages usually have the same one. */
-let latest: Reading = { contentType: '', format: 'bytes', charset: '' }
+let latest: Decoding = { contentType: '', format: 'bytes', charset: '' }
 
 /** Throws if the bytes do not match the type, or if the platform does not support its charset. */
 export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
-  if (latest.contentType !== contentType) latest = readingOf(contentType)
+  if (latest.contentType !== contentType) latest = decodingOf(contentType)
   const { format, charset } = latest
   switch (format) {
     case 'json':
@@ -33,7 +33,7 @@ export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
   }
 }
 
-function readingOf(contentType: string): Reading {
+function decodingOf(contentType: string): Decoding {
   const [type = ''] = contentType.toLowerCase().split(';', 1)
   const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(contentType)?.[1] ?? 'utf-8'
   return { contentType, format: formatOf(type.trim()), charset }

@@ -24,14 +24,14 @@ export function headersTextIn(message: Uint8Array): string | undefined {
   if (message.length === 0) return undefined
   if ((message[0]! & HAS_PROPERTIES) === 0) return NO_HEADERS
   try {
-    return new Walk(message, PROPERTIES_AT).headersText()
+    return new Scanner(message, PROPERTIES_AT).headersText()
   } catch {
     return undefined
   }
 }
 
 /** Scans MessagePack values without recursion, so that nested values cannot overflow the stack. */
-class Walk {
+class Scanner {
   readonly #bytes: Uint8Array
   #at: number
   #values = 0
@@ -87,27 +87,27 @@ class Walk {
     if (token < 0x80 || token >= 0xe0) return 0
     if (token < 0x90) return 2 * (token & 0x0f)
     if (token < 0xa0) return token & 0x0f
-    if (token < 0xc0) return this.#pass(token & 0x1f)
+    if (token < 0xc0) return this.#skip(token & 0x1f)
     // Nil, false and true.
     if (token < 0xc4) return 0
-    if (token < 0xc7) return this.#pass(this.#number(2 ** (token - 0xc4)))
+    if (token < 0xc7) return this.#skip(this.#number(2 ** (token - 0xc4)))
     if (token < 0xca) return this.#extension(this.#number(2 ** (token - 0xc7)))
     // Floats, and then unsigned and signed integers.
-    if (token < 0xcc) return this.#pass(token === 0xca ? 4 : 8)
-    if (token < 0xd4) return this.#pass(2 ** (token % 4))
+    if (token < 0xcc) return this.#skip(token === 0xca ? 4 : 8)
+    if (token < 0xd4) return this.#skip(2 ** (token % 4))
     if (token < 0xd9) return this.#extension(2 ** (token - 0xd4))
-    if (token < 0xdc) return this.#pass(this.#number(2 ** (token - 0xd9)))
+    if (token < 0xdc) return this.#skip(this.#number(2 ** (token - 0xd9)))
     if (token < 0xde) return this.#number(token === 0xdc ? 2 : 4)
     return 2 * this.#number(token === 0xde ? 2 : 4)
   }
 
   #extension(length: number): number {
     const type = this.#number(1)
-    this.#pass(length)
+    this.#skip(length)
     return containers.includes(type) ? 1 : 0
   }
 
-  #pass(length: number): 0 {
+  #skip(length: number): 0 {
     this.#at += length
     if (this.#at > this.#bytes.length) throw new RangeError('the value is cut short')
     return 0
@@ -115,7 +115,7 @@ class Walk {
 
   #number(size: number): number {
     const first = this.#at
-    this.#pass(size)
+    this.#skip(size)
     let number = 0
     for (let i = first; i < this.#at; i++) number = number * 0x100 + this.#bytes[i]!
     return number

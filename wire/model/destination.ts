@@ -49,8 +49,8 @@ export function destinedExchange(destination: string): ExchangeDestination | und
 
 /** The destination as a consumer sees it: the topic, or the first routing key with its exchange. */
 export function toldDestination(destination: string): { readonly topic: string; readonly exchange?: string } {
-  const way = destinedExchange(destination)
+  const route = destinedExchange(destination)
   // A message that is sent directly to a queue has the queue's name as its topic.
-  if (way === undefined) return { topic: destinedQueue(destination) ?? destination }
-  return { topic: way.keys[0]!, exchange: way.exchange }
+  if (route === undefined) return { topic: destinedQueue(destination) ?? destination }
+  return { topic: route.keys[0]!, exchange: route.exchange }
 }

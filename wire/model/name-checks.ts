@@ -40,19 +40,19 @@ export function checkExchangeName(name: unknown): void {
 export function checkDestination(destination: string): void {
   const queue = destinedQueue(destination)
   if (queue !== undefined) return checkQueueName(queue)
-  const way = destinedExchange(destination)
-  if (way === undefined) return checkTopic(destination)
+  const route = destinedExchange(destination)
+  if (route === undefined) return checkTopic(destination)
   // The default exchange has the empty name.
-  if (way.exchange !== '') checkExchangeName(way.exchange)
-  for (const key of way.keys) {
+  if (route.exchange !== '') checkExchangeName(route.exchange)
+  for (const key of route.keys) {
     const problem = hasHalfCharacter(key)
       ? `the routing key ${shown(key)} has half of a character`
       : routingKeyProblem(key)
-    if (problem !== undefined) refuse(problem)
+    if (problem !== undefined) fail(problem)
   }
   const bytes = encoder.encode(destination).length
   if (bytes > DESTINATION_BYTES_MAX) {
-    refuse(`the routing keys and headers have ${bytes} bytes; at most ${DESTINATION_BYTES_MAX} are allowed`)
+    fail(`the routing keys and headers have ${bytes} bytes; at most ${DESTINATION_BYTES_MAX} are allowed`)
   }
 }
 
@@ -67,7 +67,7 @@ export function checkPattern(pattern: unknown): void {
     if (word !== '>' && word !== '+') continue
     const [wildcard, matches] = word === '>' ? ['#', 'any number of words'] : ['*', 'one word']
     const problem = `the pattern ${shown(pattern as string)} has the word '${word}', which is no wildcard here`
-    refuse(`${problem}; '${wildcard}' matches ${matches}`)
+    fail(`${problem}; '${wildcard}' matches ${matches}`)
   }
 }
 
@@ -81,14 +81,14 @@ export function checkOldPattern(pattern: unknown): void {
  * characters are allowed. Returns the string.
  */
 export function checkText(noun: string, text: unknown): string {
-  if (typeof text !== 'string') refuse(`${noun} must be a string, not ${text === null ? 'null' : typeof text}`)
-  if (text === '') refuse(`${noun} is empty`)
-  if (hasHalfCharacter(text)) refuse(`${noun} has half of a character, such as an emoji that was cut in two by slice()`)
+  if (typeof text !== 'string') fail(`${noun} must be a string, not ${text === null ? 'null' : typeof text}`)
+  if (text === '') fail(`${noun} is empty`)
+  if (hasHalfCharacter(text)) fail(`${noun} has half of a character, such as an emoji that was cut in two by slice()`)
   // A character takes three bytes at most, or four if its length is two.
   if (3 * text.length <= limits.nameBytesMax) return text
   const bytes = encoder.encode(text).length
   if (bytes > limits.nameBytesMax) {
-    refuse(`${noun} ${shown(text)} has ${bytes} bytes in UTF-8; at most ${limits.nameBytesMax} are allowed`)
+    fail(`${noun} ${shown(text)} has ${bytes} bytes in UTF-8; at most ${limits.nameBytesMax} are allowed`)
   }
   return text
 }
@@ -101,12 +101,12 @@ export function hasHalfCharacter(text: string): boolean {
 }
 
 function check(noun: string, name: unknown, problemOf: (name: string) => string | undefined): void {
-  if (typeof name !== 'string') refuse(`the ${noun} must be a string, not ${name === null ? 'null' : typeof name}`)
+  if (typeof name !== 'string') fail(`the ${noun} must be a string, not ${name === null ? 'null' : typeof name}`)
   if (hasHalfCharacter(name)) {
-    refuse(`the ${noun} ${shown(name)} has half of a character, such as an emoji that was cut in two by slice()`)
+    fail(`the ${noun} ${shown(name)} has half of a character, such as an emoji that was cut in two by slice()`)
   }
   const problem = problemOf(name)
-  if (problem !== undefined) refuse(explain(noun, name) ?? problem)
+  if (problem !== undefined) fail(explain(noun, name) ?? problem)
 }
 
 /** Explains why the name is invalid, in more detail than the cluster does. Undefined if there is no more detail. */
@@ -140,6 +140,6 @@ function shown(name: string): string {
   return `'${name.length > SHOWN_CHARS_MAX ? `${name.slice(0, SHOWN_CHARS_MAX)}…` : name}'`
 }
 
-function refuse(problem: string): never {
+function fail(problem: string): never {
   throw new MeshError('Validation', problem)
 }

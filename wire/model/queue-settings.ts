@@ -276,7 +276,7 @@ function protocolProblem(name: string, value: unknown): string | undefined {
 
 function opaqueMapProblem(name: string, value: unknown): string | undefined {
   if (!isMap(value)) return `${name} must be a map`
-  const isPlain = (told: unknown) => typeof told === 'string' || typeof told === 'boolean' || Number.isSafeInteger(told)
+  const isPlain = (item: unknown) => typeof item === 'string' || typeof item === 'boolean' || Number.isSafeInteger(item)
   if (!Object.values(value).every(isPlain))
     return `${name} must have texts, whole numbers, true and false, and nothing else`
   return JSON.stringify(value).length > OPAQUE_CHARACTERS_MAX

@@ -28,6 +28,6 @@ export function quotaProblem(quota: string, value: unknown): string | undefined 
 }
 
 /** The error text for an exceeded quota. */
-export function exceededQuota(user: string, quota: Quota, most: number): string {
-  return `the user '${user}' would exceed its quota of ${most} for ${quotaNouns[quota]}`
+export function exceededQuota(user: string, quota: Quota, limit: number): string {
+  return `the user '${user}' would exceed its quota of ${limit} for ${quotaNouns[quota]}`
 }

@@ -3,7 +3,7 @@
 /** Small messages share buffers of this size. A buffer for each message would cost more than the writing. */
 const BUFFER_BYTES = 16 * 1024
 /** A new message begins in the current buffer only if at least this many bytes are free. */
-const FIRST_ROOM_BYTES = 512
+const FREE_BYTES_MIN = 512
 /** Enough bytes for any token without a payload, and for the header of every other token. */
 const TOKEN_BYTES = 16
 /** From this length on the platform encodes a string faster than a loop does. */
@@ -28,8 +28,7 @@ export class TokenWriter {
   /** The result begins with `reserved` bytes (at most 5), whose content is undefined. */
   begin(reserved: number, bytesMax: number): void {
     // A buffer that was allocated for one large message is not reused, since small messages would keep it alive.
-    if (this.#bytes.length - this.#at < FIRST_ROOM_BYTES || this.#bytes.length > BUFFER_BYTES)
-      this.#move(BUFFER_BYTES, 0)
+    if (this.#bytes.length - this.#at < FREE_BYTES_MIN || this.#bytes.length > BUFFER_BYTES) this.#move(BUFFER_BYTES, 0)
     this.#start = this.#at
     this.#bytesMax = bytesMax
     this.#at += reserved
@@ -87,7 +86,7 @@ export class TokenWriter {
   string(text: string): void {
     const { length } = text
     const guess = textHeaderBytes(length)
-    if (this.#at + 3 * length > this.#safeEnd) this.#makeRoom(length, 3 * length)
+    if (this.#at + 3 * length > this.#safeEnd) this.#grow(length, 3 * length)
     const first = this.#at + guess
     const bytes = length < LONG_STRING ? this.#characters(text, first) : this.#longText(text, first)
     // The string has at least as many bytes as characters, so the header may be longer than the guess.
@@ -103,7 +102,7 @@ export class TokenWriter {
   /** Writes a MessagePack binary value. */
   binary(bytes: Uint8Array): void {
     const { length } = bytes
-    if (this.#at + length > this.#safeEnd) this.#makeRoom(length, length)
+    if (this.#at + length > this.#safeEnd) this.#grow(length, length)
     if (length < 0x100) this.#token8(0xc4, length)
     else if (length < 0x10000) this.#token16(0xc5, length)
     else this.#token32(0xc6, length)
@@ -112,14 +111,14 @@ export class TokenWriter {
 
   /** Writes bytes that are tokens already. */
   encoded(bytes: Uint8Array): void {
-    if (this.#at + bytes.length > this.#safeEnd) this.#makeRoom(bytes.length, bytes.length)
+    if (this.#at + bytes.length > this.#safeEnd) this.#grow(bytes.length, bytes.length)
     this.#append(bytes)
   }
 
   /** Writes an extension of `type`. Its content is the byte `first`, followed by `rest`. */
   extension(type: number, first: number, rest: Uint8Array): void {
     const length = rest.length + 1
-    if (this.#at + length > this.#safeEnd) this.#makeRoom(length, length)
+    if (this.#at + length > this.#safeEnd) this.#grow(length, length)
     if (length < 0x100) this.#token8(0xc7, length)
     else if (length < 0x10000) this.#token16(0xc8, length)
     else this.#token32(0xc9, length)
@@ -199,11 +198,11 @@ export class TokenWriter {
   }
 
   #reserve(): void {
-    if (this.#at > this.#safeEnd) this.#makeRoom(0, 0)
+    if (this.#at > this.#safeEnd) this.#grow(0, 0)
   }
 
   /** Grows the buffer for a token whose payload has at least `least` and at most `most` bytes. */
-  #makeRoom(least: number, most: number): void {
+  #grow(least: number, most: number): void {
     const written = this.#at - this.#start
     if (written + least > this.#bytesMax) throw new TooManyBytes(`at least ${written + least} bytes`)
     this.#move(Math.max(BUFFER_BYTES, 2 * written + most + 2 * TOKEN_BYTES), written)

@@ -7,10 +7,10 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** Longer strings are decoded by TextDecoder. */
 const SHORT_BYTES = 24
 /** The number of slots in the cache of recently read strings, and the longest string that is cached. */
-const KNOWN_TEXTS = 2 ** 13
-const KNOWN_BYTES = 64
+const CACHE_SLOTS = 2 ** 13
+const CACHED_BYTES_MAX = 64
 /** The cache. It holds only ASCII strings, so each character is one byte. */
-const known: string[] = new Array(KNOWN_TEXTS).fill('')
+const cache: string[] = new Array(CACHE_SLOTS).fill('')
 
 /** A reusable array for each length of a short string, since allocating one would cost more than the decoding. */
 const characterLists = Array.from({ length: SHORT_BYTES + 1 }, (_, length) => new Array<number>(length).fill(0))
@@ -46,14 +46,14 @@ export function readText(bytes: Uint8Array, start: number, end: number): string 
  */
 export function readFrequentText(bytes: Uint8Array, start: number, end: number): string {
   const length = end - start
-  if (length > KNOWN_BYTES) return readText(bytes, start, end)
+  if (length > CACHED_BYTES_MAX) return readText(bytes, start, end)
   let hash = length
   for (let at = start; at < end; at++) hash = Math.imul(hash ^ bytes[at]!, 0x01000193)
-  const place = (hash ^ (hash >>> 15)) & (KNOWN_TEXTS - 1)
-  if (isText(bytes, start, end, known[place]!)) return known[place]!
+  const slot = (hash ^ (hash >>> 15)) & (CACHE_SLOTS - 1)
+  if (isText(bytes, start, end, cache[slot]!)) return cache[slot]!
   const text = readText(bytes, start, end)
   // The lengths are equal only for ASCII.
-  if (text.length === length) known[place] = text
+  if (text.length === length) cache[slot] = text
   return text
 }
 

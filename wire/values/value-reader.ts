@@ -237,8 +237,8 @@ function entries(map: Map<unknown, unknown>, firstKey: unknown, size: number): M
  */
 function shortKey(length: number): string {
   const first = at
-  const place = ((length << 5) ^ (bytes[first]! << 2) ^ bytes[first + length - 1]!) & (KEYS_CACHED - 1)
-  const cached = keys[place]
+  const slot = ((length << 5) ^ (bytes[first]! << 2) ^ bytes[first + length - 1]!) & (KEYS_CACHED - 1)
+  const cached = keys[slot]
   if (cached !== undefined && cached.length === length && isAt(cached, first)) {
     at += length
     return cached
@@ -247,7 +247,7 @@ function shortKey(length: number): string {
   const key = string(length) as string
   if (key === '__proto__') return '__proto_'
   // The lengths are equal only if each character is one byte.
-  if (key.length === length) keys[place] = key
+  if (key.length === length) keys[slot] = key
   return key
 }
 
@@ -297,10 +297,10 @@ function characters(first: number, length: number): string | Uint8Array {
       point = (point << 6) | (bytes[i++]! & 0x3f)
       read++
     }
-    const isWhole = lead >= 0xc2 && lead < 0xf5 && read === more && point >= [0x80, 0x800, 0x10000][more - 1]!
+    const isComplete = lead >= 0xc2 && lead < 0xf5 && read === more && point >= [0x80, 0x800, 0x10000][more - 1]!
     // The machine rejects lone surrogates, so frames replace them.
     const isAllowed = point < 0x110000 && !(isPlain && point >= 0xd800 && point < 0xe000)
-    if (isWhole && isAllowed) text += String.fromCodePoint(point)
+    if (isComplete && isAllowed) text += String.fromCodePoint(point)
     else if (isForeign) return bytes.subarray(first, end)
     else text += '\ufffd'
   }

@@ -22,7 +22,7 @@ type Step = string | number | { readonly key: string | undefined; readonly entry
 type Fields = Readonly<Record<string, unknown>>
 
 /** The reason why a value cannot be written. The message continues a sentence that begins with the value's path. */
-class Refusal extends Error {}
+class InvalidValue extends Error {}
 
 /** A value that is MessagePack already. Its bytes are written as they are. */
 export class EncodedValue {
@@ -55,10 +55,10 @@ export class ValueWriter {
       if (error instanceof TooManyBytes) {
         throw new MeshError('PayloadTooLarge', `the message has ${error.message}, above the limit of ${bytesMax}`)
       }
-      const place = placeOf(name, this.#path.slice(0, this.#depth))
-      if (error instanceof Refusal) throw new MeshError('Validation', `${place} ${error.message}`)
+      const path = placeOf(name, this.#path.slice(0, this.#depth))
+      if (error instanceof InvalidValue) throw new MeshError('Validation', `${path} ${error.message}`)
       // A getter or a toJSON of the application has thrown an error.
-      throw new MeshError('Validation', `${place} cannot be read: ${errorText(error)}`, { cause: error })
+      throw new MeshError('Validation', `${path} cannot be read: ${errorText(error)}`, { cause: error })
     }
   }
 
@@ -77,7 +77,7 @@ export class ValueWriter {
       case 'bigint':
         return this.#bigint(value)
       default:
-        throw new Refusal(`is a ${typeof value}`)
+        throw new InvalidValue(`is a ${typeof value}`)
     }
   }
 
@@ -97,7 +97,7 @@ export class ValueWriter {
     for (const key in object) {
       if (!Object.hasOwn(object, key)) continue
       this.#path[depth] = key
-      if (key === '__proto__') throw new Refusal('has a name that a field cannot have')
+      if (key === '__proto__') throw new InvalidValue('has a name that a field cannot have')
       this.#tokens.string(key)
       this.#value(object[key])
       size++
@@ -146,7 +146,7 @@ export class ValueWriter {
     }
     if (kind === 'Error' || object instanceof Error) return this.#error(object as unknown as Error)
     const problem = contentProblem(object)
-    if (problem !== undefined) throw new Refusal(problem)
+    if (problem !== undefined) throw new InvalidValue(problem)
     this.#fields(object)
   }
 
@@ -196,7 +196,7 @@ export class ValueWriter {
     const depth = this.#descend()
     for (const [step, part] of parts) {
       this.#path[depth] = step
-      if ((step === 'name' || step === 'message') && typeof part !== 'string') throw new Refusal('is not a string')
+      if ((step === 'name' || step === 'message') && typeof part !== 'string') throw new InvalidValue('is not a string')
       this.#value(part)
     }
     this.#depth--
@@ -229,13 +229,14 @@ export class ValueWriter {
 
   #binary(type: string, bytes: Uint8Array): void {
     const code = binaryTypes.indexOf(type)
-    if (code < 0) throw new Refusal(`is a ${type}, which other clients cannot read`)
+    if (code < 0) throw new InvalidValue(`is a ${type}, which other clients cannot read`)
     this.#tokens.extension(Extension.binary, code, bytes)
   }
 
   /** Goes one level deeper. Returns the position in the path for the next step. */
   #descend(): number {
-    if (this.#depth === DEPTH_MAX) throw new Refusal(`lies deeper than ${DEPTH_MAX} levels; does it contain itself?`)
+    if (this.#depth === DEPTH_MAX)
+      throw new InvalidValue(`lies deeper than ${DEPTH_MAX} levels; does it contain itself?`)
     return this.#depth++
   }
 
