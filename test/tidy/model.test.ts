@@ -27,8 +27,8 @@ describe('the check of the model', () => {
     ["import { type Right, covers } from '../../../wire/model/rights.ts'", 'covers from wire/model/rights.ts'],
     ["import * as names from '../../../wire/model/names.ts'", '* from wire/model/names.ts'],
     [
-      "export { retryPauseMs } from '../../../node/machine/delivery/backoff.ts'",
-      'retryPauseMs from node/machine/delivery/backoff.ts',
+      "export { retryBackoffMs } from '../../../node/machine/delivery/backoff.ts'",
+      'retryBackoffMs from node/machine/delivery/backoff.ts',
     ],
     ["const { limits } = await import('../../../wire/limits.ts')", 'from wire/limits.ts'],
     ["import { encodeFrame } from '../support/frames.ts'", 'encodeFrame from test/machine/support/frames.ts'],
