@@ -97,7 +97,7 @@ describe('a backup', () => {
     await backup(at('first'))
     damageLog()
     await expect(shell('meshmq backup - > piped')).rejects.toMatchObject({ code: 1 })
-    expect((await restore(at('piped'), at('restored'))).stderr).toContain('the file is cut')
+    expect((await restore(at('piped'), at('restored'))).stderr).toContain('the file is truncated')
   })
 
   it('leaves a whole file when runs overlap, and removes what killed runs have left', async () => {
@@ -175,7 +175,7 @@ describe('a restore', () => {
     mkdirSync(at('volume'))
     const input = readFileSync(at('backup')).subarray(0, -1)
     const { code, stderr } = await runCli(['restore', '-', ...member(at('volume'))], { input })
-    expect([code, stderr]).toEqual([1, expect.stringContaining('the input: the file is cut')])
+    expect([code, stderr]).toEqual([1, expect.stringContaining('the input: the file is truncated')])
     expect(readdirSync(at('volume'))).toEqual([])
   })
 })

@@ -14,7 +14,7 @@ it('`check health` reports the warnings of /readyz, and keeps `|` for its perfor
   expect(await runCli(['check', 'health', '--server', mesh.node('n1').url, '--tls-ca', tls.ca!])).toMatchObject({
     code: 1,
     stdout: expect.stringMatching(
-      /^WARNING: n1: the CA certificate 'CN=a b' in [^|]* ends in 2 days [^|]*\| members=1/,
+      /^WARNING: n1: the CA certificate 'CN=a b' in [^|]* expires in 2 days [^|]*\| members=1/,
     ),
   })
 })

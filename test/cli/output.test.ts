@@ -59,7 +59,7 @@ describe.runIf(process.platform === 'linux')('a node goes on without its log', (
     await serves(stderr)
     child.kill('SIGTERM')
     expect(await once(child, 'close')).toEqual([0, null])
-    expect(stderr()).toBe('meshmq: standard output takes no log lines (ENOSPC): the node goes on without them\n')
+    expect(stderr()).toBe('meshmq: cannot write log lines to standard output (ENOSPC): dropping them\n')
   })
 
   it('when the reader of its pipe is gone', async () => {
@@ -68,7 +68,7 @@ describe.runIf(process.platform === 'linux')('a node goes on without its log', (
     await serves(stderr)
     child.kill('SIGTERM')
     expect(await once(child, 'close')).toEqual([0, null])
-    expect(stderr()).toMatch(/^meshmq: standard output takes no log lines \(EPIPE\)[^\n]*\n$/)
+    expect(stderr()).toMatch(/^meshmq: cannot write log lines to standard output \(EPIPE\)[^\n]*\n$/)
   })
 })
 

@@ -29,7 +29,7 @@ function recordWarnings(): { readonly warnings: Line[]; readonly logger: Logger 
 
 const quick = { heartbeatMs: 30, electionTimeoutMs: 200 }
 
-const TURNED_AWAY = 'a directory that was replaced comes back, and is turned away'
+const REJECTED = 'rejected a member whose data directory was replaced'
 
 async function roleOf(mesh: TestMesh, asked: string, id: string): Promise<string | undefined> {
   return (await statusOf(mesh.url(asked))).members.find((member) => member.id === id)?.role
@@ -62,7 +62,7 @@ describe('a directory that another one has replaced', () => {
       message: expect.stringContaining(`was replaced: node '${id}' is the directory ${incarnation} now`),
     })
     await mesh.stopNode(id)
-    expect(warnings.filter(({ text }) => text === TURNED_AWAY)).toMatchObject([
+    expect(warnings.filter(({ text }) => text === REJECTED)).toMatchObject([
       { fields: { peer: id, replacedBy: incarnation } },
     ])
     // The old directory did not disturb the leader, and the membership does not list it.

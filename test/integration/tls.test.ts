@@ -148,7 +148,7 @@ it('reports to a client that the certificate has expired, and warns the operator
   await expect(connecting).rejects.toThrow('has expired')
   const caller = { tls: { ...trusting(tls.ca).tls, rejectUnauthorized: false } }
   const answer = await fetchAdmin(secured(mesh.url('n1')), '/readyz', caller)
-  expect(answer).toMatchObject({ ok: true, value: { warnings: [expect.stringContaining('has ended')] } })
+  expect(answer).toMatchObject({ ok: true, value: { warnings: [expect.stringContaining('has expired')] } })
 })
 
 describe('a member', () => {
