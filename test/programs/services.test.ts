@@ -53,5 +53,5 @@ it('a node that is process 1 of its namespace stops gracefully', async () => {
   expect(readFileSync(`/proc/${node}/status`, 'utf8')).toMatch(/^NSpid:.*\t1$/m)
   process.kill(node, 'SIGTERM')
   expect(await ended).toEqual([0, null])
-  expect(log).toContain('stops in good order')
+  expect(log).toContain('stops gracefully')
 })
