@@ -117,7 +117,10 @@ export class RaftDriver {
     this.#run(() => this.#core.step(message))
   }
 
-  /** See Raft.propose. It returns no promise: the host compares (term, index) with the entries that it applies (trap 47). */
+  /**
+   * See Raft.propose. It returns no promise: the host compares (term, index) with the entries that it applies (trap
+   * 47).
+   */
   propose(data: Uint8Array): Proposed | undefined {
     return this.#run(() => this.#core.propose(data))
   }

@@ -226,8 +226,8 @@ export class Raft {
   }
 
   /**
-   * A link to the peer is open (again). Messages that were sent before may not have arrived. If there is no leader, this
-   * peer's vote may be the missing one.
+   * A link to the peer is open (again). Messages that were sent before may not have arrived. If there is no leader,
+   * this peer's vote may be the missing one.
    */
   peerUp(id: NodeId): void {
     const state = this.#state

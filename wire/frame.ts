@@ -1,6 +1,6 @@
 /**
- * The kinds of frames between a client and a node, and the header that every log frame starts with. docs/PROTOCOL.md has the
- * same layouts as pictures. All numbers are little-endian; f64 holds integers below 2^53.
+ * The kinds of frames between a client and a node, and the header that every log frame starts with. docs/PROTOCOL.md
+ * has the same layouts as pictures. All numbers are little-endian; f64 holds integers below 2^53.
  *
  * A *log frame* (publish, settle, control) becomes part of a log entry unchanged: gateway and leader forward its bytes
  * without decoding them (docs/ARCHITECTURE.md). All other frames end at the node at the other end of the socket.

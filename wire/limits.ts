@@ -8,7 +8,10 @@
 export const limits = {
   /** Body and properties of one message, bytes: a body of 16 MiB, and 64 KiB for its properties. */
   messageBytesMax: 16 * 1024 * 1024 + 64 * 1024,
-  /** The same before machine version 4. Requests and replies have this limit in every version, since they stay in memory. */
+  /**
+   * The same before machine version 4. Requests and replies have this limit in every version, since they stay in
+   * memory.
+   */
   smallMessageBytesMax: 1024 * 1024,
   /**
    * The SDK finishes a publish frame when it holds this many bytes of messages. A single message that is larger is sent
@@ -39,7 +42,9 @@ export const limits = {
   channelsPerSessionMax: 2047,
   /** Messages that one receive may return. */
   receiveMessagesMax: 1_000,
-  /** Consumers of one session, and its receives that wait or hold messages. Before machine version 4 there are fewer. */
+  /**
+   * Consumers of one session, and its receives that wait or hold messages. Before machine version 4 there are fewer.
+   */
   consumersPerSessionMax: 4096,
   /** Consumers of all sessions. */
   consumersMax: 200_000,
@@ -81,7 +86,9 @@ export const limits = {
   queuedMessagesMax: 50_000_000,
   /** Longest delay of a nack, longest visibility timeout and longest wait of a receive, milliseconds. */
   delayMsMax: 24 * 60 * 60 * 1000,
-  /** Longest delay of a publish and longest pause of a queue, milliseconds. Before machine version 5 also `ttlMsMax`. */
+  /**
+   * Longest delay of a publish and longest pause of a queue, milliseconds. Before machine version 5 also `ttlMsMax`.
+   */
   ageMsMax: 366 * 24 * 60 * 60 * 1000,
   /** Longest time to live of a message, and longest `expiresMs` of a queue, milliseconds: ten years. */
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,

@@ -21,7 +21,9 @@ export interface Membership extends Electorate<Member> {
   readonly clusterId: string
   /** Learners get the log and answer vote requests (trap 17). They never count and never campaign. */
   readonly learners: readonly Member[]
-  /** The version of the rules by which the state machine applies the entries after this one. Absent: the first version. */
+  /**
+   * The version of the rules by which the state machine applies the entries after this one. Absent: the first version.
+   */
   readonly machineVersion?: number
 }
 

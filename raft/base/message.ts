@@ -70,7 +70,9 @@ export interface AppendResponse extends ResponseEnvelope {
   readonly success: boolean
   /** On success: the log matches the leader's and is synced up to this index. On failure: the rejected prevIndex. */
   readonly index: LogIndex
-  /** On failure: the index that the leader should probe next, and the term of the entry there (trap 12). On success: 0. */
+  /**
+   * On failure: the index that the leader should probe next, and the term of the entry there (trap 12). On success: 0.
+   */
   readonly hintIndex: LogIndex
   readonly hintTerm: Term
 }

@@ -10,7 +10,9 @@ export interface RaftTuning {
   readonly appendBytesMax: number
   /** The most unacknowledged data per peer. Beyond it the leader waits for responses (trap 13). */
   readonly inflightBytesMax: number
-  /** Entries kept in memory for slow peers and readers. Entries that are not applied yet may take up to twice as much. */
+  /**
+   * Entries kept in memory for slow peers and readers. Entries that are not applied yet may take up to twice as much.
+   */
   readonly cacheBytesMax: number
   /**
    * How long a leader may wait for the next append to carry a new commit index. Then it sends an empty append. A peer

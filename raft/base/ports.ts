@@ -33,7 +33,9 @@ export interface RecoveredLog {
   readonly memberships: readonly Entry[]
 }
 
-/** The durable log of one group. A promise rejects only if the disk has failed, and then the node must stop (trap 21). */
+/**
+ * The durable log of one group. A promise rejects only if the disk has failed, and then the node must stop (trap 21).
+ */
 export interface LogStorage {
   recovered(): RecoveredLog
   /**

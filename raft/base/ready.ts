@@ -21,7 +21,9 @@ export interface ReadResult {
   readonly index: LogIndex
 }
 
-/** Entries for a slow peer that are no longer in memory. Read them, and pass this request and the entries to loaded(). */
+/**
+ * Entries for a slow peer that are no longer in memory. Read them, and pass this request and the entries to loaded().
+ */
 export interface LoadRequest {
   readonly peer: Member
   readonly term: Term
@@ -48,9 +50,13 @@ export interface Ready {
   readonly entries: readonly Entry[]
   /** Set if there is anything to write. Pass it to persisted() once this Ready is synced. */
   readonly token: PersistToken | undefined
-  /** May be sent at once, even before the write begins: the leader sends appends in parallel with its own sync (trap 4). */
+  /**
+   * May be sent at once, even before the write begins: the leader sends appends in parallel with its own sync (trap 4).
+   */
   readonly messages: readonly Message[]
-  /** Must not be sent before this Ready is synced. If it has nothing to write, all earlier ones must be synced (trap 1). */
+  /**
+   * Must not be sent before this Ready is synced. If it has nothing to write, all earlier ones must be synced (trap 1).
+   */
   readonly messagesAfterSync: readonly Message[]
   /**
    * Newly committed indexes. Apply them in order, and call applied(). They need not be synced locally, since a majority

@@ -22,7 +22,9 @@ export type LogIndex = number
 
 /** What an entry carries. The numbers are on disk and on the wire: never renumber. */
 export const EntryType = {
-  /** The first entry of a new leader, with empty data. Once it is committed, so are the entries of earlier terms (§8). */
+  /**
+   * The first entry of a new leader, with empty data. Once it is committed, so are the entries of earlier terms (§8).
+   */
   noop: 0,
   /** A command for the replicated state machine, opaque to Raft. */
   command: 1,
@@ -44,7 +46,9 @@ export interface HardState {
   readonly term: Term
   /** The node that got this node's vote in `term`; '' if none did. Invariant: once set, constant within a term. */
   readonly vote: NodeId | ''
-  /** A lower bound of the commit index, so that entries can be applied early after a restart. Losing it does no harm. */
+  /**
+   * A lower bound of the commit index, so that entries can be applied early after a restart. Losing it does no harm.
+   */
   readonly commit: LogIndex
 }
 

@@ -91,7 +91,9 @@ export function handleReportedDoubt(state: RaftState, progress: Progress, doubt:
 
 const NO_DATA = new Uint8Array(0)
 
-/** Whether this leader knows that the peer's doubt is over. Once true, it stays true until the peer reports a new doubt. */
+/**
+ * Whether this leader knows that the peer's doubt is over. Once true, it stays true until the peer reports a new doubt.
+ */
 function isDoubtOver(state: RaftState, { doubt, matchIndex, provingIndex }: Progress): boolean {
   return doubt !== 0 && matchIndex >= provingIndex && state.log.commitIndex >= provingIndex
 }

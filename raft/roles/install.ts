@@ -101,7 +101,8 @@ export function install(state: RaftState, mark: SnapshotMark): boolean {
   const { log } = state
   if (log.holdsCommitted(mark.index, mark.term)) {
     log.commitTo(mark.index)
-    // The store keeps only the newest checkpoint. This one has replaced the former one there, so this is the one to offer.
+    // The store keeps only the newest checkpoint. This one has replaced the former one there, so this is the one to
+    // offer.
     if (mark.index > state.checkpointIndex) state.checkpoint = mark
     return false
   }

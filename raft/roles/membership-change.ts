@@ -112,7 +112,9 @@ function withPromoted(state: RaftState, current: Membership, id: NodeId): Member
   }
 }
 
-/** A slow voter could delay every commit that needs it, so a learner catches up before it counts (dissertation §4.2.1). */
+/**
+ * A slow voter could delay every commit that needs it, so a learner catches up before it counts (dissertation §4.2.1).
+ */
 function isCaughtUp(state: RaftState, member: Member): boolean {
   const progress = state.progressOf(member)
   if (progress === undefined || !isReplicating(state, progress)) return false

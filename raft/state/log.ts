@@ -56,7 +56,9 @@ export class RaftLog {
   #commitIndex: LogIndex
   #appliedIndex: LogIndex
 
-  /** The state machine was restored from `checkpoint`. The log must reach it, and hold everything that comes after it. */
+  /**
+   * The state machine was restored from `checkpoint`. The log must reach it, and hold everything that comes after it.
+   */
   constructor(recovered: RecoveredLog, memoryBytesMax: number, checkpoint?: SnapshotMark) {
     const { firstIndex, lastIndex, baseTerm, termRuns, hardState } = recovered
     const start = checkpoint?.index ?? 0
@@ -166,7 +168,9 @@ export class RaftLog {
     return differing === -1 ? entries.length : differing
   }
 
-  /** Whether this log holds, or has held, the committed entry (index, term). Committed entries are the same in all logs. */
+  /**
+   * Whether this log holds, or has held, the committed entry (index, term). Committed entries are the same in all logs.
+   */
   holdsCommitted(index: LogIndex, term: Term): boolean {
     return index <= this.#commitIndex || this.termAt(index) === term
   }

@@ -43,7 +43,9 @@ export class Progress {
   nextIndex: LogIndex
   /** In probe mode: true while the probe is in flight, until its response or the next heartbeat response arrives. */
   probeSent = false
-  /** True while the driver reads entries for this peer. Nothing is sent meanwhile, so that the appends stay in order. */
+  /**
+   * True while the driver reads entries for this peer. Nothing is sent meanwhile, so that the appends stay in order.
+   */
   loading = false
   /** The highest commit index that was sent to the peer in an append or a heartbeat. */
   sentCommit: LogIndex = 0

@@ -1,8 +1,8 @@
 /**
  * Random faults, from a seed, on a manually stepped cluster. Members crash and lose their unsynced data. Disks are
  * slow, links are cut in one direction, messages are lost, duplicated and delayed, and live leaders are reported dead.
- * Members create checkpoints, compact their logs, fetch and install the checkpoints of others, or crash halfway through.
- * Members are added and removed, and lose their directories or the ends of their logs.
+ * Members create checkpoints, compact their logs, fetch and install the checkpoints of others, or crash halfway
+ * through. Members are added and removed, and lose their directories or the ends of their logs.
  *
  * The cluster checks safety at every step. At the end all faults are healed. Then all members must agree, hold every
  * entry that was seen applied, and make progress.

@@ -391,8 +391,8 @@ describe('votes in doubt', () => {
   })
 
   test('a vote that was granted before the candidate lost data does not count, since it was given to a log that is gone', () => {
-    // A voter votes for a candidate that holds a committed entry which the third member lacks. The responses arrive after
-    // the candidate has lost the entry and its own vote.
+    // A voter votes for a candidate that holds a committed entry which the third member lacks. The responses arrive
+    // after the candidate has lost the entry and its own vote.
     const cluster = bootstrapped()
     const { id: one } = cluster.leader!
     const [voter, other] = cluster.followers().map(({ id }) => id) as [string, string]

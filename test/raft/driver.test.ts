@@ -490,7 +490,8 @@ describe('time', () => {
     node.driver.start()
     await clock.pass(590)
     expect(mesh.sent).toEqual([])
-    // The 60th tick would campaign. Its timer fires, and the same turn of the event loop finds a heartbeat in the socket.
+    // The 60th tick would campaign. Its timer fires, and the same turn of the event loop finds a heartbeat in the
+    // socket.
     clock.jump(3000)
     const incarnations = { fromIncarnation: 'n2.1', toIncarnation: 'n1.1' }
     const heard = { term: 1, commit: 0, round: 0, trusted: 0 }

@@ -1,6 +1,6 @@
 /**
- * Changes of the members, as scenarios with whole clusters: learners, promotions, removals, replaced incarnations, and the
- * traps 15 to 20 on the way (§6 of the paper; dissertation §4.1–4.3).
+ * Changes of the members, as scenarios with whole clusters: learners, promotions, removals, replaced incarnations, and
+ * the traps 15 to 20 on the way (§6 of the paper; dissertation §4.1–4.3).
  */
 import { describe, expect, test } from 'vitest'
 import {

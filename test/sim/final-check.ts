@@ -63,7 +63,9 @@ export class FinalCheck {
     await run(settlingMs)
   }
 
-  /** PreVote and the lease (dissertation §9.6, §4.2.3): an isolated follower never deposes the leader, even on return. */
+  /**
+   * PreVote and the lease (dissertation §9.6, §4.2.3): an isolated follower never deposes the leader, even on return.
+   */
   async #cutOffFollower(bothWays: boolean): Promise<void> {
     const { random, run } = this.#context
     const leader = this.#leader()

@@ -2,7 +2,8 @@
  * The clients of a simulated cluster. They propose numbered commands to any node that claims to lead, record the
  * acknowledgements, and request linearizable reads on any node.
  *
- * They never retry. Each proposal is a unique command, so a command that is applied twice was duplicated by the cluster.
+ * They never retry. Each proposal is a unique command, so a command that is applied twice was duplicated by the
+ * cluster.
  */
 import type { LogIndex } from '../../raft/index.ts'
 import type { Scheduler } from '../simulation/scheduler.ts'

@@ -3,7 +3,8 @@
  *
  * It never uses real time. After each event the loop lets every promise settle before the next one starts, so that a
  * run is a function of its seed. Node runs its nextTick queue only when the microtask queue is empty, so one awaited
- * nextTick drains everything, unless the simulated code uses nextTick itself: then each level of nesting needs one more.
+ * nextTick drains everything, unless the simulated code uses nextTick itself: then each level of nesting needs one
+ * more.
  */
 
 interface Event {
@@ -43,7 +44,9 @@ export class Scheduler {
     return this.#executed
   }
 
-  /** Runs `callback` after `ms`; the returned function cancels. Events of equal time run in the order of their calls. */
+  /**
+   * Runs `callback` after `ms`; the returned function cancels. Events of equal time run in the order of their calls.
+   */
   after(ms: number, callback: () => void): () => void {
     const event: Event = { time: this.#time + Math.max(0, ms), order: this.#arrivals++, run: callback }
     this.#push(event)

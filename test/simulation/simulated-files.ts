@@ -141,7 +141,10 @@ export class SimulatedFiles implements Files {
     this.#visible = new Map(this.#durable)
   }
 
-  /** The next operation of this kind fails with the code, for example ENOSPC or EIO. A failing write may have written a part. */
+  /**
+   * The next operation of this kind fails with the code, for example ENOSPC or EIO. A failing write may have written a
+   * part.
+   */
   failNext(operation: Operation, code: string): void {
     const codes = this.#failures.get(operation) ?? []
     codes.push(code)
@@ -221,7 +224,8 @@ export class SimulatedFiles implements Files {
   }
 
   #write(path: string, content: Content, buffers: readonly Uint8Array[], position: number): Promise<void> {
-    // A copy at once: the caller keeps the buffers unchanged only until the promise is settled, and a crash comes later.
+    // A copy at once: the caller keeps the buffers unchanged only until the promise is settled, and a crash comes
+    // later.
     const write: Write = { content, data: Buffer.concat(buffers), position }
     this.#inFlight.add(write)
     const settle = (): void => {

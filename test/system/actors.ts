@@ -263,7 +263,9 @@ export class Administrator extends Actor {
   }
 }
 
-/** A client that waits for a newer machine version polls every 500 ms, and gives up if the next poll would be too late. */
+/**
+ * A client that waits for a newer machine version polls every 500 ms, and gives up if the next poll would be too late.
+ */
 const versionPauseMs = 600
 
 /** Sets the visibility timeouts of queues. Until the machine version supports that, a call waits until its deadline. */

@@ -6,7 +6,9 @@ import { Actor, type ActorContext } from './actors.ts'
 import type { SimulatedClient } from './client.ts'
 import type { Work } from './swarm.ts'
 
-/** A client that consumes from a queue which exists throughout the run, and settles each message after a random delay. */
+/**
+ * A client that consumes from a queue which exists throughout the run, and settles each message after a random delay.
+ */
 export abstract class QueueConsumer extends Actor {
   protected readonly queue: string
   /** For each publisher, the highest number that arrived as a first attempt. */

@@ -153,8 +153,8 @@ export class Network implements Wires {
   }
 
   /**
-   * The processes at the other ends of the sockets that `from` has to this machine, or had a moment ago. Some of them may
-   * have died since.
+   * The processes at the other ends of the sockets that `from` has to this machine, or had a moment ago. Some of them
+   * may have died since.
    */
   linked(from: Host, to: string): Host[] {
     const ended = this.#ended.filter(({ atMs }) => atMs >= this.scheduler.now() - ENDED_MS)

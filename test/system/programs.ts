@@ -1,6 +1,6 @@
 /**
- * The programs that a simulated node can run: the present sources, and the last release (released-program.ts). Both get the
- * same simulated clock, disk and network.
+ * The programs that a simulated node can run: the present sources, and the last release (released-program.ts). Both get
+ * the same simulated clock, disk and network.
  */
 import { readCheckpoint } from '../../node/checkpointing/read-checkpoint.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'

@@ -1,6 +1,6 @@
 /**
- * Loads the program of release dd7a707 from its package (test/releases), and gives it the interface of the present program, so
- * that simulated nodes can run either.
+ * Loads the program of release dd7a707 from its package (test/releases), and gives it the interface of the present
+ * program, so that simulated nodes can run either.
  */
 import { existsSync, renameSync } from 'node:fs'
 import path from 'node:path'

@@ -165,7 +165,9 @@ export class SimulatedSocket implements PeerSocket {
     this.#lastArrival = Math.max(this.#lastArrival, time)
   }
 
-  /** This end's process has died. Its kernel sends the buffered frames and a reset; with `silent`, the frames are lost. */
+  /**
+   * This end's process has died. Its kernel sends the buffered frames and a reset; with `silent`, the frames are lost.
+   */
   orphan(silent: boolean): void {
     if (silent) this.#loseAll()
     if (this.#state !== 'closed') {

@@ -51,7 +51,9 @@ export interface CriticalFaults {
   readonly raised: number
 }
 
-/** The program of a node: the present one, the present one limited to the first machine version, or the last release. */
+/**
+ * The program of a node: the present one, the present one limited to the first machine version, or the last release.
+ */
 export const releases = ['present', 'heldBack', 'released'] as const
 export type Release = (typeof releases)[number]
 

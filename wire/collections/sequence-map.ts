@@ -1,8 +1,8 @@
 /**
  * A map for short-lived entries with sequential numbers as keys, such as requests that wait for their replies.
  *
- * A Map is slow for them. Each rehash leaves the old backing store behind, with a pointer to the new one. So the garbage
- * collector copies thousands of long-deleted entries, until its next full collection.
+ * A Map is slow for them. Each rehash leaves the old backing store behind, with a pointer to the new one. So the
+ * garbage collector copies thousands of long-deleted entries, until its next full collection.
  */
 
 const SLOTS_MIN = 256

@@ -94,7 +94,9 @@ export type ControlCommand =
    * version 4.
    */
   | { readonly type: 'purgeQueue'; readonly queue: string }
-  /** Stops all deliveries from the queue until `forMs` have passed or `resumeQueue` is applied. Since machine version 4. */
+  /**
+   * Stops all deliveries from the queue until `forMs` have passed or `resumeQueue` is applied. Since machine version 4.
+   */
   | { readonly type: 'pauseQueue'; readonly queue: string; readonly forMs?: number }
   | { readonly type: 'resumeQueue'; readonly queue: string }
   /**
@@ -112,8 +114,8 @@ export type ControlCommand =
       readonly mayStop?: boolean
     }
   /**
-   * Moves the messages that wait in the queue now to the queue `to`, `max` at most. Result: { redrive }, the number of the
-   * move. Since machine version 4.
+   * Moves the messages that wait in the queue now to the queue `to`, `max` at most. Result: { redrive }, the number of
+   * the move. Since machine version 4.
    */
   | {
       readonly type: 'move'
@@ -158,11 +160,13 @@ export type ControlCommand =
        * consumers are rejected. Since machine version 4.
        */
       readonly exclusive?: boolean
-      /** Consumers of higher priority get messages first, while they have capacity. Default 0. Since machine version 4. */
+      /**
+       * Consumers of higher priority get messages first, while they have capacity. Default 0. Since machine version 4.
+       */
       readonly priority?: number
       /**
-       * True: the client reports which deliveries its handlers have started, and resumes the consumer after a suspension.
-       * Since machine version 5, which confirms it with `reportsStarts: 1` in the result.
+       * True: the client reports which deliveries its handlers have started, and resumes the consumer after a
+       * suspension. Since machine version 5, which confirms it with `reportsStarts: 1` in the result.
        */
       readonly reportsStarts?: boolean
     }

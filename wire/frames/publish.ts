@@ -7,11 +7,11 @@
  * A message that is sent directly to a queue has the queue as its topic (wire/model/destination.ts).
  *
  * The lower 21 bits of `tableBytes` in the header are the size of the topics. The other bits flag the attributes that
- * the messages have, and the highest one marks a transaction. Ends are offsets from the first byte of the first message.
- * Only the two SDKs read the bytes of a message (wire/message/message.ts).
+ * the messages have, and the highest one marks a transaction. Ends are offsets from the first byte of the first
+ * message. Only the two SDKs read the bytes of a message (wire/message/message.ts).
  *
- * Only a transaction has acknowledged deliveries. If it publishes nothing, it has one empty message with an empty topic,
- * because its outcome needs a sequence.
+ * Only a transaction has acknowledged deliveries. If it publishes nothing, it has one empty message with an empty
+ * topic, because its outcome needs a sequence.
  */
 
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'

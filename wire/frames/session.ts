@@ -159,8 +159,8 @@ export interface Query {
     | 'definitions'
     | 'dryRun'
   /**
-   * The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`; the exchange for `exchange`; the topic for
-   * `route`; the destination for `isRouted`. Optional for `queuePage`.
+   * The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`; the exchange for `exchange`; the topic
+   * for `route`; the destination for `isRouted`. Optional for `queuePage`.
    */
   readonly name?: string
   /** Only for `route`: the target exchange. `name` is then the routing key, and `headers` comes from `headersText`. */
@@ -455,7 +455,9 @@ export interface Leave {
   readonly ends: boolean
 }
 
-/** The current state of the attachment. The node sends it after it has installed a checkpoint and so skipped entries. */
+/**
+ * The current state of the attachment. The node sends it after it has installed a checkpoint and so skipped entries.
+ */
 export type Resumed = Pick<Welcome, 'lastSequence' | 'outcomes' | 'consumers'>
 
 /** The last frame before the node closes the socket. */

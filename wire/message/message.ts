@@ -1,7 +1,7 @@
 /**
  * The bytes of one message: `u8 flags, [u32 length, properties], body`. Body and properties are MessagePack, as
- * wire/values/value-writer.ts writes it. Only publishers and consumers read them, except for the headers of dead letters
- * (header-reader.ts).
+ * wire/values/value-writer.ts writes it. Only publishers and consumers read them, except for the headers of dead
+ * letters (header-reader.ts).
  */
 import { viewOf } from '../frame.ts'
 import { limits } from '../limits.ts'
@@ -21,7 +21,9 @@ export interface MessageProperties {
   readonly contentType?: string
 }
 
-/** Undefined while the writer is in use: a getter or a toJSON of the application may encode another message meanwhile. */
+/**
+ * Undefined while the writer is in use: a getter or a toJSON of the application may encode another message meanwhile.
+ */
 let idleWriter: ValueWriter | undefined
 
 /**

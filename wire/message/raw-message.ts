@@ -1,7 +1,7 @@
 /**
- * Messages of protocol adapters. The body is bytes. The first property is opaque: its name is the protocol's tag, and its
- * value holds the properties as that protocol encodes them. Such messages are written and read without the MessagePack
- * codec, since adapters forward many of them each second.
+ * Messages of protocol adapters. The body is bytes. The first property is opaque: its name is the protocol's tag, and
+ * its value holds the properties as that protocol encodes them. Such messages are written and read without the
+ * MessagePack codec, since adapters forward many of them each second.
  */
 import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from './layout.ts'
 
@@ -47,7 +47,9 @@ export function protocolPartsOf(protocol: string, message: Uint8Array): Protocol
   return properties === undefined || body === undefined ? undefined : { properties, body }
 }
 
-/** The size that counts toward `maxBytes`: that of the body if the flags say so and it is bytes, else the whole message. */
+/**
+ * The size that counts toward `maxBytes`: that of the body if the flags say so and it is bytes, else the whole message.
+ */
 export function countedSizeOf(message: Uint8Array): number {
   const flags = HAS_PROPERTIES | COUNTS_BODY_ONLY
   if ((message[0]! & flags) !== flags) return message.length

@@ -32,8 +32,8 @@ export interface QueueSettings {
   /**
    * The destination of messages that were rejected, have failed too often, have expired or exceed a length limit. A
    * string names a queue, which must exist; default: `meshmq.dead-letters`. With false these messages are deleted,
-   * except for failed ones if an operator has set `maxAttempts`. A `DeadLetterRoute` republishes them, or deletes all of
-   * them.
+   * except for failed ones if an operator has set `maxAttempts`. A `DeadLetterRoute` republishes them, or deletes all
+   * of them.
    */
   readonly deadLetter?: string | false | DeadLetterRoute
   /**
@@ -53,8 +53,8 @@ export interface QueueSettings {
    */
   readonly overflow?: 'reject' | 'drop-oldest' | 'reject-dead-letter'
   /**
-   * The limits for each message key. By default the messages with the same key are delivered one at a time and in order,
-   * and keys are served round robin.
+   * The limits for each message key. By default the messages with the same key are delivered one at a time and in
+   * order, and keys are served round robin.
    */
   readonly perKey?: PerKeyRule
   /** The rate limit for deliveries from the queue. Default: no limit. */
@@ -80,8 +80,8 @@ export interface QueueSettings {
    */
   readonly protocol?: ProtocolSettings
   /**
-   * The arguments of an AMQP declaration, which later AMQP declarations of the queue must repeat. Opaque like `protocol`,
-   * but it cannot change. Default: none.
+   * The arguments of an AMQP declaration, which later AMQP declarations of the queue must repeat. Opaque like
+   * `protocol`, but it cannot change. Default: none.
    */
   readonly amqp?: AmqpDeclaration
 }

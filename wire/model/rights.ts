@@ -39,7 +39,9 @@ export type UserRights = {
   readonly [R in PlainRight]?: boolean
 }
 
-/** Exceptions from the rights with patterns: a name that matches one of these is denied, even if the right allows it. */
+/**
+ * Exceptions from the rights with patterns: a name that matches one of these is denied, even if the right allows it.
+ */
 export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] }
 
 /** The rights of a user with their exceptions. */

@@ -34,7 +34,9 @@ export class TokenWriter {
     this.#at += reserved
   }
 
-  /** Returns everything that was written since `begin`. It shares its buffer with other results. Throws TooManyBytes. */
+  /**
+   * Returns everything that was written since `begin`. It shares its buffer with other results. Throws TooManyBytes.
+   */
   end(): Uint8Array {
     const size = this.#at - this.#start
     if (size > this.#bytesMax) throw new TooManyBytes(`${size} bytes`)

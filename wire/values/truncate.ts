@@ -1,8 +1,8 @@
 /** Truncates strings from applications that are sent along with messages, such as error messages. */
 
 /**
- * Returns at most `charsMax` characters. A longer string is truncated, and ends with a note about that. A lone surrogate
- * cannot be encoded, so it is replaced.
+ * Returns at most `charsMax` characters. A longer string is truncated, and ends with a note about that. A lone
+ * surrogate cannot be encoded, so it is replaced.
  */
 export function boundedText(text: string, charsMax: number): string {
   if (text.length <= charsMax) return wellFormed(text)

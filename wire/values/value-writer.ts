@@ -150,7 +150,9 @@ export class ValueWriter {
     this.#fields(object)
   }
 
-  /** Writes what a toJSON has returned. If an object returned itself, its fields are written, as JSON.stringify does. */
+  /**
+   * Writes what a toJSON has returned. If an object returned itself, its fields are written, as JSON.stringify does.
+   */
   #converted(object: Fields, json: unknown): void {
     if (json === object) return Array.isArray(object) ? this.#array(object) : this.#fields(object)
     // A toJSON may return an object with another toJSON, and so on forever. So this counts as a level too.

@@ -9,8 +9,8 @@ import { appendTruncating, type Base, NO_BASE, recoveredLog, textEntry } from '.
 export const TRIO = ['n1', 'n2', 'n3'] as const
 
 /**
- * A log whose entry 1 bootstraps the cluster of `ids`, all with the incarnation `id.1`. The other entries are commands of
- * these terms.
+ * A log whose entry 1 bootstraps the cluster of `ids`, all with the incarnation `id.1`. The other entries are commands
+ * of these terms.
  */
 export function bootstrappedLog(ids: readonly NodeId[], terms: readonly Term[]): Entry[] {
   const voters = ids.map((id) => ({ id, incarnation: `${id}.1` }))
@@ -136,7 +136,9 @@ export class Solo {
     }
   }
 
-  /** Delivers a message of the member `from` and syncs. Returns all responses, whether they waited for the sync or not. */
+  /**
+   * Delivers a message of the member `from` and syncs. Returns all responses, whether they waited for the sync or not.
+   */
   receive(from: NodeId, body: Unsent): Message[] {
     this.take()
     this.core.step(sentBy(from, this.id, body))

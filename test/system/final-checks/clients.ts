@@ -5,7 +5,9 @@ import { REDRIVEN } from '../operators.ts'
 import { isMeshError } from '../program.ts'
 import { anyFollower, type CheckContext, cutOff, type FinalCheck } from './context.ts'
 
-/** All clients die at once, then leadership moves. Their sessions and exclusive queues must expire without any traffic. */
+/**
+ * All clients die at once, then leadership moves. Their sessions and exclusive queues must expire without any traffic.
+ */
 export const killsAllClients: FinalCheck = async (context) => {
   const { leader, run, trace, workload } = context
   const attached = () => attachedSessions(context)
@@ -74,7 +76,9 @@ export const breaksSockets: FinalCheck = async (context) => {
   if (failed > 0) throw new Violation('a broken socket fails no publish', `${failed} of them`)
 }
 
-/** Consumers die with unsettled messages. Their replacements get them after the grace period, before any other timeout. */
+/**
+ * Consumers die with unsettled messages. Their replacements get them after the grace period, before any other timeout.
+ */
 export const killsConsumers: FinalCheck = async ({ conclude, run, shared, trace, workload }) => {
   shared.holdMs = 400
   const stop = workload.startPublisher('abandoned', { everyMs: 60, bodyBytes: 8 })

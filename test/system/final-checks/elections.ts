@@ -1,4 +1,6 @@
-/** Final checks for elections: with no fault or one fault, the healed cluster must elect neither needlessly nor late. */
+/**
+ * Final checks for elections: with no fault or one fault, the healed cluster must elect neither needlessly nor late.
+ */
 import { Violation } from '../../simulation/violation.ts'
 import { anyFollower, type CheckContext, cutOff, type FinalCheck } from './context.ts'
 

@@ -48,8 +48,8 @@ export class Operators {
     const leader = this.#target.leader()
     const status = leader?.group.driver.status()
     const { voters, votersOutgoing } = status?.membership ?? { voters: [], votersOutgoing: [] }
-    // A removal with an unknown outcome may still be uncommitted. And a leader that was replaced during a pause does not
-    // know that yet, so all nodes must be in its term.
+    // A removal with an unknown outcome may still be uncommitted. And a leader that was replaced during a pause does
+    // not know that yet, so all nodes must be in its term.
     const isCertain =
       status?.commitIndex === status?.lastIndex &&
       votersOutgoing.length === 0 &&
@@ -68,7 +68,9 @@ export class Operators {
     this.operate(leader, { what: 'transfer', to: undefined, timeoutMs: 2_000 }, () => {})
   }
 
-  /** Runs an operation and ignores its result. `done` is called after a timeout too, since the node may die meanwhile. */
+  /**
+   * Runs an operation and ignores its result. `done` is called after a timeout too, since the node may die meanwhile.
+   */
   operate(leader: NodeCore, operation: MembershipOperation, done: () => void): void {
     let isOver = false
     const once = () => {

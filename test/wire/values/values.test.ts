@@ -47,7 +47,10 @@ function expectSame(received: unknown, sent: unknown): void {
   expect(isDeepStrictEqual(received, sent)).toBe(true)
 }
 
-/** The documented changes: small BigInts to numbers, boxed values to plain ones, objects without a prototype to plain objects. */
+/**
+ * The documented changes: small BigInts to numbers, boxed values to plain ones, objects without a prototype to plain
+ * objects.
+ */
 function documented(value: unknown): unknown {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || value instanceof Date) return value
