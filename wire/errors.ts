@@ -72,6 +72,7 @@ export const errorKinds = {
   Remote: { meaning: 'the responder failed; its message is in `cause`', retryable: false, outcome: 'applied' },
 } as const satisfies Record<string, ErrorKind>
 
+/** The kind of a failure. Match errors by this code, since their messages may change. */
 export type ErrorCode = keyof typeof errorKinds
 
 export function isErrorCode(code: unknown): code is ErrorCode {
@@ -80,10 +81,13 @@ export function isErrorCode(code: unknown): code is ErrorCode {
 
 /** The error with which every failed operation of the SDK, the CLI and the node's API rejects. */
 export class MeshError extends Error {
+  /** Always `MeshError`. */
   override readonly name = 'MeshError'
+  /** The kind of the failure. */
   readonly code: ErrorCode
   /** Whether the same call may succeed later. */
   readonly retryable: boolean
+  /** Whether the operation took effect. */
   readonly outcome: Outcome
   /** For a move or redrive that stopped early: the number of messages that it has moved. */
   declare readonly moved?: number

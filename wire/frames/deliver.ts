@@ -23,8 +23,11 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const nothing = new Uint8Array(0)
 
-/** Why a message left a queue and became a dead letter. */
 export const deathReasons = ['rejected', 'failed', 'expired', 'length'] as const
+/**
+ * Why a message was dead-lettered: a consumer `rejected` it, it `failed` too often, its TTL `expired`, or its queue
+ * exceeded a `length` limit.
+ */
 export type DeathReason = (typeof deathReasons)[number]
 
 /** A dead-letter record: the times that a message was dead-lettered from one queue for one reason. */

@@ -194,10 +194,13 @@ export interface Query {
 
 /** A user of the cluster, without secrets. */
 export interface UserInfo {
+  /** The user's name. */
   readonly user: string
+  /** Whether the user can log in with a password. */
   readonly hasPassword: boolean
   /** Names of the tokens. */
   readonly tokens: readonly string[]
+  /** What the user may do. */
   readonly rights: UserRights
   /** Exceptions from the rights. Absent: none. */
   readonly denied?: DeniedPatterns
@@ -217,7 +220,9 @@ export interface DryRunResult {
 
 /** Messages per second. */
 export interface QueueRates {
+  /** Messages that were published. */
   readonly published: number
+  /** Messages that were delivered to consumers. */
   readonly delivered: number
   /** Messages that were acked or rejected. */
   readonly settled: number
@@ -242,6 +247,7 @@ export interface ConnectionRow {
   readonly client: string
   /** Empty if the client logged in with a token of the configuration, or without one. Nodes of dd7a707 omit it. */
   readonly user?: string
+  /** The node that the client is connected to. */
   readonly node: string
   /** Number of its subscriptions, and of its calls of `receive` that wait or hold messages. */
   readonly consumers: number
@@ -259,7 +265,9 @@ export interface HistoryRow extends QueueRates {
   readonly deadLettered: number
   /** Ready messages in all queues. */
   readonly ready: number
+  /** Messages in flight in all queues. */
   readonly unsettled: number
+  /** Delayed messages in all queues. */
   readonly delayed: number
   /** Clients of the node that served the query. */
   readonly connections: number
@@ -267,7 +275,9 @@ export interface HistoryRow extends QueueRates {
 
 /** An exchange as it was declared. */
 export interface ExchangeInfo extends Required<Omit<ExchangeSettings, 'alternate'>> {
+  /** The name of the exchange. */
   readonly exchange: string
+  /** The exchange that gets the messages which match no binding. */
   readonly alternate?: string
 }
 

@@ -48,6 +48,7 @@ export interface ExchangeSource {
 
 /** The settings with which an exchange is declared. They never change. */
 export interface ExchangeSettings {
+  /** How the exchange matches messages to bindings. */
   readonly kind: ExchangeKind
   /** Only stored, for clients that compare it. Every exchange is as durable as queues are. Default true. */
   readonly durable?: boolean

@@ -1,6 +1,6 @@
 /**
  * The settings of queues. Each is described once: its type, whether it can change, and the machine version that added
- * it. The SDK's type, the validation and the rows of checkpoints follow from this. Tests compare it with the docs.
+ * it. The SDK's type, the validation and the rows of checkpoints follow from this.
  *
  * The replicated machine reads this file, and its error texts are part of the replicated state. So the meaning of a
  * setting and these texts never change once their version is released.
@@ -10,18 +10,22 @@ import { MACHINE_VERSION } from '../machine-version.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
 
 export interface QueueSettings {
-  /** False: the queue is deleted with its last consumer. Default true. */
+  /** False: the queue is deleted with its last consumer. Default true. Cannot change. */
   readonly durable?: boolean
-  /** True: only this session may use the queue, and it is deleted with the session. Default false. */
+  /**
+   * True: only this client can consume from the queue, and it is deleted when the client closes. If the process is
+   * killed, the next client with the same `name` that declares the queue takes it over, with its messages. Clients
+   * without a name count as having the same one. Default false. Cannot change.
+   */
   readonly exclusive?: boolean
   /**
    * A message in flight that is neither settled nor extended for this long is redelivered, unless its consumer sets
-   * another timeout. Milliseconds; default 30 000.
+   * another timeout. Milliseconds, from 1 to a day; default 30,000.
    */
   readonly visibilityTimeoutMs?: number
   /**
-   * A message that has failed this often is dead-lettered. Default: it is retried without limit. A failure is a handler
-   * that throws, a `nack`, or an expired visibility timeout.
+   * A message that has failed this often is dead-lettered. From 1 to 10,000; default: it is retried without limit. A
+   * failure is a handler that throws, a `nack`, or an expired visibility timeout.
    */
   readonly maxAttempts?: number
   /**
@@ -42,19 +46,25 @@ export interface QueueSettings {
    * With 0, a message is dead-lettered unless it can be delivered at once.
    */
   readonly ttlMs?: number
-  /** The most ready messages in the queue. Messages in flight and delayed ones do not count. */
+  /**
+   * The most ready messages in the queue. Messages in flight and delayed ones do not count. From 0 to 20,000,000;
+   * default: no limit.
+   */
   readonly maxLength?: number
-  /** The most bytes of ready messages. Only messages that were published while any queue had this setting count. */
+  /**
+   * The most bytes of ready messages. Only messages that were published while any queue had this setting count.
+   * Default: no limit.
+   */
   readonly maxBytes?: number
   /**
-   * What happens above `maxLength` or `maxBytes`, which need this setting. `reject`: publishes fail with `QueueFull`.
-   * `drop-oldest`: the oldest ready messages become dead letters. `reject-dead-letter`: publishes fail as with
-   * `reject`, and their messages become dead letters.
+   * What happens above `maxLength` or `maxBytes`, which need this setting; it has no default. `reject`: publishes fail
+   * with `QueueFull`. `drop-oldest`: the oldest ready messages become dead letters. `reject-dead-letter`: publishes
+   * fail as with `reject`, and their messages become dead letters.
    */
   readonly overflow?: 'reject' | 'drop-oldest' | 'reject-dead-letter'
   /**
-   * The limits for each message key. By default the messages with the same key are delivered one at a time and in
-   * order, and keys are served round robin.
+   * The limits for each message key. Default `{ concurrency: 1 }`: the messages with the same key are delivered one at
+   * a time and in order, and keys are served round robin.
    */
   readonly perKey?: PerKeyRule
   /** The rate limit for deliveries from the queue. Default: no limit. */
@@ -65,8 +75,8 @@ export interface QueueSettings {
    */
   readonly singleActive?: boolean
   /**
-   * The highest priority in this queue. Higher priorities are capped at it, and messages without a priority have the
-   * lowest, 0. So with 0 all messages are equal. Default: priorities are not capped.
+   * The highest priority in this queue, from 0 to 255. Higher priorities are capped at it, and messages without a
+   * priority have the lowest, 0. So with 0 all messages are equal. Default: priorities are not capped. Cannot change.
    */
   readonly maxPriority?: number
   /**
@@ -107,13 +117,18 @@ export interface ProtocolSettings {
 
 /** At most `count` messages are delivered in any window of `perMs` milliseconds. */
 export interface Rate {
+  /** From 1 to 1,000,000. */
   readonly count: number
+  /** Milliseconds, from 1 to a day. */
   readonly perMs: number
 }
 
 export interface PerKeyRule {
-  /** How many messages of a key may be in flight or wait for their retry at the same time. Default 1. */
+  /**
+   * How many messages of a key may be in flight or wait for their retry at the same time. From 1 to 1,000; default 1.
+   */
   readonly concurrency?: number
+  /** The rate limit for the deliveries of each key. Default: no limit. */
   readonly rate?: Rate
 }
 
@@ -122,11 +137,13 @@ const overflows: readonly unknown[] = ['reject', 'drop-oldest', 'reject-dead-let
 
 /** Exponential backoff: `initialMs` after the first failure, then `factor` times as long each time, up to `maxMs`. */
 export interface RetryRule {
-  /** Milliseconds; default 1 000. Jitter makes each backoff between half and all of its nominal time. */
+  /**
+   * Milliseconds, from 0 to a day; default 1,000. Jitter makes each backoff between half and all of its nominal time.
+   */
   readonly initialMs?: number
-  /** An integer; default 2. */
+  /** An integer from 1 to 100; default 2. */
   readonly factor?: number
-  /** Milliseconds; default 1 hour. */
+  /** Milliseconds, from 1 to a day; default 1 hour. */
   readonly maxMs?: number
 }
 

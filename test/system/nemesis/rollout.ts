@@ -1,8 +1,8 @@
 /**
- * Simulates operators who upgrade a cluster as docs/OPERATIONS.md describes it. At first they keep the cluster at the
- * old machine version, and install the new release or the old one node by node. Then they install the new release
- * everywhere, and the cluster raises its machine version. Meanwhile a new node may join, and an old release may be
- * installed by mistake. Nodes restart one at a time, regardless of other faults.
+ * Simulates operators who upgrade a cluster as docs/operations/upgrade.md describes it. At first they keep the cluster
+ * at the old machine version, and install the new release or the old one node by node. Then they install the new
+ * release everywhere, and the cluster raises its machine version. Meanwhile a new node may join, and an old release may
+ * be installed by mistake. Nodes restart one at a time, regardless of other faults.
  */
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { SimulatedNode } from '../node.ts'
