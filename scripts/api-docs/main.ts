@@ -1,6 +1,6 @@
 /**
  * `npm run docs:api`: generates the API reference in docs/api/. With `--check` it writes nothing, and fails if the
- * committed files are out of date.
+ * committed files are out of date or a public member has no doc comment.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -34,8 +34,10 @@ const files = renderPages(
   })),
 )
 
-for (const name of undocumented(declarations.flat())) console.error(`${name} has no doc comment`)
+const missing = undocumented(declarations.flat())
+for (const name of missing) console.error(`${name} has no doc comment`)
 if (values.check) {
+  if (missing.length > 0) process.exitCode = 1
   const committed = existsSync(folder) ? readdirSync(folder) : []
   for (const file of new Set([...files.keys(), ...committed])) {
     if (committed.includes(file) && readFileSync(path.join(folder, file), 'utf8') === files.get(file)) continue
