@@ -392,7 +392,7 @@ async function openCertificates({ cluster, id, logger, tls }: NodeConfig): Promi
 }
 
 function makeShortageRetry(logger: Logger): Patience {
-  const message = 'the system has no descriptors or memory left: file operations are retried'
+  const message = 'the system is out of file descriptors or memory: file operations are retried'
   return new Patience({
     clock: systemClock,
     onShortage: atMostEvery(systemClock, LOG_INTERVAL_MS, (error: unknown) => logger.error(message, { error })),
