@@ -9,7 +9,7 @@ import { openWebSocket } from '../../client/connection/ws-socket.ts'
 import { type Client, connectWith, type Message, type OpenSocket } from '../../client/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { statusOf } from '../support/admin.ts'
-import { CallTracker } from '../support/call-book.ts'
+import { CallTracker } from '../support/call-tracker.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestMesh } from './mesh.ts'
@@ -45,7 +45,7 @@ describe('a rolling restart', () => {
   it('fails no call, loses no message, delivers none twice and keeps their order', async () => {
     mesh = await TestMesh.start({ drainMs: DRAIN_MS })
     const { urls } = mesh
-    const book = new CallTracker()
+    const tracker = new CallTracker()
     // Each client begins at another node, and goes on with the others.
     const clients = await Promise.all(urls.map((_, i) => clientAt([...urls.slice(i), ...urls.slice(0, i)])))
     const own = clients.map(() => new Arrivals())
@@ -67,7 +67,7 @@ describe('a rolling restart', () => {
       void (async () => {
         for await (const message of messages) {
           acked[i]!.handler(message)
-          book.track('ack', message.ack())
+          tracker.track('ack', message.ack())
         }
       })()
     }
@@ -77,17 +77,17 @@ describe('a rolling restart', () => {
       if (isOver) return
       ticks++
       for (const [i, client] of clients.entries()) {
-        for (let k = 0; k < 2; k++) book.track('publish', client.publish(`own.${(i + 1) % 3}`, published[i]!++))
+        for (let k = 0; k < 2; k++) tracker.track('publish', client.publish(`own.${(i + 1) % 3}`, published[i]!++))
         const n = ticks
         // Most answers come at once. Some take longer than the restart of a node.
         const pauseMs = ticks % 50 === 0 ? SLOW_ANSWER_MS : ticks % 5
-        book.track('request', client.request(`echo.${(i + ticks) % 3}`, { n, pauseMs }), ({ body }) => {
+        tracker.track('request', client.request(`echo.${(i + ticks) % 3}`, { n, pauseMs }), ({ body }) => {
           if (body !== n) throw new Error(`asked with ${n}, answered ${body}`)
         })
-        if (ticks % 10 === 0) book.track('query', client.queue('shared').stats({ consistent: ticks % 20 === 0 }))
+        if (ticks % 10 === 0) tracker.track('query', client.queue('shared').stats({ consistent: ticks % 20 === 0 }))
         if (ticks % 20 === 0) {
           const queue = client.queue(`passing-${i}-${ticks}`)
-          book.track(
+          tracker.track(
             'command',
             queue.declare().then(() => queue.delete()),
           )
@@ -105,9 +105,9 @@ describe('a rolling restart', () => {
     }
     await eventually(() => ticks > 150, { what: 'enough calls were made' })
     isOver = true
-    await book.settled()
-    expect(book.failures).toEqual([])
-    for (const what of ['publish', 'request', 'ack']) expect(book.calls[what]).toBeGreaterThan(300)
+    await tracker.settled()
+    expect(tracker.failures).toEqual([])
+    for (const what of ['publish', 'request', 'ack']) expect(tracker.calls[what]).toBeGreaterThan(300)
     const all = published.reduce((sum, count) => sum + count, 0)
     await eventually(() => shared.numbers.length >= all, { what: 'everything has come out of the shared queue' })
     for (const [i] of clients.entries()) {

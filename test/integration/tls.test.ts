@@ -9,7 +9,7 @@ import { connect as connectTls } from 'node:tls'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type Message } from '../../client/index.ts'
 import { fetchAdmin } from '../../node/cli/connect/admin-client.ts'
-import { CallTracker } from '../support/call-book.ts'
+import { CallTracker } from '../support/call-tracker.ts'
 import { type Certificate, TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -28,7 +28,7 @@ function recorder() {
 
 /** Publishes numbers continuously until `stop`, and records which of them have been delivered. */
 class Load {
-  readonly book = new CallTracker()
+  readonly tracker = new CallTracker()
   readonly #client: Client
   readonly #received = new Set<number>()
   #published = 0
@@ -43,7 +43,7 @@ class Load {
     await this.#client.subscribe('load', take, { queue: 'load' })
     const tick = () => {
       if (this.#isOver) return
-      this.book.track('publish', this.#client.publish('load', this.#published++))
+      this.tracker.track('publish', this.#client.publish('load', this.#published++))
       setTimeout(tick, 2)
     }
     tick()
@@ -52,8 +52,8 @@ class Load {
   /** Resolves when every message has arrived. */
   async stop(): Promise<void> {
     this.#isOver = true
-    await this.book.settled()
-    expect(this.book.failures).toEqual([])
+    await this.tracker.settled()
+    expect(this.tracker.failures).toEqual([])
     await eventually(() => this.#received.size === this.#published, { what: 'every message has arrived' })
     expect(this.#published).toBeGreaterThan(100)
   }

@@ -5,7 +5,7 @@
  */
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import { CallTracker } from '../support/call-book.ts'
+import { CallTracker } from '../support/call-tracker.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { startCluster } from './for-test.ts'
@@ -21,7 +21,7 @@ it('fails no call while every process gets SIGTERM and is started again', async 
   // A node that waited for a client to the end of this time would make the test hang.
   const running = await startCluster({ drainMs: 3_600_000 })
   const { urls } = running
-  const book = new CallTracker()
+  const tracker = new CallTracker()
   const roaming = await Promise.all(urls.map((_, i) => client([...urls.slice(i), ...urls.slice(0, i)])))
   const pinned = await Promise.all(urls.map((url) => client([url])))
   const received: number[] = []
@@ -33,11 +33,11 @@ it('fails no call while every process gets SIGTERM and is started again', async 
   const tick = () => {
     if (isOver) return
     const [publisher, number] = [roaming[1]!, sent++]
-    book.track('publish', publisher.publish('rolled', number))
+    tracker.track('publish', publisher.publish('rolled', number))
     for (const each of roaming) {
-      book.track('request', each.request('echo', number), ({ body }) => expect(body).toBe(number))
+      tracker.track('request', each.request('echo', number), ({ body }) => expect(body).toBe(number))
     }
-    for (const each of pinned) book.track('pinned publish', each.publish('pinned', number))
+    for (const each of pinned) tracker.track('pinned publish', each.publish('pinned', number))
     setTimeout(tick, 5)
   }
   tick()
@@ -50,9 +50,9 @@ it('fails no call while every process gets SIGTERM and is started again', async 
     await running.ready()
   }
   isOver = true
-  await book.settled()
-  console.info(`stops took ${stopsMs.map(Math.round)} ms; slowest calls:`, book.slowestMs)
-  expect(book.failures).toEqual([])
+  await tracker.settled()
+  console.info(`stops took ${stopsMs.map(Math.round)} ms; slowest calls:`, tracker.slowestMs)
+  expect(tracker.failures).toEqual([])
   await eventually(() => received.length >= sent, { what: 'all messages have come' })
   expect(received).toEqual(Array.from({ length: sent }, (_, i) => i))
 }, 180_000)

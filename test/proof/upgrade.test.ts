@@ -10,7 +10,7 @@ import { type Client, connect } from '../../client/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
 import { askToUpgrade, get, statusOf, trusted } from '../support/admin.ts'
-import { CallTracker } from '../support/call-book.ts'
+import { CallTracker } from '../support/call-tracker.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -55,7 +55,7 @@ it.each([
     const tls = hasTls ? await authority.sign() : undefined
     if (tls !== undefined) trusted.push(readFileSync(tls.ca, 'utf8'))
     const running = await startCluster({ ...(tls && { tls }) }, 3, released)
-    const book = new CallTracker()
+    const tracker = new CallTracker()
     const old = await clientOf(sdk, running.urls)
     const present = await clientOf({ connect }, running.urls)
     const got: { old: number[]; present: number[] } = { old: [], present: [] }
@@ -69,11 +69,11 @@ it.each([
     const tick = () => {
       if (isOver) return
       const number = sent++
-      book.track('publish', (number % 2 === 0 ? old : present).publish('load', number))
-      book.track('request to the present client', old.request('echo.present', number), ({ body }) =>
+      tracker.track('publish', (number % 2 === 0 ? old : present).publish('load', number))
+      tracker.track('request to the present client', old.request('echo.present', number), ({ body }) =>
         expect(body).toBe(number),
       )
-      book.track('request to the old client', present.request('echo.old', number), ({ body }) =>
+      tracker.track('request to the old client', present.request('echo.old', number), ({ body }) =>
         expect(body).toBe(number),
       )
       setTimeout(tick, 10)
@@ -96,8 +96,8 @@ it.each([
     const sentBefore = sent
     await eventually(() => sent > sentBefore + 20, { what: 'the load goes on under the new rules' })
     isOver = true
-    await book.settled()
-    expect(book.failures).toEqual([])
+    await tracker.settled()
+    expect(tracker.failures).toEqual([])
     const all = Array.from({ length: sent }, (_, i) => i)
     for (const numbers of Object.values(got)) {
       await eventually(() => numbers.length >= sent, { what: 'all messages have come', withinMs: 60_000 })
