@@ -25,7 +25,7 @@ const firstVersions = {
   checksArrivalTopics: 5,
   /** An operator who redirects dead letters needs the right to the queues that they come from. */
   protectsDeadLetterOrigins: 5,
-  /** A user may purge its queues, redrive their dead letters and change its own password. */
+  /** A user may purge and unbind its queues, redrive their dead letters and change its own password. */
   hasSelfService: 5,
   /** A user may have patterns that are denied in spite of its rights. */
   hasDeniedPatterns: 5,

@@ -66,7 +66,11 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     useExchange(state, session, fields) ?? lackOfTarget(state, session, fields.alternate, '#'),
   deleteExchange: useExchange,
   bindExchange: lackOfBinding,
-  unbindExchange: lackOfBinding,
+  // Like `unbind`, it needs only the queue, so that a user can remove a binding whose source it may no longer read.
+  unbindExchange: (state, session, fields) =>
+    state.rules.hasSelfService && fields.queue !== undefined
+      ? useQueue(state, session, fields)
+      : lackOfBinding(state, session, fields),
   consume: useQueue,
   receive: useQueue,
   cancel: nothing,

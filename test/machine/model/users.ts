@@ -147,6 +147,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
     case 'bindExchange':
     case 'unbindExchange': {
       const { exchange, queue, toExchange, key } = command
+      if (command.type === 'unbindExchange' && model.machineVersion >= 5 && queue !== undefined) return uses(queue)
       const isFiltered = ['topic', 'direct'].includes(kindOf(model, exchange) ?? '')
       const passed = isFiltered && patternProblem(key) === undefined ? key : '#'
       return mayTake(model, session, command) && uses(queue) && mayLead(model, session, toExchange, passed)
