@@ -12,6 +12,7 @@ export type { DryRun } from './dry-run.ts'
 export { cutEntry } from './entry/compact-entry.ts'
 export {
   encodeEntry,
+  entryTimeMs,
   entryWallMs,
   messagePosition,
   mintedAt,

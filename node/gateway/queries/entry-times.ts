@@ -2,17 +2,23 @@
 import type { Clock } from '../../../raft/index.ts'
 import { viewOf } from '../../../wire/frame.ts'
 import type { Bodies } from '../../group/body-reader.ts'
-import { entryWallMs } from '../../machine/index.ts'
+import { entryTimeMs, entryWallMs } from '../../machine/index.ts'
 
 const KNOWN_MAX = 10_000
 /** The longest wait for entries that are read from disk, milliseconds. */
 const WAIT_MS = 250
 
+export interface EntryTime {
+  readonly wallMs: number
+  /** The machine's time, which does not depend on any wall clock. */
+  readonly timeMs: number
+}
+
 export class EntryTimes {
   readonly #bodies: Bodies
   readonly #clock: Clock
   /** By log index, least recently used first. */
-  readonly #known = new Map<number, number>()
+  readonly #known = new Map<number, EntryTime>()
   readonly #reading = new Set<number>()
 
   constructor(bodies: Bodies, clock: Clock) {
@@ -20,18 +26,25 @@ export class EntryTimes {
     this.#clock = clock
   }
 
-  /** The wall-clock times of the entries, milliseconds. Those that cannot be read soon are missing. */
-  async of(indexes: readonly number[]): Promise<ReadonlyMap<number, number>> {
+  /** The timestamps of the entries. Those that cannot be read soon are missing. */
+  async of(indexes: readonly number[]): Promise<ReadonlyMap<number, EntryTime>> {
     const missing = indexes.filter((index) => !this.#known.has(index))
     if (missing.length > 0) await this.#soon(Promise.all(missing.map((index) => this.#read(index))))
-    const times = new Map<number, number>()
+    const times = new Map<number, EntryTime>()
     for (const index of indexes) {
-      const wallMs = this.#known.get(index)
-      if (wallMs === undefined) continue
-      times.set(index, wallMs)
-      this.#remember(index, wallMs)
+      const time = this.#known.get(index)
+      if (time === undefined) continue
+      times.set(index, time)
+      this.#remember(index, time)
     }
     return times
+  }
+
+  /** For an entry that may be gone from the log: returns its cached timestamps, or caches and returns `estimate`. */
+  knownOr(index: number, estimate: EntryTime): EntryTime {
+    const time = this.#known.get(index) ?? estimate
+    this.#remember(index, time)
+    return time
   }
 
   async #read(index: number): Promise<void> {
@@ -40,12 +53,14 @@ export class EntryTimes {
     this.#reading.add(index)
     const entry = await this.#bodies.entryAt(index)
     this.#reading.delete(index)
-    if (entry !== undefined) this.#remember(index, entryWallMs(viewOf(entry.data)))
+    if (entry === undefined) return
+    const view = viewOf(entry.data)
+    this.#remember(index, { wallMs: entryWallMs(view), timeMs: entryTimeMs(view) })
   }
 
-  #remember(index: number, wallMs: number): void {
+  #remember(index: number, time: EntryTime): void {
     this.#known.delete(index)
-    this.#known.set(index, wallMs)
+    this.#known.set(index, time)
     if (this.#known.size <= KNOWN_MAX) return
     for (const oldest of this.#known.keys()) {
       this.#known.delete(oldest)

@@ -47,6 +47,8 @@ export class Listings {
   readonly #options: ListingsOptions
   readonly #rateHistory: RateHistory
   readonly #times: EntryTimes
+  /** The machine's time at the last query, and the monotonic time at which a query first saw that value. */
+  #seen = { timeMs: Number.NaN, atMs: 0 }
   readonly #queueKeys: Keys<QueueGlance> = {
     name: () => 0,
     ready: ({ ready }) => ready,
@@ -98,15 +100,26 @@ export class Listings {
   /**
    * Returns for each queue how long its oldest message has waited, milliseconds. Undefined if the queue has none, or if
    * the message's log entry cannot be read soon.
+   *
+   * The wall clock gives too low an age for a message that was stamped while the clock was ahead. The machine's time
+   * gives too low an age after an outage, during which it stands still. So the age is the higher of the two.
    */
   async agesOf(queues: readonly Pick<QueueGlance, 'oldest'>[]): Promise<(number | undefined)[]> {
     const oldest = queues.map((queue) => queue.oldest)
     const unknown = oldest.flatMap((message) => (message === undefined || message.wallMs ? [] : [message.index]))
     const times = await this.#times.of(unknown)
-    const nowMs = this.#options.wallNow()
+    const { clock, group, wallNow } = this.#options
+    const nowMs = wallNow()
+    const { timeMs } = group.machine
+    if (timeMs !== this.#seen.timeMs) this.#seen = { timeMs, atMs: clock.now() }
+    // The machine's time advances only with entries, and an idle cluster has none.
+    const idleMs = clock.now() - this.#seen.atMs
     return oldest.map((message) => {
-      const sinceMs = message === undefined ? undefined : (message.wallMs ?? times.get(message.index))
-      return sinceMs === undefined ? undefined : Math.max(0, nowMs - sinceMs)
+      if (message === undefined) return undefined
+      const { index, wallMs } = message
+      // A dead letter stores only a wall-clock time. Its machine time is that of the first query that saw it.
+      const since = wallMs ? { ...this.#times.knownOr(index, { wallMs, timeMs }), wallMs } : times.get(index)
+      return since && Math.max(0, nowMs - since.wallMs, Math.floor(timeMs + idleMs - since.timeMs))
     })
   }
 

@@ -133,6 +133,11 @@ export function entryWallMs(view: DataView): number {
   return view.getFloat64(16, true)
 }
 
+/** Machine time of an entry that was checked before. */
+export function entryTimeMs(view: DataView): number {
+  return view.getFloat64(8, true)
+}
+
 /**
  * The id of an object created by frame `frame` of the entry at `index`. Ids are unique, increase with the log, and are
  * exact below index 2^41.
