@@ -26,6 +26,8 @@ interface WaitingCall {
 
 /** The machine version that this client knows to be in force, and the calls that wait for a newer one. */
 export class FeatureGate {
+  /** Rejects with Unsupported at once instead of waiting for an upgrade. The command line sets this. */
+  failsFast = false
   readonly #context: FeatureGateContext
   #inForce = FIRST_MACHINE_VERSION
   /** In the order of the calls. */
@@ -95,7 +97,7 @@ export class FeatureGate {
       }
       call = { version, proceed }
       if (signal !== undefined) cancelAbort = onAbort(signal, () => fail(aborted(signal, 'not-applied')))
-      untilSupported(this.#context, version, what, timeoutMs).then(() => this.learn(version), fail)
+      untilSupported(this.#context, version, what, timeoutMs, this.failsFast).then(() => this.learn(version), fail)
     })
     this.#waiting.set(call, waiting)
     return waiting
@@ -113,19 +115,21 @@ export class FeatureGate {
 
 /**
  * Polls until this version is in force, and resolves with the milliseconds that are left. Rejects at the deadline: with
- * Unsupported, or with the error of the last query.
+ * Unsupported, or with the error of the last query. With `failsFast`, Unsupported is not retried.
  */
 export async function untilSupported(
   context: FeatureGateContext,
   version: number,
   what: string,
   timeoutMs: number,
+  failsFast = false,
 ): Promise<number> {
   const { clock } = context
   const deadlineMs = clock.now() + timeoutMs
   for (;;) {
     const problem = await problemWith(context, version, what, deadlineMs - clock.now())
     if (problem === undefined) return deadlineMs - clock.now()
+    if (failsFast && problem.code === 'Unsupported') throw problem
     if (!problem.retryable || clock.now() + POLL_MS > deadlineMs) throw problem
     await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve))
   }

@@ -93,6 +93,7 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
   const { token, user, password, tls } = await callerOf(options)
   // The SDK is loaded lazily, so that help and usage errors are printed without it.
   const { connect } = await import('../../../client/index.ts')
+  const { Client } = await import('../../../client/client.ts')
   let isConnected = false
   // Warnings during the connect are dropped, since the error of a failed connect repeats them.
   const warn: Logger['warn'] = (message, fields) => {
@@ -111,6 +112,8 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
     })
     const client = await hintWhile(`waiting for a cluster at ${shown(servers)}`, connecting)
     isConnected = true
+    // A service may start during a rolling upgrade and wait for its end. An operator wants the reason at once.
+    Client.sessionOf(client).machineVersion.failsFast = true
     return client
   } catch (error) {
     throw stop.aborted ? stop.reason : withAdvice(error, options)
