@@ -8,6 +8,7 @@ import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { ExchangeSource } from '../../wire/model/exchange.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
+import type { BaseQueueFigures } from '../../wire/model/queue-figures.ts'
 import {
   type FixedSettings,
   type QueueSettingName,
@@ -38,25 +39,7 @@ import { checkSetting, withDifferences } from './settings-diff.ts'
 /**
  * The stats of a queue at one moment. The object also has the queue's counters, and those of its settings that are set.
  */
-export interface QueueFigures {
-  /** The name of the queue. */
-  readonly queue: string
-  /** False if the queue is deleted with its last consumer. */
-  readonly durable: boolean
-  /** True if the queue belongs to one client. */
-  readonly exclusive: boolean
-  /** The number of ready messages, which wait for a consumer. */
-  readonly ready: number
-  /** The number of messages in flight: delivered, and not yet settled. */
-  readonly unsettled: number
-  /** The number of delayed messages, which are not due yet. */
-  readonly delayed: number
-  /** The number of consumers. */
-  readonly consumers: number
-  /** True while the queue is paused. Undefined if the node is of release 0.1.0. */
-  readonly paused?: boolean
-  /** When a pause ends by itself, in milliseconds since 1970. */
-  readonly resumesAtMs?: number
+export interface QueueFigures extends BaseQueueFigures {
   readonly [figure: string]: unknown
 }
 

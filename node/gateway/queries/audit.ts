@@ -1,10 +1,9 @@
 /** Writes the audit log for queries: those that export all messages or password hashes, and forbidden ones. */
+
 import type { Query } from '../../../wire/frames/session.ts'
+import { limits } from '../../../wire/limits.ts'
 import type { Access } from '../../auth/access.ts'
 import type { ClientSession } from '../client-session.ts'
-
-/** Bad input may be longer than any name. */
-const SUBJECT_CHARS_MAX = 255
 
 /** The names of these queries in the log. */
 const actions: Partial<Record<Query['what'], string>> = {
@@ -51,6 +50,7 @@ export class QueryAudit {
 
   #write({ user, socket }: ClientSession, what: Query['what'], subject: string, result: string): void {
     const action = actions[what] ?? what
-    this.#access.audit(user, { from: socket.address, action, subject: subject.slice(0, SUBJECT_CHARS_MAX), result })
+    // Invalid input may be longer than any name.
+    this.#access.audit(user, { from: socket.address, action, subject: subject.slice(0, limits.nameBytesMax), result })
   }
 }

@@ -1,6 +1,8 @@
 /** Statistics of queues and sessions, for the node and its users. They are small copies, made on request. */
+
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { ExchangeSource } from '../../../wire/model/exchange.ts'
+import type { BaseQueueFigures } from '../../../wire/model/queue-figures.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
@@ -15,22 +17,8 @@ export interface QueueStats extends QueueFigures {
 }
 
 /** All about a queue but its bindings, of which there may be many. */
-export interface QueueFigures extends ChangeableSettings {
-  readonly queue: string
-  readonly durable: boolean
-  readonly exclusive: boolean
-  /** Messages that can be delivered as soon as a consumer has credit. */
-  readonly ready: number
-  /** Unacked deliveries. */
-  readonly unsettled: number
-  /** Messages that were requeued with a delay that is not over. */
-  readonly delayed: number
-  /** Number of consumers whose clients are connected, or will soon be again. Calls of `receive` do not count. */
-  readonly consumers: number
-  /** True: an operator has paused the queue. */
+export interface QueueFigures extends BaseQueueFigures, ChangeableSettings {
   readonly paused: boolean
-  /** When the pause ends by itself, by the wall clock, milliseconds. */
-  readonly resumesAtMs?: number
   /** The settings that an operator has set, sorted. They win over those that an application declares. */
   readonly overridden?: readonly string[]
   /** Counters since the queue was declared. */
